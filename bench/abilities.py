@@ -8,7 +8,7 @@ from pathlib import Path
 
 from bench.measure import PROGRAM, PYTHON, Result, Size, alternate, ratio_result, run
 from bench.workspace import Repository
-from tests.access.objects import (
+from tests.review.access.objects import (
     Json,
     agent,
     binding,
@@ -22,9 +22,9 @@ from tests.access.objects import (
     uses,
     workload,
 )
-from tests.harden.charts import chart, flux
-from tests.inputs.repository import Repository as Files
-from tests.inputs.repository import application
+from tests.review.harden.charts import chart, flux
+from tests.review.inventory.repository import Repository as Files
+from tests.review.inventory.repository import application
 
 _SERVERS = 50
 _TOOLS = "k8s_get_resources k8s_get_events k8s_apply_manifest k8s_delete_resource"

@@ -83,7 +83,7 @@ def serve_plugins(directory: Path, count: int) -> Iterator[Plugins]:
     commits = {f"plugin-{number:02}": "" for number in range(count)}
     for name in commits:
         commits[name] = _write_plugin(served / name, name)
-    command = [PYTHON, "-m", "tests.artifacts.git.backend", str(served)]
+    command = [PYTHON, "-m", "tests.render.artifacts.git.backend", str(served)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as server:
         assert server.stdin is not None
         assert server.stdout is not None

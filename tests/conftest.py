@@ -26,27 +26,26 @@ gc.set_threshold(100_000, 10, 20)
 
 _SLOW = (
     "tests/apply/checkpoints/",
-    "tests/apply/controller/test_commit_check.py",
     "tests/apply/conversations/",
     "tests/apply/instances/",
     "tests/apply/runtime/",
-    "tests/artifacts/archive/test_hostile_archives.py",
-    "tests/artifacts/git/",
-    "tests/artifacts/test_s3.py",
-    "tests/artifacts/test_trust.py",
+    "tests/render/artifacts/archive/test_hostile_archives.py",
+    "tests/render/artifacts/git/",
+    "tests/render/artifacts/test_s3.py",
+    "tests/render/artifacts/test_trust.py",
     "tests/bases/test_kustomize.py",
-    "tests/common/formats/test_yaml_writer.py",
-    "tests/compiler/gotemplate/test_limits.py",
-    "tests/compiler/targets/test_message_properties.py",
+    "tests/render/common/formats/test_yaml_writer.py",
+    "tests/render/compiler/gotemplate/test_limits.py",
+    "tests/render/compiler/targets/test_message_properties.py",
     "tests/docs/test_reasons.py",
     "tests/faults/",
     "tests/properties/",
-    "tests/review/test_v1_fields.py",
+    "tests/review/diff/test_v1_fields.py",
 )
 """The exhaustive and end-to-end suites that `make test` leaves to `make test-integration`."""
 
 
-_ONE_WORKER = ("tests/cluster/", "tests/apply/controller/", "tests/apply/conformance/", "tests/runtimes/")
+_ONE_WORKER = ("tests/cluster/", "tests/apply/controller/", "tests/local/conformance/", "tests/runtimes/")
 """Packages whose tests share a server or an installation, which each worker would otherwise repeat."""
 
 _FIRST = ("tests/test_demo.py", "tests/runtimes/", "tests/properties/")

@@ -11,6 +11,7 @@ import kagent_runtime
 from tests.support import REPOSITORY
 
 PURE = [
+    "kagent_render/agentplugin/*.py",
     "kagent_render/common/formats/*.py",
     "kagent_render/compiler/**/*.py",
     "kagent_render/manifests/**/*.py",
@@ -54,6 +55,14 @@ def test_core_uses_no_files_network_clock_or_environment(pattern: str) -> None:
 def test_impure_code_is_detected() -> None:
     source = "def read():\n    from urllib import request\n    open('file')"
     assert list(impure_names(ast.parse(source))) == ["urllib.request", "open"]
+
+
+def test_no_test_module_is_imported() -> None:
+    imported = []
+    for directory in ("tests", "bench", "scripts"):
+        for path in (REPOSITORY / directory).rglob("*.py"):
+            imported += re.findall(r"^\s*(?:from|import) tests\b.*\btest_\w+", path.read_text(), re.MULTILINE)
+    assert imported == [], "move what the tests share to a support module"
 
 
 def test_programs_have_one_version() -> None:

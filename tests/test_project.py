@@ -10,10 +10,10 @@ import pytest
 
 import kagent_render
 from kagent_render import Options, Project, RenderError, read_access
-from tests.cli.team import LOCK, add_warning, edit, write_team
 from tests.docs.markdown import code_blocks, read_page
+from tests.render.sources.git_repositories import git
+from tests.render.team import LOCK, add_warning, edit, write_team
 from tests.running import run, tree
-from tests.sources.git_repositories import git
 
 
 @pytest.fixture

@@ -23,8 +23,8 @@ from kagent_render.common.console import Command, path_option
 from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.errors import RenderError
 from kagent_render.compiler.lock.inputs import CompiledPair
-from kagent_render.compiler.stand_ins import list_templates
 from kagent_render.manifests.hub import SAME_COMMIT, AgentBinding, AgentTemplate
+from kagent_render.manifests.index import list_templates
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.packages.skill import SKILL_FILE, parse_front_matter
 from kagent_render.pipeline.options import Options

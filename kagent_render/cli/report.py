@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from kagent_render import __version__
+from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
 from kagent_render.cli.options import CliOptions
 from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, Severity, serialize_diagnostic
 from kagent_render.common.diagnostics.text import (
@@ -26,7 +27,6 @@ from kagent_render.common.diagnostics.text import (
     printable,
 )
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.compiler.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
 from kagent_render.manifests.config import config_path
 from kagent_render.manifests.credentials import SourceExcerpts
 from kagent_render.manifests.hub import Isolation
@@ -37,7 +37,7 @@ from kagent_render.pipeline.status import AgentResult
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from kagent_render.compiler.agentplugin.model import PluginStatus
+    from kagent_render.agentplugin.model import PluginStatus
     from kagent_render.compiler.tree.tree import AgentNode
     from kagent_render.pipeline.roots import Root
 

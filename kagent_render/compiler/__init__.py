@@ -1,6 +1,4 @@
-"""Compile AgentTemplates into runtime configuration.
+"""Compile Harnesses and AgentTemplates into locks and ActorTemplates. Start reading at `prepare.py`.
 
-`resolve` looks up the objects that a template references. `assemble` merges the settings of all agents in one
-sandbox into a `Bundle`. The code calls a sandbox a "boundary". An adapter then converts the `Bundle` to the
-configuration format of one runtime.
+The compiler does no I/O. The code calls a sandbox a "boundary", as the proposal does.
 """

@@ -8,11 +8,10 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.stand_ins import list_templates
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import AgentBinding, ManifestObject
-from kagent_render.manifests.index import ObjectIndex
+from kagent_render.manifests.index import ObjectIndex, list_templates
 from kagent_render.manifests.objects import DEDICATED_ANNOTATION, list_dedicated
 
 _TEMPLATE_ACTION: Final = re.compile(

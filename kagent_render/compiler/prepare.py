@@ -1,8 +1,14 @@
-"""Compile the agents and PlatformAgents that parsed manifests define. The caller supplies all I/O.
+"""Prepare the revision of each agent, in the six steps that the Harness and AgentTemplate proposal defines.
 
-`prepare` validates the documents, matches templates with Harnesses, resolves their references and builds an
-ActorTemplate for each sandbox. These steps are in `manifests`, `tree`, `resolve` and `targets`.
-PlatformAgents and their plugins are compiled separately, in `agentplugin`.
+1. Resolve the tree of AgentTemplates, and reject cycles.
+2. Resolve every prompt, plugin, tool, skill and other dependency.
+3. Derive the requirements of each sandbox (boundary).
+4. Compile sub-agents and MCP bindings into a runtime bundle.
+5. Create an ActorTemplate for each bundle.
+6. Record one prepared revision.
+
+The functions below follow that order. Steps 3 to 6 run on demand, so that an agent whose inputs are unchanged
+can come from the cache. The caller supplies all I/O.
 """
 
 from __future__ import annotations
@@ -18,39 +24,34 @@ from kagent_render.common.diagnostics.model import (
     ObjectRef,
     PairRef,
     Severity,
-    deduplicate,
     escalate_warnings,
 )
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document
 from kagent_render.common.values import value_class
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.agentplugin.model import PlatformAgents, ResolvedImages, has_platform_agents
 from kagent_render.compiler.assemble import assemble_bundle
+from kagent_render.compiler.boundary import CompiledBoundary, compile_boundary, container_command
 from kagent_render.compiler.capabilities import CapabilityRecord, choose_record
 from kagent_render.compiler.credentials import policy_headers
 from kagent_render.compiler.env import Provenance
-from kagent_render.compiler.lock.inputs import Boundaries, CompiledPair, DigestedIndex, digest_specs
-from kagent_render.compiler.mistakes import find_mistakes
+from kagent_render.compiler.lock.inputs import (
+    Boundaries,
+    CompiledPair,
+    DigestedIndex,
+    SpecDigests,
+)
 from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.preview import add_installed_objects, replace_stock_runtimes, use_localhost
 from kagent_render.compiler.providers import Provider
-from kagent_render.compiler.records import RecordSet, check_records_used
 from kagent_render.compiler.resolve import Resolution, ResolvedTemplate, resolve_root, resolve_template
 from kagent_render.compiler.settings import (
-    build_policy,
     check_config,
     check_harness,
     effective_image,
     effective_snapshot_location,
     effective_worker_pool,
-    qualify_service_names,
 )
-from kagent_render.compiler.sharing import add_shared_objects
 from kagent_render.compiler.skills import artifact_fields
-from kagent_render.compiler.stand_ins import add_stand_ins
 from kagent_render.compiler.targets.base import ActorTemplate, Manifest
-from kagent_render.compiler.targets.boundary import CompiledBoundary, compile_boundary, container_command
 from kagent_render.compiler.targets.registry import get_substrate_target, get_target
 from kagent_render.compiler.tree.attachment import PairGraph, resolve_pairs
 from kagent_render.compiler.tree.tree import AgentNode, AgentTree
@@ -59,30 +60,20 @@ from kagent_render.compiler.usage import (
     find_invalid_harnesses,
     find_invalid_templates,
 )
-from kagent_render.compiler.v0.agents import FindService, compile_v0_agents
-from kagent_render.compiler.v0.model import V0Agent
-from kagent_render.compiler.v0.preview import add_templates
-from kagent_render.manifests.config import EntryPoint, RenderConfig
+from kagent_render.compiler.validate import ValidatedProject
+from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.credentials import find_key, is_opaque_key
-from kagent_render.manifests.decoding import (
-    DecodedDocument,
-    decode_document,
-    decode_documents,
-    decode_for_controller,
-)
 from kagent_render.manifests.external import STAND_IN_PATH, is_stand_in
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, Harness, SecretKeyRef, Variant
 from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.paths import has_valid_path
-from kagent_render.manifests.toolpins import NO_PINS, ToolPins
-from kagent_render.manifests.v0 import FIRST_VERSION
 
 if TYPE_CHECKING:
+    from kagent_render.compiler.agent import SealedLock
     from kagent_render.compiler.skills import Packages
 
 
 Fetch = Callable[[Sequence[ArtifactSource]], "Packages"]
-Resolve = Callable[[Sequence[str]], ResolvedImages]
 Diagnose = Callable[[CompiledPair, DigestedIndex], list[Diagnostic]]
 
 
@@ -105,192 +96,155 @@ class PairOutcome:
 
 
 @value_class
-class Preparation:
-    """The compiled agents and PlatformAgents of a project.
+class PreparedAgents:
+    """The result of `prepare`. `diagnostics` has the problems of the project, not those of single agents."""
 
-    Diagnostics about PlatformAgents and their plugins are in `platform_agents`. All others are in
-    `diagnostics`.
-    """
+    pairs: tuple[PairOutcome, ...]
+    packages: Packages
+    diagnostics: tuple[Diagnostic, ...]
 
-    documents: tuple[Document, ...]
+
+@value_class
+class CompileContext:
+    """The inputs that all agents of a project share."""
+
     digested: DigestedIndex
     policy: Policy
-    pairs: tuple[PairOutcome, ...]
-    diagnostics: tuple[Diagnostic, ...]
-    records: RecordSet
-    platform_agents: PlatformAgents
-    entrypoints: tuple[EntryPoint, ...] = ()
-    v0_agents: tuple[V0Agent, ...] = ()
-    packages: Packages = dataclasses.field(default_factory=dict)
-
-    @property
-    def inventory(self) -> ObjectIndex:
-        """The Harnesses, AgentTemplates and other objects that were parsed from the manifests."""
-        return self.digested.inventory
-
-    @property
-    def outcomes(self) -> tuple[PairOutcome | V0Agent, ...]:
-        """The result of compiling each agent, with the kagent 0.x agents last."""
-        return (*self.pairs, *self.v0_agents)
-
-    @property
-    def failed(self) -> bool:
-        """True if an error prevents writing the project without `--keep-going`."""
-        return any(diagnostic.is_error for diagnostic in (*self.diagnostics, *self.platform_agents.errors))
-
-    @property
-    def all_diagnostics(self) -> list[Diagnostic]:
-        """The diagnostics of documents, agents, PlatformAgents and plugins."""
-        return deduplicate(
-            [*self.diagnostics, *self.platform_agents.errors, *self.platform_agents.diagnostics]
-        )
+    records: Sequence[CapabilityRecord]
+    protect: bool
+    strict: bool
+    diagnose: Diagnose
 
 
-def prepare(
-    documents: Sequence[Document],
-    config: RenderConfig,
-    records: RecordSet,
-    fetch: Fetch,
-    resolve: Resolve,
-    *,
-    pins: ToolPins = NO_PINS,
-    find_service: FindService = lambda *_: None,
-    adapt: Callable[[ObjectIndex], ObjectIndex] | None = None,
-    strict: bool = False,
-    incomplete: bool = False,
-    decode_one: Callable[[Document], DecodedDocument] = decode_document,
-    diagnose: Diagnose = lambda compiled, _: compiled.diagnostics,
-) -> Preparation:
-    """Compile every agent and PlatformAgent that the documents define.
+def prepare(project: ValidatedProject, fetch: Fetch, diagnose: Diagnose) -> PreparedAgents:
+    """Prepare every agent of a project, which is an AgentTemplate together with a Harness that admits it.
 
     Args:
-        documents: The parsed manifests of one project.
-        config: The configuration of the project.
-        records: The features that each runtime supports, to check the agents against.
-        fetch: Returns the content of artifacts.
-        resolve: Resolves the image references of plugins.
-        pins: The reviewed tool definitions of the project's MCP servers.
-        find_service: Looks up a Service that a kagent 0.x agent uses.
-        adapt: Changes the validated objects before they are compiled, to prepare a local run.
-        strict: Treat warnings as errors.
-        incomplete: True if some source files were unreadable, so that plugins may be missing.
-        decode_one: Validates one document. Callers can pass a caching version.
-        diagnose: Returns the diagnostics of an agent's sandboxes. Callers can pass a caching version.
+        project: The result of `validate`.
+        fetch: Returns the content of skills and plugins.
+        diagnose: Returns the diagnostics of an agent's sandboxes, and may take them from a cache.
     """
-    for_controller = config.locks_only or config.replaces_runtimes
-    if for_controller:
-        decode_one = partial(decode_for_controller, decode_one)
-    decoded, diagnostics = decode_documents(documents, decode_one)
-    v0_agents: tuple[V0Agent, ...] = ()
-    if for_controller:
-        decoded, refused = add_shared_objects(decoded)
-        diagnostics += refused
-        v0_agents = tuple(compile_v0_agents(documents, pins, find_service, strict=strict))
-        diagnostics = [diagnostic for diagnostic in diagnostics if not _is_about_v0_support(diagnostic)]
-    if config.replaces_runtimes:
-        decoded, omitted = add_templates(decoded, v0_agents)
-        decoded, assumed = add_installed_objects(decoded)
-        diagnostics, v0_agents = [*diagnostics, *omitted, *assumed], ()
-    if config.preview:
-        decoded, renamed = use_localhost(decoded)
-        diagnostics += renamed
-    if config.replaces_runtimes:
-        decoded, omitted = replace_stock_runtimes(decoded)
-        diagnostics += omitted
-    policy = build_policy(config)
-    decoded = qualify_service_names(adapt(decoded) if adapt else decoded, policy)
-    if config.replaces_runtimes:  # `run --mcp` can supply a server that only the cluster has.
-        decoded = dataclasses.replace(decoded, mcp_servers=add_stand_ins(decoded)[0].mcp_servers)
-    if config.locks_only:
-        decoded, missing = add_stand_ins(decoded)
-        diagnostics += missing
-    digested, errors = digest_specs(dataclasses.replace(decoded, tool_pins=pins.by_server))
-    inventory = digested.inventory
-    graphs = resolve_pairs(
-        inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
-    )
-    diagnostics += [*errors, *records.errors, *pins.errors]
-    servers = {
-        *(server.identity for server in inventory.mcp_servers.values()),
-        *(key[1:] for key in inventory.broken),
-    }
-    diagnostics += find_mistakes(inventory, config, is_preview=adapt is not None)
-    diagnostics += pins.check_used(servers.union(*(agent.pinned_servers for agent in v0_agents)))
-    diagnostics += check_records_used(records, inventory.harnesses.values(), documents, policy)
-    diagnostics += _check_required_settings(graphs, inventory, config, policy)
-    diagnostics = escalate_warnings(diagnostics, strict=strict)
-    platform_agents, diagnostics = _prepare_platform_agents(
-        documents, inventory, config, resolve, diagnostics, strict=strict, incomplete=incomplete
-    )
+    inputs, digested, policy = project.inputs, project.digested, project.policy
+    config, inventory = inputs.config, digested.inventory
+
+    # Step 1: resolve each agent's complete tree of templates, and reject cycles.
+    invalid_templates = find_invalid_templates(inputs.documents, inventory)
+    graphs = resolve_pairs(inventory, invalid_templates, find_invalid_harnesses(inputs.documents, inventory))
+    diagnostics = [*project.diagnostics, *_check_required_settings(graphs, inventory, config, policy)]
+    diagnostics = escalate_warnings(diagnostics, strict=inputs.strict)
+
+    # Step 2: resolve every prompt, plugin, tool, skill and other dependency that is not a secret.
     templates = collect_templates(graphs)
     packages = fetch(list(dict.fromkeys(_artifact_sources(templates.values()))))
     resolutions = _resolve_templates(templates, digested, packages)
-    context = CompileContext(digested, policy, records.known, config.retention.protect, strict, diagnose)
-    pairs = tuple(
-        compile_pair(graph, resolutions[graph.candidate.pair.namespace], context)
-        for graph in _mark_blocked(graphs, resolutions, config, diagnostics, block_all=bool(records.errors))
-    )
-    outcomes: tuple[PairOutcome | V0Agent, ...] = (*pairs, *v0_agents)
-    combined = deduplicate(
-        [*diagnostics, *(diagnostic for outcome in outcomes for diagnostic in outcome.diagnostics)]
-    )
-    return Preparation(
-        tuple(documents),
-        digested,
-        policy,
-        pairs,
-        tuple(combined),
-        records,
-        platform_agents,
-        v0_agents=v0_agents,
-        packages=packages,
-    )
+
+    # Steps 3 to 5 are in `_compile_boundaries`, and step 6 is `record_revision`.
+    records, protect = inputs.records, config.retention.protect
+    context = CompileContext(digested, policy, records.known, protect, inputs.strict, diagnose)
+    pairs = []
+    for graph in _mark_blocked(graphs, resolutions, config, diagnostics, block_all=bool(records.errors)):
+        pairs.append(compile_pair(graph, resolutions[graph.candidate.pair.namespace], context))
+    return PreparedAgents(tuple(pairs), packages, tuple(diagnostics))
 
 
-def _is_about_v0_support(diagnostic: Diagnostic) -> bool:
-    """Return whether a diagnostic only says that a kagent 0.x object is unsupported or not compiled."""
-    is_first_version = diagnostic.object is not None and diagnostic.object.api_version == FIRST_VERSION
-    return diagnostic.reason is Reason.AGENT_NOT_COMPILED or (
-        diagnostic.reason is Reason.UNSUPPORTED_VERSION and is_first_version and not diagnostic.is_error
-    )
+def compile_pair(
+    graph: PairGraph, resolutions: Mapping[str, Resolution], context: CompileContext
+) -> PairOutcome:
+    """Compile an agent into one ActorTemplate per sandbox, collecting any diagnostics.
 
-
-def _prepare_platform_agents(
-    documents: Sequence[Document],
-    inventory: ObjectIndex,
-    config: RenderConfig,
-    resolve: Resolve,
-    diagnostics: Sequence[Diagnostic],
-    *,
-    strict: bool,
-    incomplete: bool,
-) -> tuple[PlatformAgents, list[Diagnostic]]:
-    """Compile the PlatformAgents and their AgentPlugins.
-
-    Return the compiled agents and the remaining `diagnostics`. If an AgentPlugin passed schema validation,
-    its diagnostics move from that list to the compiled agents. There they are still reported, but do not stop
-    the project's output from being written.
+    `resolutions` maps each template's `key` to its resolved model, prompt, tools and skills.
     """
-    if not has_platform_agents(inventory):
-        return PlatformAgents(), list(diagnostics)
-    # Imported here because most roots have no PlatformAgents.
-    from kagent_render.compiler.agentplugin.compile import compile_platform_agents
-
-    valid = {plugin.ref for plugin in inventory.agent_plugins.values()}
-    plugin_findings = [diagnostic for diagnostic in diagnostics if diagnostic.object in valid]
-    invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
-    compiled = compile_platform_agents(
-        documents,
-        inventory,
-        config.kube_version,
-        resolve,
-        invalid,
-        strict=strict,
-        unreadable_sources=incomplete,
-        init_containers=config.plugin_init_containers,
+    pair, harness = graph.candidate.pair, graph.candidate.harness
+    names = {node.template.key for node in graph.tree.nodes} if graph.tree else set()
+    used = {name: resolutions[name] for name in sorted(names)}
+    if (agent := graph.candidate.agent) and (root := graph.candidate.template):
+        used[root.key] = resolve_root(
+            used[root.key], root, agent, context.digested.inventory, context.digested.digests.by_ref
+        )
+    diagnostics = [
+        *graph.diagnostics,
+        *(diagnostic for resolution in used.values() for diagnostic in resolution.diagnostics),
+    ]
+    blocked = graph.blocked or any(resolution.blocked for resolution in used.values())
+    if harness is not None and graph.candidate.template is not None:
+        diagnostics += _check_directory_name(pair, harness)
+    missing_models = list(_check_models(graph))
+    diagnostics += missing_models
+    compiled = None
+    if harness is not None and graph.is_valid and not blocked and not missing_models:
+        resolved = {name: found for name in names if (found := used[name].resolved) is not None}
+        if len(resolved) == len(names):
+            compiled = _build_pair(graph, harness, resolved, context)
+            diagnostics += context.diagnose(compiled, context.digested)
+    reported = tuple(
+        diagnostic.with_pair(pair) for diagnostic in escalate_warnings(diagnostics, strict=context.strict)
     )
-    compiled = dataclasses.replace(compiled, diagnostics=(*plugin_findings, *compiled.diagnostics))
-    return compiled, [diagnostic for diagnostic in diagnostics if diagnostic.object not in valid]
+    failed = blocked or any(diagnostic.is_error for diagnostic in reported)
+    return PairOutcome(pair, graph, None if failed else compiled, reported, blocked, compiled)
+
+
+def _build_pair(
+    graph: PairGraph, harness: Harness, resolved: Mapping[str, ResolvedTemplate], context: CompileContext
+) -> CompiledPair:
+    assert graph.tree is not None
+    pair, policy = graph.candidate.pair, context.policy
+    record = choose_record(
+        context.records, get_adapter(harness.variant).NAME, effective_image(harness, policy)
+    )
+    assert record is not None, "every adapter must have a default capability record"
+    run = partial(_compile_boundaries, graph, harness, resolved, record, context)
+    digests = context.digested.digests.by_ref
+    return CompiledPair(pair, policy.target, harness, graph.tree.nodes, resolved, record, digests, run)
+
+
+def _compile_boundaries(
+    graph: PairGraph,
+    harness: Harness,
+    resolved: Mapping[str, ResolvedTemplate],
+    record: CapabilityRecord,
+    context: CompileContext,
+) -> tuple[Boundaries, list[Diagnostic]]:
+    """Configure each sandbox's runtime. Any input read here must also be part of the `CompileCache` key."""
+    assert graph.tree is not None
+    pair, policy = graph.candidate.pair, context.policy
+    image = effective_image(harness, policy)
+    target = get_target(policy.target)
+    substrate = None if policy.stock_runtimes else get_substrate_target(policy.target)
+    diagnostics = list(substrate.check_names(graph.tree.root.owner, harness)) if substrate else []
+    boundaries = []
+    for head, *_ in graph.boundaries:
+        # Step 3: derive what this sandbox requires of its runtime, as `bundle.requirements`.
+        binding = _find_binding(head, graph.tree)
+        bundle = assemble_bundle(pair, head, harness, image, resolved, policy, record.runtime_name, binding)
+
+        # Step 4: check those requirements, and compile the Shared sub-agents and the MCP bindings of the
+        # Dedicated ones into the runtime's configuration.
+        compiled, boundary_diagnostics = compile_boundary(bundle, record, policy)
+        diagnostics += boundary_diagnostics
+        diagnostics += target.check_environment(compiled.env, compiled.adapter.documents)
+        diagnostics += _check_secrets(compiled, context.digested.inventory)
+
+        # Step 5: create an immutable ActorTemplate, unless kagent's controller builds its own.
+        manifest = None
+        if substrate is not None:
+            actor = _build_actor_template(compiled, policy)
+            manifest = Manifest(partial(substrate.build_manifest, actor, protect=context.protect))
+        boundaries.append((compiled, manifest))
+    return tuple(boundaries), [
+        # A stand-in is empty, so its problems say nothing about the cluster's object.
+        problem
+        for problem in diagnostics
+        if not problem.source or problem.source.path != STAND_IN_PATH
+    ]
+
+
+def record_revision(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> SealedLock:
+    """Step 6: record one prepared revision, as a lock that pins every input and every ActorTemplate."""
+    # These modules are slow to import, and are not needed when every agent is cached.
+    from kagent_render.compiler.lock.io import seal_with_document
+    from kagent_render.compiler.lock.pin import pin_pair
+
+    return seal_with_document(pin_pair(compiled, digests, policy))
 
 
 def _artifact_sources(templates: Iterable[AgentTemplate]) -> Iterator[ArtifactSource]:
@@ -361,54 +315,6 @@ def _dependencies(
         yield from (used.ref for used in (resolved.inputs if resolved is not None else ()))
 
 
-@value_class
-class CompileContext:
-    """The inputs that all agents of a project share."""
-
-    digested: DigestedIndex
-    policy: Policy
-    records: Sequence[CapabilityRecord]
-    protect: bool
-    strict: bool
-    diagnose: Diagnose
-
-
-def compile_pair(
-    graph: PairGraph, resolutions: Mapping[str, Resolution], context: CompileContext
-) -> PairOutcome:
-    """Compile an agent into one ActorTemplate per sandbox, collecting any diagnostics.
-
-    `resolutions` maps each template's `key` to its resolved model, prompt, tools and skills.
-    """
-    pair, harness = graph.candidate.pair, graph.candidate.harness
-    names = {node.template.key for node in graph.tree.nodes} if graph.tree else set()
-    used = {name: resolutions[name] for name in sorted(names)}
-    if (agent := graph.candidate.agent) and (root := graph.candidate.template):
-        used[root.key] = resolve_root(
-            used[root.key], root, agent, context.digested.inventory, context.digested.digests.by_ref
-        )
-    diagnostics = [
-        *graph.diagnostics,
-        *(diagnostic for resolution in used.values() for diagnostic in resolution.diagnostics),
-    ]
-    blocked = graph.blocked or any(resolution.blocked for resolution in used.values())
-    if harness is not None and graph.candidate.template is not None:
-        diagnostics += _check_directory_name(pair, harness)
-    missing_models = list(_check_models(graph))
-    diagnostics += missing_models
-    compiled = None
-    if harness is not None and graph.is_valid and not blocked and not missing_models:
-        resolved = {name: found for name in names if (found := used[name].resolved) is not None}
-        if len(resolved) == len(names):
-            compiled = _build_pair(graph, harness, resolved, context)
-            diagnostics += context.diagnose(compiled, context.digested)
-    reported = tuple(
-        diagnostic.with_pair(pair) for diagnostic in escalate_warnings(diagnostics, strict=context.strict)
-    )
-    failed = blocked or any(diagnostic.is_error for diagnostic in reported)
-    return PairOutcome(pair, graph, None if failed else compiled, reported, blocked, compiled)
-
-
 def _check_models(graph: PairGraph) -> Iterator[Diagnostic]:
     """Report templates without a ModelConfig, which only a `byo` Harness can run."""
     harness = graph.candidate.harness
@@ -432,55 +338,6 @@ def _check_directory_name(pair: PairRef, harness: Harness) -> Iterator[Diagnosti
             f"the Harness name `{pair.harness}` collides with a reserved name in the output directory",
             hint="rename the Harness",
         )
-
-
-def _build_pair(
-    graph: PairGraph, harness: Harness, resolved: Mapping[str, ResolvedTemplate], context: CompileContext
-) -> CompiledPair:
-    assert graph.tree is not None
-    pair, policy = graph.candidate.pair, context.policy
-    record = choose_record(
-        context.records, get_adapter(harness.variant).NAME, effective_image(harness, policy)
-    )
-    assert record is not None, "every adapter must have a default capability record"
-    run = partial(_compile_boundaries, graph, harness, resolved, record, context)
-    digests = context.digested.digests.by_ref
-    return CompiledPair(pair, policy.target, harness, graph.tree.nodes, resolved, record, digests, run)
-
-
-def _compile_boundaries(
-    graph: PairGraph,
-    harness: Harness,
-    resolved: Mapping[str, ResolvedTemplate],
-    record: CapabilityRecord,
-    context: CompileContext,
-) -> tuple[Boundaries, list[Diagnostic]]:
-    """Configure each sandbox's runtime. Any input read here must also be part of the `CompileCache` key."""
-    assert graph.tree is not None
-    pair, policy = graph.candidate.pair, context.policy
-    image = effective_image(harness, policy)
-    target = get_target(policy.target)
-    substrate = None if policy.stock_runtimes else get_substrate_target(policy.target)
-    diagnostics = list(substrate.check_names(graph.tree.root.owner, harness)) if substrate else []
-    boundaries = []
-    for head, *_ in graph.boundaries:
-        binding = _find_binding(head, graph.tree)
-        bundle = assemble_bundle(pair, head, harness, image, resolved, policy, record.runtime_name, binding)
-        compiled, boundary_diagnostics = compile_boundary(bundle, record, policy)
-        diagnostics += boundary_diagnostics
-        diagnostics += target.check_environment(compiled.env, compiled.adapter.documents)
-        diagnostics += _check_secrets(compiled, context.digested.inventory)
-        manifest = None
-        if substrate is not None:
-            actor = _build_actor_template(compiled, policy)
-            manifest = Manifest(partial(substrate.build_manifest, actor, protect=context.protect))
-        boundaries.append((compiled, manifest))
-    return tuple(boundaries), [
-        # A stand-in is empty, so its problems say nothing about the cluster's object.
-        problem
-        for problem in diagnostics
-        if not problem.source or problem.source.path != STAND_IN_PATH
-    ]
 
 
 def _find_binding(head: AgentNode, tree: AgentTree) -> Provenance | None:

@@ -11,6 +11,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PlatformAgentRef
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import value_class
+from kagent_render.compiler.controller.v0.agents import compile_v0_agents
 from kagent_render.compiler.lock.inputs import digest_specs
 from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.skills import artifact_fields
@@ -21,7 +22,6 @@ from kagent_render.compiler.tree.attachment import (
     find_candidates,
     resolve_pairs,
 )
-from kagent_render.compiler.v0.agents import compile_v0_agents
 from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
 from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, ArtifactSource, LabelSelector
 from kagent_render.manifests.index import ObjectIndex

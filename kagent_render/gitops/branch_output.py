@@ -31,7 +31,8 @@ from kagent_render.manifests.packages.package import Package
 from kagent_render.manifests.paths import BRANCH_CONFIG, BRANCH_SKILLS
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.source_identity import abbreviate_hashes
-from kagent_render.pipeline.check import compile_root, plan_and_compare
+from kagent_render.pipeline.check import plan_and_compare
+from kagent_render.pipeline.compile import compile_root
 from kagent_render.pipeline.guards import empty_output_error, find_removed_owners, removes_everything
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.render import plan_write

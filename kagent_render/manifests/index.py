@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import field
+from collections.abc import Callable, Mapping
+from dataclasses import field, replace
 from typing import TYPE_CHECKING
 
 from kagent_render.common.diagnostics.model import Diagnostic
@@ -54,3 +54,22 @@ class ObjectIndex:
     agents: Mapping[tuple[str, str], Agent] = field(default_factory=dict)
     egress_policies: Mapping[tuple[str, str], EgressPolicy] = field(default_factory=dict)
     tool_pins: Mapping[tuple[str, str], ToolPin | None] = field(default_factory=dict)
+
+
+def list_templates(inventory: ObjectIndex) -> list[AgentTemplate]:
+    """Return all templates, including those that are written inside an Agent."""
+    inline = (agent.template for agent in inventory.agents.values() if not isinstance(agent.template, str))
+    return [*inventory.templates.values(), *inline]
+
+
+def map_templates(inventory: ObjectIndex, change: Callable[[AgentTemplate], AgentTemplate]) -> ObjectIndex:
+    """Return a copy of a project's objects with `change` applied to every template, even inline ones."""
+    agents = {
+        key: agent if isinstance(agent.template, str) else replace(agent, template=change(agent.template))
+        for key, agent in inventory.agents.items()
+    }
+    return replace(
+        inventory,
+        agents=agents,
+        templates={key: change(template) for key, template in inventory.templates.items()},
+    )

@@ -34,7 +34,7 @@ from kagent_render.migrate.generated import Pinner
 from kagent_render.migrate.losses import blocked, lossy
 from kagent_render.migrate.objects import Catalog, ObjectGroup, SourceObject, read_units
 from kagent_render.migrate.patches import add_patches, convert_patches
-from kagent_render.pipeline.check import prepare_root
+from kagent_render.pipeline.compile import prepare_root
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots, open_roots_at
 from kagent_render.sources.files.edits import FileEdit

@@ -1,7 +1,6 @@
 """Explain why the existing output differs from what `render` would write.
 
-The diagnostics point at the input that changed. The lock parsers are imported only when a lock differs, which
-keeps a passing `check` fast.
+The diagnostics point at the input that changed.
 """
 
 from __future__ import annotations
@@ -20,18 +19,15 @@ from kagent_render.common.values import group_by
 from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.output.layout import Owner, classify_path, lock_path, manifest_path
 from kagent_render.compiler.output.plan import OutputPlan
-from kagent_render.compiler.prepare import Preparation
-from kagent_render.compiler.skills import artifact_fields
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.paths import LOCK
-from kagent_render.manifests.source_identity import source_identity
 from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.status import AgentResult
 from kagent_render.pipeline.sync import MAX_LOCK_BYTES, compare_output, report_unmanaged
 
 if TYPE_CHECKING:
-    from kagent_render.compiler.lock.model import Lock
     from kagent_render.compiler.lock.staleness import StaleCause
 
 
@@ -122,66 +118,26 @@ class Drift:
             yield self._report(path, Reason.LOCK_MISSING, f"{self._describe(owner)} has no lock", owner)
         elif path not in self._differing[owner]:
             yield from self._check_manifests(agent)
-        elif isinstance(owner, PairRef):
-            yield from self._explain_pair_lock(agent, path)
         else:
-            yield from self._explain_platform_lock(agent, path)
+            yield from self._explain_lock(agent, path)
 
-    def _explain_pair_lock(self, agent: AgentResult, path: str) -> Iterator[Diagnostic]:
-        from kagent_render.compiler.lock.io import LockProblem, LockProblemKind, dump_lock, read_lock
-        from kagent_render.compiler.lock.model import Lock
-        from kagent_render.compiler.lock.staleness import find_causes
+    def _explain_lock(self, result: AgentResult, path: str) -> Iterator[Diagnostic]:
+        assert result.agent is not None, "an agent with a revision was compiled"
+        difference = result.agent.explain(self._output.read(path, MAX_LOCK_BYTES), self._project_path(path))
+        if difference.blocking:
+            self.blocked[result.owner] = list(difference.blocking)
+        yield from difference.errors
+        if difference.is_equivalent:
+            yield from self._check_manifests(result)
+        for cause in difference.causes:
+            yield self._report_cause(cause, result.owner)
 
-        existing = read_lock(self._output.read(path, MAX_LOCK_BYTES), self._project_path(path))
-        old = existing.lock if isinstance(existing, LockProblem) else existing
-        new, compiled = agent.build_lock and agent.build_lock(), agent.outcome.compiled
-        assert isinstance(new, Lock)
-        mismatches = (
-            list(_check_artifact_digests(old, new, compiled))
-            if old and isinstance(compiled, CompiledPair)
-            else []
-        )
-        if mismatches:
-            self.blocked[agent.owner] = mismatches
-        yield from mismatches
-        if isinstance(existing, LockProblem):
-            diagnostic = existing.diagnostic.with_pair(agent.pair)
-            if existing.kind is LockProblemKind.NEWER_SCHEMA:
-                self.blocked[agent.owner] = [*mismatches, diagnostic]
-            yield diagnostic
-        elif (
-            existing.schema.version == new.schema.version
-            and dump_lock(dataclasses.replace(existing, schema=new.schema)).encode() == agent.files[LOCK]
-        ):
-            # A newer, compatible release wrote the lock and only added fields.
-            yield from self._check_manifests(agent)
-        elif not mismatches:
-            yield from (self._report_cause(cause, agent.owner) for cause in find_causes(existing, new))
-
-    def _explain_platform_lock(self, agent: AgentResult, path: str) -> Iterator[Diagnostic]:
-        from kagent_render.compiler.agentplugin.lock import AgentLock, find_agent_causes, read_agent_lock
-        from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
-
-        text = self._output.read(path, MAX_LOCK_BYTES)
-        existing = read_agent_lock(text, self._project_path(path))
-        if isinstance(existing, LockProblem):
-            if existing.kind is LockProblemKind.NEWER_SCHEMA:
-                self.blocked[agent.owner] = [existing.diagnostic]
-            yield existing.diagnostic
-            return
-        new = agent.build_lock and agent.build_lock()
-        assert isinstance(new, AgentLock)
-        for cause in find_agent_causes(existing, new):
-            # A deleted AgentPlugin has no manifest, so point at its entry in the lock.
-            line = text.count(b"\n", 0, text.find(f"\n  - name: {cause.name}\n".encode()) + 1) + 1
-            yield self._report_cause(cause, agent.owner, line)
-
-    def _report_cause(self, cause: StaleCause, owner: Owner, line: int = 1) -> Diagnostic:
-        """Report a stale lock at the manifest that changed or, if there is none, at `line` of the lock."""
+    def _report_cause(self, cause: StaleCause, owner: Owner) -> Diagnostic:
+        """Report a stale lock at the manifest that changed or, if there is none, in the lock."""
         message = f"the lock of {self._describe(owner)} is stale: {cause.message}"
         document = self._find_document(cause, owner.namespace)
         if document is None:
-            return self._report(lock_path(owner), Reason.LOCK_STALE, message, owner, line)
+            return self._report(lock_path(owner), Reason.LOCK_STALE, message, owner, cause.line)
         if not isinstance(owner, PairRef):
             hint = self._image_hint if cause.field == ("spec", "image") else RENDER_HINT
             # Hide the source line: a changed variable or config value may be a credential.
@@ -301,27 +257,3 @@ def _find_owner(path: str) -> Owner | None:
     """Return the agent that an output file belongs to, or None for a shared file."""
     info = classify_path(path)
     return info.owner if info else None
-
-
-def _check_artifact_digests(old: Lock, new: Lock, compiled: CompiledPair) -> Iterator[Diagnostic]:
-    """Report artifacts whose digest differs from the old lock's, although their source is unchanged."""
-    from kagent_render.compiler.lock.staleness import changed_artifacts
-
-    for change in changed_artifacts(old, new):
-        from kagent_render.pipeline.fetch import digest_mismatch_error  # slow to import and rarely needed
-
-        artifact = change.artifact
-        template, field, source = next(
-            (node.template, field, source)
-            for node in compiled.nodes
-            for field, source in artifact_fields(node.template)
-            if source_identity(source) == artifact.source
-        )
-        if source.is_in_tree:  # Its files are meant to be edited, which only makes the lock stale.
-            continue
-        pins = compiled.resolved[template.key].artifacts
-        origins = {pin.tree_digest: pin.location for identity, pin in pins if identity == artifact.source}
-        origin = origins.get(artifact.tree_digest, "")
-        failure = digest_mismatch_error(source, change.expected, change.actual, origin, change.skill)
-        diagnostic = template.document.diagnostic(failure.reason, field, failure.message, hint=failure.hint)
-        yield diagnostic.with_pair(compiled.pair)

@@ -23,7 +23,6 @@ from kagent_render.compiler.output.layout import (
     parent_directories,
 )
 from kagent_render.compiler.output.plan import OutputPlan
-from kagent_render.compiler.prepare import Preparation
 from kagent_render.compiler.skills import artifact_fields
 from kagent_render.compiler.usage import collect_templates, find_declared_owners
 from kagent_render.manifests.config import RenderConfig
@@ -32,6 +31,7 @@ from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.paths import CONFIG_API_VERSION, LOCK, object_name
 from kagent_render.manifests.source_identity import format_source, source_key
 from kagent_render.pipeline.plan import find_rendered_owners
+from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.roots import Root, open_commit, open_output
 from kagent_render.pipeline.sync import OutputDiff, find_locks
 from kagent_render.sources.builds.overlays import Kustomizations
@@ -85,7 +85,7 @@ def escalate_for_missing_plugins(root: Root, config: RenderConfig, sources: Sour
 def _locked_plugins(output: OutputReader) -> Iterator[str]:
     for owner, path in find_locks(output):
         if isinstance(owner, PlatformAgentRef):
-            from kagent_render.compiler.agentplugin.lock import AgentLock, read_agent_lock  # slow to import
+            from kagent_render.agentplugin.lock import AgentLock, read_agent_lock  # slow to import
 
             result = read_agent_lock(output.read(path, MAX_READ_BYTES), path)
             lock = result if isinstance(result, AgentLock) else result.lock

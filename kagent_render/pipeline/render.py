@@ -7,7 +7,8 @@ import os
 from collections.abc import Callable, Sequence
 
 from kagent_render.common.diagnostics.model import Severity, deduplicate, escalate_warnings
-from kagent_render.pipeline.check import compare_again, compile_root, plan_and_compare
+from kagent_render.pipeline.check import compare_again, plan_and_compare
+from kagent_render.pipeline.compile import compile_root
 from kagent_render.pipeline.disk import DiskOutput, TrackedOutput, lock_output
 from kagent_render.pipeline.guards import (
     check_store_index,

@@ -20,10 +20,10 @@ if TYPE_CHECKING:
 
     from kagent_render.compiler.output.layout import Owner
     from kagent_render.compiler.output.plan import OutputPlan
-    from kagent_render.compiler.prepare import Preparation
     from kagent_render.manifests.config import RenderConfig
     from kagent_render.pipeline.agent_tests import AgentTests
     from kagent_render.pipeline.drift import Drift
+    from kagent_render.pipeline.preparation import Preparation
     from kagent_render.pipeline.roots import Root
     from kagent_render.pipeline.status import AgentResult
 

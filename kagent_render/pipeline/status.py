@@ -11,12 +11,13 @@ from kagent_render.common.diagnostics.reasons import SUCCESS_REASONS, Condition,
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from kagent_render.compiler.agentplugin.lock import AgentLock
-    from kagent_render.compiler.agentplugin.model import AgentOutcome
+    from kagent_render.agentplugin.lock import AgentLock
+    from kagent_render.agentplugin.model import AgentOutcome
+    from kagent_render.compiler.agent import Agent
+    from kagent_render.compiler.controller.v0.model import V0Agent
     from kagent_render.compiler.lock.model import Lock
     from kagent_render.compiler.output.layout import Owner
     from kagent_render.compiler.prepare import PairOutcome
-    from kagent_render.compiler.v0.model import V0Agent
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +42,7 @@ class AgentResult:
         diagnostics: The problems that determine its status conditions.
         revision: The revision digest, or None if it could not be rendered.
         files: The files in its output directory, keyed by relative path.
-        build_lock: Builds the agent's lock. This is slow, so it is called only to explain a change.
+        agent: Builds the agent's lock, and explains how it differs from another. Set if there is a revision.
     """
 
     owner: Owner
@@ -49,13 +50,18 @@ class AgentResult:
     diagnostics: tuple[Diagnostic, ...]
     revision: str | None = None
     files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
-    build_lock: Callable[[], Lock | AgentLock] | None = None
+    agent: Agent[Lock | AgentLock] | None = field(default=None, repr=False)
 
     @property
     def pair(self) -> PairRef:
         """The agent's namespace, Harness and template name. Do not use it for a kube-agents PlatformAgent."""
         assert isinstance(self.owner, PairRef)
         return self.owner
+
+    @property
+    def build_lock(self) -> Callable[[], Lock | AgentLock] | None:
+        """A function that builds the agent's lock, which is slow, or None if there is no revision."""
+        return self.agent.build_lock if self.agent else None
 
     @property
     def conditions(self) -> tuple[StatusCondition, ...]:

@@ -21,13 +21,11 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import Reader, ReadError, Subdirectory
 from kagent_render.common.net import SizeLimits
 from kagent_render.compiler.lock.model import Lock, LockedSkill
-from kagent_render.compiler.prepare import Preparation
-from kagent_render.compiler.preview import map_templates
 from kagent_render.compiler.skills import artifact_fields
 from kagent_render.compiler.usage import collect_templates
 from kagent_render.manifests import v0
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, GitSource, Skill
-from kagent_render.manifests.index import ObjectIndex
+from kagent_render.manifests.index import ObjectIndex, map_templates
 from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError
 from kagent_render.manifests.packages.package import (
     LockedContent,
@@ -39,6 +37,7 @@ from kagent_render.manifests.packages.package import (
 from kagent_render.manifests.packages.plugin import MANIFEST_FILE, select_plugin_files, skill_directory
 from kagent_render.manifests.packages.skill import SKILL_FILE, validate_skill
 from kagent_render.manifests.source_identity import parse_safe_identity
+from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.roots import Root
 from kagent_render.sources.files.checkout import is_within
 from kagent_render.sources.files.readers import WorkTree

@@ -10,7 +10,7 @@ from threading import Thread
 import pytest
 
 from tests.action.github import Api, GitHub, Job
-from tests.cli.test_gate_options import copy_example
+from tests.review.cli.gated import copy_example
 from tests.support import find_program
 
 

@@ -18,8 +18,8 @@ from typing import Any
 
 import yaml
 
-from tests.cli.test_gate_options import add_tool, commit
-from tests.sources.git_repositories import ENVIRONMENT, git
+from tests.render.sources.git_repositories import ENVIRONMENT, git
+from tests.review.cli.gated import add_tool, commit
 from tests.support import REPOSITORY
 
 Json = dict[str, Any]

@@ -12,9 +12,9 @@ import pytest
 
 from action.review import Record
 from tests.action.github import TOKEN, GitHub
-from tests.cli.team import edit
-from tests.cli.test_gate_options import commit
-from tests.sources.git_repositories import git
+from tests.render.sources.git_repositories import git
+from tests.render.team import edit
+from tests.review.cli.gated import commit
 
 pytestmark = pytest.mark.server
 

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from tests.action.github import Job
-from tests.cli.team import add_warning, edit, write_team
-from tests.cli.test_gate_options import commit
+from tests.render.sources.git_repositories import git
+from tests.render.team import add_warning, edit, write_team
+from tests.review.cli.gated import commit
 from tests.running import run
-from tests.sources.git_repositories import git
 
 pytestmark = pytest.mark.server  # `install` needs a package index
 

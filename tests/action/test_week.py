@@ -15,10 +15,10 @@ import pytest
 import yaml
 
 from tests.action.github import HOST, LABEL, TOKEN, GitHub, Job, Json
-from tests.cli.team import edit
-from tests.cli.test_gate_options import commit
 from tests.docs.markdown import code_blocks, read_page
-from tests.sources.git_repositories import git
+from tests.render.sources.git_repositories import git
+from tests.render.team import edit
+from tests.review.cli.gated import commit
 from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.server

@@ -16,8 +16,8 @@ from kagent_apply.client import _CHANNEL_OPTIONS
 from kagent_apply.loop import run_on_loop
 from kagent_runtime.engine import EchoEngine, Turn
 from kagent_runtime.protocol import reply_text
-from tests.apply.cli.test_connection_errors import closed_port
-from tests.apply.cli.test_operators import Service, serving
+from tests.apply.cli.closed_port import closed_port
+from tests.apply.cli.service import Service, serving
 from tests.apply.revisions.harness import NAMESPACE
 
 pytestmark = pytest.mark.process

@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.compiler.targets.boundary import RUNTIME_PROGRAM
+from kagent_render.compiler.boundary import RUNTIME_PROGRAM
 from tests.apply.cli.calling import call
-from tests.artifacts.oci.registry import Buildah
+from tests.render.artifacts.oci.registry import Buildah
 from tests.support import REPOSITORY
 
 _WRAPPER = """\

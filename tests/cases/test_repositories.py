@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.render.sources.git_repositories import git
 from tests.running import run, tree
-from tests.sources.git_repositories import git
 
 CASES = sorted(path.parent for path in Path(__file__).parent.glob("*/case.json"))
 PATH = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])  # includes kubectl

@@ -12,7 +12,7 @@ import pytest
 
 from tests.apply.agents.assistant import commit_assistant
 from tests.apply.cli.real_server import running
-from tests.apply.server.test_a2a import TOKENS, _write
+from tests.apply.server.a2a_agent import TOKENS, write_access_file
 from tests.docs.markdown import code_blocks, read_page
 from tests.npm import npm_install
 from tests.support import TESTS, find_program
@@ -29,7 +29,7 @@ QUESTION = "Answer `approve` or `deny`."
 def environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
     directory = tmp_path_factory.mktemp("clients")
     spec = {"tokens": [{"subject": "ann", "token": TOKENS["ann"]}]}
-    _write(directory / "tokens.yaml", kind="TokenList", spec=spec)
+    write_access_file(directory / "tokens.yaml", kind="TokenList", spec=spec)
     with (
         commit_assistant(directory),
         running(directory, "--repo=repo", "--tokens=tokens.yaml", "--secrets=secrets.yaml") as server,

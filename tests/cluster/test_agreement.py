@@ -15,9 +15,9 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.manifests.decoding import KIND_VERSIONS
 from tests.api_server import ApiResponse, ApiServer
 from tests.cluster.definitions import shipped_crd
-from tests.manifests.generation import mutate, valid_value
-from tests.manifests.manifests import decode_value, manifest
-from tests.manifests.test_crd_agreement import hub_spec
+from tests.render.manifests.generation import mutate, valid_value
+from tests.render.manifests.hub_specs import hub_spec
+from tests.render.manifests.manifests import decode_value, manifest
 
 pytestmark = pytest.mark.server
 

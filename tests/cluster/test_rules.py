@@ -12,7 +12,7 @@ from kagent_render.manifests.decoding import KIND_VERSIONS
 from tests.api_server import ApiResponse, ApiServer
 from tests.cluster.definitions import CRDS, shipped_crd
 from tests.cluster.violations import VALID, VIOLATIONS, Violation
-from tests.manifests.manifests import decode_value, manifest
+from tests.render.manifests.manifests import decode_value, manifest
 
 pytestmark = pytest.mark.server
 

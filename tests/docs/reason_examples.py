@@ -23,14 +23,14 @@ from kagent_render.manifests.objects import read_objects
 from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.source_identity import format_origin
-from kagent_render.pipeline.plan import check_objects
-from tests.artifacts.archive.archives import ordinary_tar
-from tests.artifacts.oci.documents import Json, Library
-from tests.cli.team import edit
+from kagent_render.pipeline.agents import check_objects
 from tests.docs.markdown import Block, code_blocks, read_page, sections
+from tests.render.artifacts.archive.archives import ordinary_tar
+from tests.render.artifacts.oci.documents import Json, Library
+from tests.render.sources.git_repositories import git
+from tests.render.team import edit
 from tests.running import Run, run
 from tests.servers import Request, ScriptedServer, serving
-from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 from tests.vendored import vendor_package
 

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.compiler.agentplugin.config import MANAGED_SUBTREES, OVERLAY_SUBTREES, read_config
-from kagent_render.compiler.agentplugin.environment import RESERVED_VARIABLES
-from kagent_render.compiler.agentplugin.model import UPSTREAM
-from kagent_render.compiler.agentplugin.status import BUILT_IN_PLUGINS
+from kagent_render.agentplugin.config import MANAGED_SUBTREES, OVERLAY_SUBTREES, read_config
+from kagent_render.agentplugin.environment import RESERVED_VARIABLES
+from kagent_render.agentplugin.model import UPSTREAM
+from kagent_render.agentplugin.status import BUILT_IN_PLUGINS
 from kagent_render.compiler.output.layout import COMPONENT_FILES
 from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
 from tests.docs.console import console_commands, matches_output, run_command

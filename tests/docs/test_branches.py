@@ -10,11 +10,11 @@ import pytest
 import yaml
 
 from kagent_render.gitops.branch import SOURCE_TRAILER
-from tests.cli.branches import isolate_git
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
+from tests.render.gitops.branches import isolate_git
+from tests.render.sources.git_repositories import ENVIRONMENT
 from tests.running import run
-from tests.sources.git_repositories import ENVIRONMENT
 
 _PAGE = read_page("docs/guides/branches.md")
 

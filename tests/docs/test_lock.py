@@ -14,13 +14,13 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.compiler.agentplugin.lock import to_document as agent_document
+from kagent_render.agentplugin.lock import to_document as agent_document
 from kagent_render.compiler.lock.io import to_document
 from kagent_render.compiler.lock.model import LockedAgent, LockedPin
-from tests.compiler.agentplugin.locks import full_lock as full_agent_lock
-from tests.compiler.lock.locks import full_lock
 from tests.docs.embedded import embedded
 from tests.docs.markdown import code_blocks, read_page, sections
+from tests.render.agentplugin.locks import full_lock as full_agent_lock
+from tests.render.compiler.lock.locks import full_lock
 from tests.running import EXAMPLE, JUNE_EXAMPLE
 from tests.support import REPOSITORY, skip_or_fail
 

@@ -10,8 +10,8 @@ import pytest
 import yaml
 
 from tests.docs.markdown import code_blocks, read_page
+from tests.render.sources.git_repositories import git
 from tests.running import Run, run
-from tests.sources.git_repositories import git
 from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/locks.md")

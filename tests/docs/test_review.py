@@ -13,8 +13,8 @@ import yaml
 
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
-from tests.inputs.repository import Repository
-from tests.sources.git_repositories import git
+from tests.render.sources.git_repositories import git
+from tests.review.inventory.repository import Repository
 from tests.support import REPOSITORY, find_program
 
 _PAGE = read_page("docs/guides/reviewing.md")

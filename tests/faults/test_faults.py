@@ -9,20 +9,9 @@ from typing import Any
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from tests.faults import agentplugin, agenttemplate, attachment, compatibility, content, documents, harness
+from tests.faults.cases import CASES
 from tests.faults.repository import EXTRA, Edit, Fault, bindings, template
 from tests.running import Run, run, tree
-
-SECTIONS = {
-    "Harness": harness.CASES,
-    "AgentTemplate": agenttemplate.CASES,
-    "attachment": attachment.CASES,
-    "compatibility": compatibility.CASES,
-    "content": content.CASES,
-    "documents": documents.CASES,
-    "kube-agents": agentplugin.CASES,
-}
-CASES = {f"{section}: {name}": fault for section, cases in SECTIONS.items() for name, fault in cases.items()}
 
 STAGES = ("Accepted", "ResolvedRefs", "Compatible", "Prepared")
 SUCCESS = ("Accepted", "Resolved", "Compatible", "Prepared")

@@ -10,8 +10,8 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.common.console import use_color
+from tests.faults.cases import CASES
 from tests.faults.repository import COORDINATOR, HARNESS, Edit, Fault, manifest
-from tests.faults.test_faults import CASES
 from tests.running import Run, run
 
 SAMPLES = [

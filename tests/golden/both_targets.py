@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from kagent_render.common.formats.yaml_reader import read_yaml
-from tests.golden.test_golden import REPOSITORIES, set_target
+from tests.golden.rendering import REPOSITORIES, set_target
 from tests.running import JUNE_EXAMPLE, tree
 
 GOLDEN = Path(__file__).parent / "targets"

@@ -16,7 +16,7 @@ from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, CapabilityRecord
 from kagent_render.compiler.capabilities.loader import load_catalog, read_record
 from kagent_render.pipeline import check as preparing
-from tests.golden.test_golden import REPOSITORIES
+from tests.golden.rendering import REPOSITORIES
 from tests.running import run
 
 _CATALOG = files("kagent_render.compiler.capabilities") / "catalog"

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from tests.golden.test_golden import CASES, WITH_ERRORS, render_copy
+from tests.golden.rendering import CASES, WITH_ERRORS, render_copy
 
 
 @pytest.mark.parametrize(("name", "target"), [case for case in CASES if case[0] in WITH_ERRORS[case[1]]])

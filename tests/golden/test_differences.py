@@ -19,7 +19,7 @@ from tests.golden.differences import (
     strip_target_fields,
     value_at,
 )
-from tests.golden.test_golden import NEW, OLD, REPOSITORIES, set_target
+from tests.golden.rendering import NEW, OLD, REPOSITORIES, set_target
 from tests.running import run, tree
 
 Outputs = tuple[Path, Path]

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.compiler.agentplugin.configmap import config_map_data
+from kagent_render.agentplugin.configmap import config_map_data
 from kagent_render.manifests.decoding import decode_documents
-from tests.compiler.agentplugin.kustomized import by_identity
 from tests.golden import both_targets
-from tests.golden.test_golden import NEW, OLD
+from tests.golden.rendering import NEW, OLD
+from tests.render.agentplugin.kustomized import by_identity
 from tests.running import run, tree
 from tests.sample_manifests import documents
 from tests.support import REPOSITORY, find_program

@@ -16,7 +16,7 @@ from tests.golden.both_targets import (
     directory,
     record,
 )
-from tests.golden.test_golden import NEW, OLD
+from tests.golden.rendering import NEW, OLD
 from tests.running import run, tree
 from tests.support import find_program
 

@@ -14,9 +14,9 @@ from typing import Any
 
 import yaml
 
-from tests.inputs.repository import AGENTS, OLD_AGENTS, OVERLAY, config, overlay, patch
-from tests.migrate.samples import agent, tool
-from tests.review.pull_requests import GRANT
+from tests.render.migrate.samples import agent, tool
+from tests.review.diff.pull_requests import GRANT
+from tests.review.inventory.repository import AGENTS, OLD_AGENTS, OVERLAY, config, overlay, patch
 from tests.support import find_program
 
 _VALUES = "chart/values.yaml"

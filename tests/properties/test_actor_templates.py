@@ -12,10 +12,10 @@ import yaml
 from hypothesis import given, settings
 
 from kagent_render.compiler.targets.committed import read_template
-from tests.compiler.targets.substrate_rules import check_limits
 from tests.oracle_crd import CrdOracle
 from tests.properties import manifests as make
 from tests.properties.repositories import JUNE_CONFIG, one_file_each, render, repositories, write
+from tests.render.compiler.targets.substrate_rules import check_limits
 from tests.running import JUNE_EXAMPLE, RENDERED_TEMPLATES_DIR, copy_example
 
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ import yaml
 
 from tests.properties import manifests as make
 from tests.properties.repositories import check, pair_of, render, to_yaml
+from tests.render.sources.git_repositories import ENVIRONMENT, git, stage_files
 from tests.running import copy_example, tree
-from tests.sources.git_repositories import ENVIRONMENT, git, stage_files
 from tests.support import find_program
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ import pytest
 from tests.properties import manifests as make
 from tests.properties.everything import objects
 from tests.properties.repositories import check, one_file_each, render, to_yaml, write
+from tests.render.sources.git_repositories import git, stage_files
 from tests.running import tree
-from tests.sources.git_repositories import git, stage_files
 
 if TYPE_CHECKING:
     from pathlib import Path

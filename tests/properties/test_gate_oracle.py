@@ -19,10 +19,10 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.inputs.charts import application, helm
-from tests.inputs.repository import Repository, config
-from tests.inputs.test_dependencies import PROJECTS, data, external_secret, resource, workload
-from tests.sources.git_repositories import git
+from tests.render.sources.git_repositories import git
+from tests.review.inventory.charts import application, helm
+from tests.review.inventory.dependencies import PROJECTS, data, external_secret, resource, workload
+from tests.review.inventory.repository import Repository, config
 from tests.support import find_program, repeats
 
 pytestmark = pytest.mark.oracle

@@ -18,16 +18,16 @@ from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.compiler.output.layout import FileRole, classify_path
 from kagent_render.compiler.output.plan import HEADER
-from tests.compiler.output.outputs import find_inconsistencies
 from tests.properties import manifests as make
 from tests.properties.edits import EDITS, EXPLICIT_CONFIG
-from tests.properties.repositories import check, one_file_each, pair_of, render, repositories, to_yaml, write
+from tests.properties.repositories import check, one_file_each, pair_of, render, repositories, write
+from tests.render.compiler.output.outputs import find_inconsistencies
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from tests.properties.manifests import Manifest
-
+from tests.properties.shuffling import shuffle_into_files
 
 few_examples = settings(max_examples=6, derandomize=True, deadline=None, database=None)
 two_examples = settings(few_examples, max_examples=2)
@@ -98,16 +98,6 @@ def test_output_does_not_depend_on_file_names_or_order(manifests: list[Manifest]
     with rendered(manifests) as (root, output):
         write(root, shuffle_into_files(manifests, random.Random(seed)))
         assert render(root, "--exit-code") == output
-
-
-def shuffle_into_files(manifests: list[Manifest], rng: random.Random) -> dict[str, bytes]:
-    """Distribute the manifests randomly over up to six files."""
-    mixed = rng.sample(manifests, len(manifests))
-    files: dict[str, list[Manifest]] = {}
-    for manifest in mixed:
-        name = f"{rng.choice('az')}{rng.randrange(3)}/ä ö.yaml"
-        files.setdefault(name, []).append(manifest)
-    return {name: to_yaml(contents) for name, contents in files.items()}
 
 
 @pytest.mark.parametrize("edit", EDITS.values(), ids=EDITS)

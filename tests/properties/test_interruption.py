@@ -15,18 +15,18 @@ from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.pipeline import disk
 from kagent_render.pipeline.sync import OutputDiff, compare_output
-from tests.compiler.output.outputs import find_inconsistencies
 from tests.properties import manifests as make
 from tests.properties.repositories import check, one_file_each, render, write
-from tests.running import run, tree
-from tests.sources.git_repositories import git, stage_files
+from tests.render.compiler.output.outputs import find_inconsistencies
+from tests.render.sources.git_repositories import git, stage_files
+from tests.running import tree
 from tests.support import REPOSITORY
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from tests.properties.manifests import Manifest
-
+from tests.properties.crashes import render_with_crash
 
 pytestmark = pytest.mark.process
 
@@ -70,46 +70,6 @@ def assert_locks_consistent(root: Path) -> None:
         assert isinstance(read_lock(found[path], path), Lock), path
 
 
-class CrashError(Exception):
-    """Simulates a crash of the process."""
-
-
-class CrashingOutput(disk.DiskOutput):
-    """An output directory that crashes after `left` operations, leaving any new file half written."""
-
-    left: int
-
-    def _count(self) -> None:
-        type(self).left -= 1
-        if type(self).left < 0:
-            self.die()
-
-    def die(self) -> None:
-        raise CrashError
-
-    def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
-        if type(self).left == 0:
-            super().create(path, data[: len(data) // 2])
-        self._count()
-        super().create(path, data, executable=executable)
-
-    def replace(self, source: str, target: str) -> None:
-        self._count()
-        super().replace(source, target)
-
-    def remove(self, path: str) -> None:
-        self._count()
-        super().remove(path)
-
-    def remove_directory(self, path: str) -> None:
-        self._count()
-        super().remove_directory(path)
-
-    def remove_tree(self, path: str) -> None:
-        self._count()
-        super().remove_tree(path)
-
-
 def test_render_recovers_from_a_crash_at_every_step(
     tmp_path: Path, expected: dict[str, bytes], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -127,22 +87,10 @@ def test_render_recovers_from_a_crash_at_every_step(
     assert moment > 20
 
 
-def render_with_crash(root: Path, moment: int, monkeypatch: pytest.MonkeyPatch) -> bool:
-    """Run `render` with a crash at step `moment`. Return False if it finishes before that step."""
-    with monkeypatch.context() as patch:
-        patch.setattr("kagent_render.pipeline.render.DiskOutput", CrashingOutput)
-        CrashingOutput.left = moment
-        try:
-            run("render", "--offline", cwd=root)
-        except CrashError:
-            return True
-    return False
-
-
 KILLED = """
 import os, signal, sys
 from kagent_render.pipeline import render
-from tests.properties.test_interruption import CrashingOutput
+from tests.properties.crashes import CrashingOutput
 
 CrashingOutput.left = int(sys.argv.pop(1))
 CrashingOutput.die = lambda self: os.kill(os.getpid(), signal.SIGKILL)

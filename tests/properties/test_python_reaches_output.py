@@ -18,7 +18,7 @@ from kagent_render.manifests.decoding import decode_documents
 from kagent_render.manifests.mcpserver import McpServerSpec, RemoteMCPServerSpec
 from kagent_render.manifests.modelconfig import ModelConfigSpecV1alpha2
 from kagent_render.manifests.providers import PROVIDERS
-from tests.compiler.boundaries import compile_lead, resolve, template
+from tests.render.compiler.boundaries import compile_lead, resolve, template
 from tests.sample_manifests import documents
 
 Fields = dict[str, st.SearchStrategy[Any]]

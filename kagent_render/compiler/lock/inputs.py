@@ -14,10 +14,10 @@ from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, PairRe
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import CanonicalFormError, canonical_json, json_digest
 from kagent_render.common.values import value_class
+from kagent_render.compiler.boundary import CompiledBoundary
 from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.resolve import ResolvedTemplate
 from kagent_render.compiler.targets.base import Manifest
-from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.tree.tree import AgentNode
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import Harness, ManifestObject

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from kagent_render.common.formats.json import json_digest, text_digest
+from kagent_render.compiler.boundary import CompiledBoundary
 from kagent_render.compiler.bundle import Bundle
 from kagent_render.compiler.credentials import CredentialBinding, credential_scope, egress_rules
 from kagent_render.compiler.env import EnvVar
@@ -34,7 +35,6 @@ from kagent_render.compiler.lock.model import (
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.resolve import ResolvedTemplate, UsedInput
 from kagent_render.compiler.targets.base import Manifest, TargetSetting
-from kagent_render.compiler.targets.boundary import CompiledBoundary
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.compiler.tree.tree import AgentNode
 from kagent_render.manifests.config import SNAPSHOT_LOCATION_GATE

@@ -27,12 +27,14 @@ class StaleCause:
     """One reason that a lock is stale.
 
     `kind`, `name` and `field` locate the change. They are empty if no object in the repository caused it.
+    If that object was deleted, `line` is where the old lock lists it.
     """
 
     message: str
     kind: str = ""
     name: str = ""
     field: FieldPath = ()
+    line: int = 1
 
 
 RENDERER_CHANGED: Final = StaleCause("this version of kagent-render renders the same inputs differently")

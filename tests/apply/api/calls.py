@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.compiler.targets.wire import entry, inner, number, text
+from tests.render.compiler.targets.wire import entry, inner, number, text
 
 Side = tuple[str, bytes, dict[str, Any]]
 """A message's type name, its bytes and its expected JSON form."""

@@ -10,7 +10,7 @@ from google.protobuf.message_factory import GetMessageClass
 
 from kagent_apply.api.v1alpha1 import agent_instances_pb2, checkpoints_pb2
 from tests.apply.api.calls import CHECKPOINTS, INSTANCES, Side
-from tests.compiler.targets.wire import text
+from tests.render.compiler.targets.wire import text
 
 SERVICES = {
     "AgentInstanceService": (agent_instances_pb2.DESCRIPTOR, INSTANCES),

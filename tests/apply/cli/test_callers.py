@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from tests.apply.cli.addresses import free_address
 from tests.apply.cli.real_server import (
     AGENT,
     V1_EXAMPLE,
@@ -20,7 +21,6 @@ from tests.apply.cli.real_server import (
     running,
     wait_for,
 )
-from tests.apply.cli.test_startup import free_address
 from tests.apply.server.telemetry.collector import Collector, collecting
 from tests.running import Run
 

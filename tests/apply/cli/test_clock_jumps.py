@@ -19,7 +19,7 @@ from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import Served, serve
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import AGENT, TIMEOUT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
-from tests.apply.cli.test_substrates import is_serving
+from tests.apply.cli.substrates import is_serving
 from tests.apply.e2e.client import Client
 from tests.support import skip_or_fail
 

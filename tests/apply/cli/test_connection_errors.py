@@ -13,6 +13,7 @@ import pytest
 import trustme
 
 from tests.apply.cli.calling import call
+from tests.apply.cli.closed_port import closed_port
 
 IN = ("-n", "payments", "--server")
 CREATE = ("create", "payments/h/t", "--request-id", "once")
@@ -59,14 +60,6 @@ def http_server() -> Iterator[str]:
             yield f"127.0.0.1:{listening.getsockname()[1]}"
         finally:
             listening.shutdown(socket.SHUT_RDWR)
-
-
-@contextmanager
-def closed_port() -> Iterator[str]:
-    """Reserve a port that refuses connections."""
-    with socket.socket() as bound:
-        bound.bind(("127.0.0.1", 0))
-        yield f"127.0.0.1:{bound.getsockname()[1]}"
 
 
 @contextmanager

@@ -19,7 +19,7 @@ from kagent_apply import Client, Settings, serve
 from kagent_apply.cli.views import MarkdownView
 from kagent_runtime.engine import EchoEngine, Turn
 from tests.apply.cli.calling import call
-from tests.apply.cli.test_connection_errors import closed_port
+from tests.apply.cli.closed_port import closed_port
 from tests.docs.console import run_command
 
 

@@ -12,9 +12,9 @@ import pytest
 
 from tests.apply.cli.real_server import AGENT, TIMEOUT, V1_EXAMPLE, ServerProcess, running, wait_for
 from tests.apply.revisions.harness import Upstream
-from tests.artifacts.git.backend import git_backend
-from tests.artifacts.git.packs import endless_pack
-from tests.artifacts.git.repositories import Node, git
+from tests.render.artifacts.git.backend import git_backend
+from tests.render.artifacts.git.packs import endless_pack
+from tests.render.artifacts.git.repositories import Node, git
 from tests.running import tree
 from tests.servers import Answer, Request, ScriptedServer, drip, serving
 

@@ -14,7 +14,7 @@ from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import Served, serve
 from tests.apply.cli.real_server import AGENT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
-from tests.apply.cli.test_substrates import is_serving
+from tests.apply.cli.substrates import is_serving
 
 pytestmark = pytest.mark.process
 

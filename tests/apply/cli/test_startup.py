@@ -14,6 +14,7 @@ import pytest
 import trustme
 from syrupy.assertion import SnapshotAssertion
 
+from tests.apply.cli.addresses import free_address
 from tests.apply.cli.real_server import (
     AGENT,
     TIMEOUT,
@@ -25,7 +26,6 @@ from tests.apply.cli.real_server import (
     startup_error,
     wait_for,
 )
-from tests.ports import free_port
 from tests.postgresql import PostgreSQL
 from tests.support import find_program
 
@@ -127,10 +127,6 @@ def test_sqlite_store_allows_one_process(tmp_path: Path, repository: Path) -> No
         assert first.address
         error = startup_error(*args)
         assert "another process" in error
-
-
-def free_address() -> str:
-    return f"127.0.0.1:{free_port()}"
 
 
 UNREAD = [

@@ -16,7 +16,7 @@ from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import V1_EXAMPLE, commit
-from tests.apply.cli.test_substrates import certificates
+from tests.apply.cli.substrates import certificates
 from tests.apply.controller.cluster import Cluster, objects
 from tests.apply.revisions.harness import NAMESPACE, edition
 from tests.running import Run, run, tree

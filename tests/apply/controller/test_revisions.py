@@ -22,7 +22,7 @@ from kagent_render.sources.git.local import LocalRepository
 from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replica, objects
 from tests.apply.revisions.forging import sealed
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream, agent, edited, edition, revision
-from tests.compiler.lock.locks import to_version_1
+from tests.render.compiler.lock.locks import to_version_1
 from tests.running import run, tree
 from tests.support import REPOSITORY
 

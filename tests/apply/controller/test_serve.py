@@ -12,10 +12,10 @@ import pytest
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.real_server import AGENT, commit, running, startup_error, wait_for
-from tests.apply.cli.test_substrates import certificates, is_serving, run_lifecycle
+from tests.apply.cli.substrates import certificates, is_serving, run_lifecycle
 from tests.apply.controller.cluster import Cluster, objects, template_names
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
-from tests.artifacts.git.backend import git_backend
+from tests.render.artifacts.git.backend import git_backend
 from tests.servers import serving
 from tests.support import REPOSITORY, find_program
 

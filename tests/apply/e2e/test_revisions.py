@@ -10,7 +10,7 @@ from tests.apply.e2e.agents import BOUNDARIES, without
 from tests.apply.e2e.client import Client, actors_of, state, until
 from tests.apply.e2e.conftest import Deployment
 from tests.apply.revisions.harness import edition, revision
-from tests.artifacts.git.repositories import Node
+from tests.render.artifacts.git.repositories import Node
 
 pytestmark = pytest.mark.process
 

@@ -14,8 +14,8 @@ import pytest
 from kagent_apply import RequestError
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.workers import serve_router
+from tests.apply.checkpoints.deployment import Deployment, forking
 from tests.apply.checkpoints.harness import MEMBERS, history, start
-from tests.apply.checkpoints.test_kills import Deployment, forking
 from tests.apply.e2e import agents
 from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file

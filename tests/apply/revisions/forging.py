@@ -15,7 +15,7 @@ from kagent_render.compiler.lock.model import Lock
 from kagent_render.compiler.targets.base import identity_hash
 from kagent_render.compiler.targets.registry import get_substrate_target
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Edit, directory, lock_of, read
-from tests.compiler.lock.locks import seal_lock
+from tests.render.compiler.lock.locks import seal_lock
 
 
 def sealed(name: str, change: Callable[[Lock], Lock]) -> Edit:

@@ -18,7 +18,7 @@ from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.sources.git.local import LocalRepository
 from kagent_render.sources.git.objects import Repository
-from tests.artifacts.git.repositories import Files, Node, git
+from tests.render.artifacts.git.repositories import Files, Node, git
 from tests.running import run, tree
 from tests.support import REPOSITORY
 

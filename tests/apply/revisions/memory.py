@@ -15,7 +15,7 @@ from kagent_render.sources.git.objects import (
     compute_object_id,
     parse_commit,
 )
-from tests.artifacts.git.repositories import Files, Node
+from tests.render.artifacts.git.repositories import Files, Node
 
 _MODES = {"file": b"100644", "program": b"100755", "link": b"120000", "submodule": b"160000"}
 

@@ -12,7 +12,7 @@ import pytest
 from kagent_apply.revisions.index import open_repository
 from kagent_render.sources.git.local import LocalRepository
 from tests.apply.revisions.harness import PAIRS, IndexHarness, Upstream, directory, edition, local, lock_of
-from tests.artifacts.git.repositories import git
+from tests.render.artifacts.git.repositories import git
 
 pytestmark = pytest.mark.process
 

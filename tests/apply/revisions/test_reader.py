@@ -32,7 +32,7 @@ from tests.apply.revisions.harness import (
     read,
 )
 from tests.apply.revisions.memory import MemoryRepository
-from tests.artifacts.git.repositories import Node, link, submodule
+from tests.render.artifacts.git.repositories import Node, link, submodule
 
 ALL = frozenset(PAIRS)
 ONE = frozenset({"researcher"})

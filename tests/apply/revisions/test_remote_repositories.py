@@ -12,10 +12,10 @@ from kagent_apply.revisions.index import open_repository
 from kagent_render.common.net import FetchContext, SizeLimits
 from kagent_render.sources.git.remote import RemoteRepository
 from tests.apply.revisions.harness import PAIRS, IndexHarness, Upstream, edition, lock_of
-from tests.artifacts.git.backend import git_backend
-from tests.artifacts.git.conftest import no_settings
-from tests.artifacts.git.fetching import TIMEOUTS
-from tests.artifacts.git.test_access import answering, fake_ssh, helper
+from tests.render.artifacts.git.backend import git_backend
+from tests.render.artifacts.git.conftest import no_settings
+from tests.render.artifacts.git.fetching import TIMEOUTS
+from tests.render.artifacts.git.helpers import answering, fake_ssh, helper
 from tests.servers import ScriptedServer, serving
 
 pytestmark = pytest.mark.server

@@ -28,7 +28,7 @@ from kagent_render.manifests.source_identity import source_identity
 from kagent_render.sources.git.local import LocalRepository
 from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import Substrate, Upstream, agent, edition, read
-from tests.inputs.repository import Repository
+from tests.review.inventory.repository import Repository
 from tests.running import tree
 
 

@@ -18,8 +18,8 @@ from kagent_apply import Client, Settings, serve
 from kagent_apply.loop import run_on_loop
 from kagent_runtime.protocol import reply_text
 from tests.apply.cli.real_server import V1_EXAMPLE, commit
+from tests.apply.server.a2a_agent import NAMESPACE, Agent, write_access_file
 from tests.apply.server.a2a_calls import BINDINGS, Caller, card_path, message
-from tests.apply.server.test_a2a import NAMESPACE, Agent, _write
 
 pytestmark = [pytest.mark.process, pytest.mark.parametrize("binding", BINDINGS)]
 
@@ -37,8 +37,8 @@ def agent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Agent]:
         echo=True,
         state=directory / "state",
         listen="127.0.0.1:0",
-        tokens=_write(directory / "tokens.yaml", kind="TokenList", spec={"tokens": tokens}),
-        policy=_write(directory / "policy.yaml", kind="AccessPolicy", spec={"rules": rules}),
+        tokens=write_access_file(directory / "tokens.yaml", kind="TokenList", spec={"tokens": tokens}),
+        policy=write_access_file(directory / "policy.yaml", kind="AccessPolicy", spec={"rules": rules}),
         audit=directory / "audit",
     )
     (directory / "token").write_text("ann" * 16)

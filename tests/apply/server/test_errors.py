@@ -15,7 +15,7 @@ from kagent_apply.server.errors import instance_not_found
 from kagent_apply.server.listener import INSTANCES
 from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, share, succeed, uuid
 from tests.apply.server.serving import CALLS, Client
-from tests.compiler.targets.wire import entry, number, text
+from tests.render.compiler.targets.wire import entry, number, text
 
 CREATE: dict[str, Any] = {
     "namespace": "payments",

@@ -13,8 +13,8 @@ import pytest
 from kagent_apply import Settings, serve
 from kagent_runtime.protocol import AFTER_HEADER, NUMBER_KEY, SENDER_KEY
 from tests.apply.agents.assistant import commit_assistant
+from tests.apply.server.a2a_agent import RULES, TOKENS, write_access_file
 from tests.apply.server.a2a_calls import BINDINGS, HTTP, Caller, error_reason, message
-from tests.apply.server.test_a2a import RULES, TOKENS, _write
 
 pytestmark = pytest.mark.process
 
@@ -28,8 +28,8 @@ def ann(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Caller]:
         state=directory / "state",
         listen="127.0.0.1:0",
         secrets=directory / "secrets.yaml",
-        tokens=_write(directory / "tokens.yaml", kind="TokenList", spec={"tokens": tokens}),
-        policy=_write(directory / "policy.yaml", kind="AccessPolicy", spec={"rules": RULES}),
+        tokens=write_access_file(directory / "tokens.yaml", kind="TokenList", spec={"tokens": tokens}),
+        policy=write_access_file(directory / "policy.yaml", kind="AccessPolicy", spec={"rules": RULES}),
     )
     with commit_assistant(directory), serve(settings) as server:
         yield Caller(server, "JSONRPC", "agent-team/assistant", {"authorization": f"Bearer {TOKENS['ann']}"})

@@ -13,32 +13,9 @@ from sqlalchemy import text
 
 from kagent_apply.store.sql import check_store, open_store
 from kagent_apply.store.tasks import NewTask, Status, TaskStore
+from tests.apply.store.backups import back_up, restore
 from tests.apply.store.builders import LEASE, insert_ready, new_id
-from tests.apply.store.test_migrations import connected
-from tests.postgresql import run_client
-
-
-def back_up(url: str, file: Path) -> None:
-    file.unlink(missing_ok=True)
-    if url.startswith("sqlite"):
-        with (
-            closing(sqlite3.connect(url.removeprefix("sqlite:///"))) as live,
-            closing(sqlite3.connect(file)) as copy,
-        ):
-            live.backup(copy)
-    else:
-        run_client("pg_dump", "--format=custom", "--file", file, url)
-
-
-def restore(url: str, file: Path) -> None:
-    if url.startswith("sqlite"):
-        with (
-            closing(sqlite3.connect(url.removeprefix("sqlite:///"))) as live,
-            closing(sqlite3.connect(file)) as copy,
-        ):
-            copy.backup(live)
-    else:
-        run_client("pg_restore", "--clean", "--single-transaction", "--dbname", url, file)
+from tests.apply.store.connections import connected
 
 
 def open_task(url: str) -> None:

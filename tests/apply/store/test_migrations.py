@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import hashlib
 import sqlite3
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +15,7 @@ from alembic import command
 from alembic.autogenerate import compare_metadata
 from alembic.config import Config
 from alembic.runtime.migration import MigrationContext
-from sqlalchemy import Connection, create_engine, inspect, text
+from sqlalchemy import Connection, inspect, text
 from sqlalchemy.types import TypeEngine
 
 from kagent_apply.model.requests import Page
@@ -27,15 +26,8 @@ from kagent_apply.store.sql import check_store, open_store
 from kagent_runtime.protocol import reply_text
 from tests.apply.conversations.harness import Harness, message, outcome, with_harness
 from tests.apply.store.builders import AGENT, insert_creating, name
+from tests.apply.store.connections import connected
 from tests.postgresql import PostgreSQL
-
-
-@contextmanager
-def connected(url: str) -> Iterator[Connection]:
-    engine = create_engine(url.replace("postgresql://", "postgresql+psycopg://"))
-    with engine.begin() as connection:
-        yield connection
-    engine.dispose()
 
 
 def test_migrations_match_table_definitions(url: str) -> None:

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from kagent_render.compiler.adapters.base import runtime_name
-from kagent_render.compiler.targets.boundary import compile_boundary
-from tests.compiler.boundaries import POLICY, bundle, record, template
+from kagent_render.compiler.boundary import compile_boundary
+from tests.render.compiler.boundaries import POLICY, bundle, record, template
 from tests.runtimes.adk.environment import run_script
 
 pytestmark = pytest.mark.server

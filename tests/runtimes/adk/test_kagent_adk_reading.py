@@ -10,7 +10,7 @@ import pytest
 
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.providers import PROVIDERS
-from tests.compiler.boundaries import skill
+from tests.render.compiler.boundaries import skill
 from tests.runtimes.adk.environment import run_script
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.python_manifests import agent, manifest, mcp, render, template

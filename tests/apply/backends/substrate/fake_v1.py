@@ -12,7 +12,7 @@ from google.protobuf.message import Message
 from kagent_apply.backends.channels import StatusError
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from tests.apply.backends.substrate.fake_control import CALLER, FakeControl
-from tests.compiler.targets.substrate_rules import check_limits
+from tests.render.compiler.targets.substrate_rules import check_limits
 
 Key = tuple[str, str]
 Resource = TypeVar("Resource", bound=Message)

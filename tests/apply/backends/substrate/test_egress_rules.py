@@ -13,7 +13,7 @@ from kagent_apply.backends.substrate.v1 import rule_set
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from tests.apply.backends.substrate.harness import KEY, RULES, DriverHarness, member, v1
-from tests.compiler.targets.wire import number
+from tests.render.compiler.targets.wire import number
 
 __all__ = ["v1"]
 

@@ -28,7 +28,7 @@ from tests.apply.backends.substrate.harness import (
     v1,
 )
 from tests.apply.backends.substrate.serving import serve
-from tests.compiler.targets.wire import inner, number, text
+from tests.render.compiler.targets.wire import inner, number, text
 
 __all__ = ["v1"]
 

@@ -1,0 +1,289 @@
+"""Check a compiled PlatformAgent's plugins: their `targetProfile`, mounts, config size and images."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Final
+
+from kagent_render.agentplugin.config import CONFIG_FIELD, MAX_CONFIG_BYTES
+from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION, config_map_data
+from kagent_render.agentplugin.environment import check_environment
+from kagent_render.agentplugin.model import (
+    PLATFORM_PROFILE,
+    UPSTREAM,
+    CompiledAgent,
+    HermesManifest,
+    PluginImage,
+    PluginVolume,
+    PullFailure,
+    is_cluster_profile,
+)
+from kagent_render.agentplugin.status import BUILT_IN_PLUGINS, IMAGE_FIELD, report_degraded
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.hub import AgentPlugin
+from kagent_render.manifests.source_identity import abbreviate_hashes
+
+_PROFILE_FIELD: Final = ("spec", "targetProfile")
+
+BUNDLED_PLUGINS: Final = frozenset((*BUILT_IN_PLUGINS, "agent_roster", "legacy_slash_commands"))
+"""The plugins included in the agent's own image. Other plugins may depend on them."""
+
+
+def check_agent(
+    compiled: CompiledAgent, images: Mapping[str, PluginImage | PullFailure]
+) -> Iterator[Diagnostic]:
+    """Report problems with a compiled PlatformAgent's plugins.
+
+    This covers each plugin's status, `targetProfile`, environment variables and mount path. It also checks
+    the size of the agent's ConfigMap, and the pod annotation that holds that ConfigMap's hash.
+    """
+    yield from report_degraded(compiled, images)
+    for plugin in compiled.rendered:
+        yield from _check_profile(plugin, front_door=compiled.agent.front_door)
+    yield from check_environment(compiled.agent, compiled.rendered)
+    yield from _check_mounts(compiled)
+    yield from _check_config_hash(compiled)
+    yield from _check_size(compiled)
+
+
+def check_replaced_entries(compiled: CompiledAgent) -> Iterator[Diagnostic]:
+    """Warn if the Component replaces ConfigMap entries in which the operator has settings of its own."""
+    if keys := sorted(compiled.data.keys() & config_map_data(compiled.agent, ()).keys()):
+        yield compiled.agent.document.diagnostic(
+            Reason.OPERATOR_CONFIG_REPLACED,
+            ("metadata", "name"),
+            f"the plugins' Component replaces `{'` and `'.join(keys)}` with what {UPSTREAM} would write",
+            hint="compare it with your ConfigMap before you apply it; a newer operator's settings,"
+            " such as the shell's sandbox, would be erased",
+            severity=Severity.WARNING,
+        )
+
+
+def _check_profile(plugin: AgentPlugin, *, front_door: bool) -> Iterator[Diagnostic]:
+    if plugin.profile not in ("", PLATFORM_PROFILE):  # The pod creates only these two at startup.
+        yield _report_missing_profile(plugin)
+    elif front_door and not plugin.profile:
+        yield plugin.document.diagnostic(
+            Reason.PLUGIN_NOT_SERVED,
+            _PROFILE_FIELD,
+            "chats will not use this plugin: it has no `targetProfile`, but `platformFrontDoor`"
+            f" sends every chat to the profile `{PLATFORM_PROFILE}`",
+            hint=f"set `targetProfile: {PLATFORM_PROFILE}`",
+            severity=Severity.WARNING,
+        )
+
+
+def _report_missing_profile(plugin: AgentPlugin) -> Diagnostic:
+    if is_cluster_profile(plugin.profile):
+        return plugin.document.diagnostic(
+            Reason.PROFILE_NOT_FOUND,
+            _PROFILE_FIELD,
+            f"the plugin loads only after kube-agents onboards the cluster of profile `{plugin.profile}`",
+            hint="check that `targetProfile` matches the name of that cluster's profile",
+            severity=Severity.INFO,
+        )
+    return plugin.document.diagnostic(
+        Reason.PROFILE_NOT_FOUND,
+        _PROFILE_FIELD,
+        f"kube-agents never creates the profile `{plugin.profile}`, so the plugin would not load",
+        hint=f"use `{PLATFORM_PROFILE}` or a `cluster-*` profile, or omit `targetProfile` for the default",
+        severity=Severity.WARNING,
+    )
+
+
+def _check_mounts(compiled: CompiledAgent) -> Iterator[Diagnostic]:
+    agent = compiled.agent
+    mounts = {_normalize_path(path) for path in agent.mounts}
+    for volume in compiled.volumes:
+        conflicts = [f"volume `{volume.name}`"] if volume.name in agent.volumes else []
+        if _normalize_path(volume.mount_path) in mounts:
+            conflicts.append(f"mount path `{volume.mount_path}`")
+        if conflicts:
+            yield _report_mount_conflict(volume, " and ".join(conflicts), agent.name)
+
+
+def _report_mount_conflict(volume: PluginVolume, conflicts: str, agent: str) -> Diagnostic:
+    return volume.plugin.document.diagnostic(
+        Reason.PLUGIN_MOUNT_CONFLICT,
+        ("metadata", "name"),
+        f"PlatformAgent `{agent}` already uses this plugin's {conflicts} in `spec.deployment`",
+        hint="rename the plugin, or change the PlatformAgent's volume or mount",
+        severity=Severity.WARNING,
+    )
+
+
+def _normalize_path(path: str) -> str:
+    return posixpath.normpath(f"/{path.lstrip('/')}")
+
+
+def _check_config_hash(compiled: CompiledAgent) -> Iterator[Diagnostic]:
+    if CONFIG_HASH_ANNOTATION in compiled.agent.pod_annotations:
+        yield compiled.agent.document.diagnostic(
+            Reason.CONFIG_HASH_OVERRIDDEN,
+            ("spec", "deployment", "podAnnotations", CONFIG_HASH_ANNOTATION),
+            f"`{CONFIG_HASH_ANNOTATION}` is set manually, so configuration changes will not restart the pod",
+            hint="remove the annotation",
+            severity=Severity.WARNING,
+        )
+
+
+def _check_size(compiled: CompiledAgent) -> Iterator[Diagnostic]:
+    """Report a ConfigMap that exceeds 1 MiB. The error points at the plugin with the largest config."""
+    size = sum(len(key) + len(text.encode()) for key, text in compiled.data.items())
+    if size > MAX_CONFIG_BYTES and compiled.rendered:
+        longest = max(compiled.rendered, key=lambda plugin: len(plugin.config))
+        yield longest.document.diagnostic(
+            Reason.PLUGIN_CONFIG_INVALID,
+            CONFIG_FIELD,
+            f"the ConfigMap of PlatformAgent `{compiled.agent.name}` exceeds the Kubernetes limit of 1 MiB;"
+            " this plugin has the largest config",
+            hint="reduce the size of `spec.config`",
+        )
+
+
+def check_images(
+    compiled: CompiledAgent,
+    locked: Mapping[str, PluginImage],
+    current: Mapping[str, PluginImage | PullFailure],
+    defined: Collection[str],
+) -> Iterator[Diagnostic]:
+    """Yield warnings and notes about the tags, contents and dependencies of plugin images.
+
+    Args:
+        compiled: The agent whose rendered plugins are checked.
+        locked: The images that existing locks pin.
+        current: Fresh registry responses for pinned images, if any were requested.
+        defined: The names of the environment variables that the kube-agents operator sets.
+    """
+    plugins, variables = _plugin_names_by_profile(compiled), _defined_variables(compiled, defined)
+    for plugin in compiled.rendered:
+        image = compiled.images.get(plugin.image)
+        if image is None:
+            continue
+        if "@" not in plugin.image:
+            yield _report_tag(plugin, image, locked.get(plugin.image), current.get(plugin.image))
+        if image.manifest is None:
+            yield from _report_uninspected(plugin, image)
+        else:
+            yield from _check_contents(plugin, image.manifest, image.note)
+            yield from _check_dependencies(plugin, image.manifest, plugins[plugin.profile], variables)
+
+
+def _report_tag(
+    plugin: AgentPlugin, image: PluginImage, before: PluginImage | None, now: PluginImage | PullFailure | None
+) -> Diagnostic:
+    """Warn that a plugin's image tag now points to another digest, was deleted, or could change later."""
+    if before is not None and isinstance(now, PullFailure):
+        return _report_deleted_tag(plugin, before.digest, now)
+    if before is not None and isinstance(now, PluginImage) and before.digest != now.digest:
+        return _report_moved_tag(plugin, image, before.digest, now.digest)
+    return _image_warning(
+        plugin,
+        Reason.IMAGE_TAG_MUTABLE,
+        f"`{plugin.image}` uses a mutable tag, which may later point to a different image",
+        f"pin it as `{plugin.image}@{image.digest}`",
+    )
+
+
+def _report_moved_tag(plugin: AgentPlugin, image: PluginImage, before: str, now: str) -> Diagnostic:
+    updated = image.digest == now
+    pin_hint = f"use `{plugin.image}@{before}` to keep the old image"
+    return _image_warning(
+        plugin,
+        Reason.IMAGE_TAG_MOVED,
+        f"the tag `{plugin.image}` moved from `{abbreviate_hashes(before)}` to `{abbreviate_hashes(now)}`",
+        f"review the new image, or {pin_hint}"
+        if updated
+        else f"run `kagent-render render --update-images` to accept the new image, or {pin_hint}",
+    )
+
+
+def _report_deleted_tag(plugin: AgentPlugin, before: str, now: PullFailure) -> Diagnostic:
+    return _image_warning(
+        plugin,
+        Reason.IMAGE_TAG_MOVED,
+        f"`{plugin.image}` is locked to `{abbreviate_hashes(before)}`, but the tag was deleted: {now.cause}",
+        f"pin it as `{plugin.image}@{before}`",
+    )
+
+
+def _report_uninspected(plugin: AgentPlugin, image: PluginImage) -> Iterator[Diagnostic]:
+    if image.note:
+        yield plugin.document.diagnostic(
+            Reason.PLUGIN_IMAGE_MISMATCH,
+            IMAGE_FIELD,
+            f"the contents of `{plugin.image}` were not checked: {image.note}",
+            hint="check that the image has `plugin.yaml` and `__init__.py` at its root",
+            severity=Severity.INFO,
+        )
+
+
+def _check_contents(plugin: AgentPlugin, manifest: HermesManifest, note: str) -> Iterator[Diagnostic]:
+    """Warn if a plugin's image lacks files, or its `plugin.yaml` has a name other than the AgentPlugin's."""
+    problems = [note] if note else []
+    if manifest.name not in ("", plugin.name):
+        problems.append(f"`plugin.yaml` has the name `{manifest.name}` instead of `{plugin.name}`")
+    if problems:
+        yield _image_warning(
+            plugin,
+            Reason.PLUGIN_IMAGE_MISMATCH,
+            f"the image `{plugin.image}` of plugin `{plugin.name}` has unexpected contents: "
+            + "; ".join(problems),
+            f"put `__init__.py` and a `plugin.yaml` with `name: {plugin.name}` at the root of the image",
+        )
+
+
+def _check_dependencies(
+    plugin: AgentPlugin, manifest: HermesManifest, installed: Collection[str], variables: Collection[str]
+) -> Iterator[Diagnostic]:
+    """Warn if a plugin's `plugin.yaml` requires plugins or environment variables that the agent lacks."""
+    plugins, env = _missing(manifest.requires_plugins, installed), _missing(manifest.requires_env, variables)
+    if plugins or env:
+        yield _image_warning(
+            plugin,
+            Reason.PLUGIN_DEPENDENCY_MISSING,
+            f"`{plugin.image}` has missing dependencies: {_format_dependencies(plugins, env)}",
+            _dependency_hint(plugin, plugins, env),
+        )
+
+
+def _plugin_names_by_profile(compiled: CompiledAgent) -> dict[str, set[str]]:
+    """Return the names of the installed plugins, grouped by `targetProfile`.
+
+    The result is used to check the dependencies that a `plugin.yaml` lists in `requires_plugins`. That list
+    may use either an AgentPlugin's name or the name in its `plugin.yaml`, so both are included.
+    """
+    names: dict[str, set[str]] = {}
+    for plugin in compiled.rendered:
+        profile_names = names.setdefault(plugin.profile, set(BUNDLED_PLUGINS))
+        profile_names.add(plugin.name)
+        image = compiled.images.get(plugin.image)
+        if image is not None and image.manifest is not None:
+            profile_names.add(image.manifest.name)
+    return names
+
+
+def _defined_variables(compiled: CompiledAgent, defined: Collection[str]) -> set[str]:
+    return {*defined, *(variable.name for plugin in compiled.rendered for variable in plugin.env)}
+
+
+def _missing(required: Iterable[str], available: Collection[str]) -> list[str]:
+    return [name for name in required if name not in available]
+
+
+def _format_dependencies(plugins: list[str], env: list[str]) -> str:
+    named = [f"the plugin `{name}`" for name in plugins] + [f"the variable `{name}`" for name in env]
+    return ", ".join(named)
+
+
+def _dependency_hint(plugin: AgentPlugin, plugins: list[str], env: list[str]) -> str:
+    profile = f"with `targetProfile: {plugin.profile}`" if plugin.profile else "without `targetProfile`"
+    actions = [f"add an AgentPlugin {profile} for each plugin"] if plugins else []
+    actions += ["set each variable in `spec.env`"] if env else []
+    return " and ".join(actions)
+
+
+def _image_warning(plugin: AgentPlugin, reason: Reason, message: str, hint: str) -> Diagnostic:
+    return plugin.document.diagnostic(reason, IMAGE_FIELD, message, hint=hint, severity=Severity.WARNING)

@@ -1,0 +1,316 @@
+"""Compile PlatformAgents with their plugins.
+
+`compile_platform_agents` handles a whole project and collects diagnostics. `compile_agent` reproduces the
+kube-agents operator's result for one agent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Final, TypeVar
+
+from kagent_render.agentplugin.checks import check_agent, check_images, check_replaced_entries
+from kagent_render.agentplugin.config import check_configs, read_config
+from kagent_render.agentplugin.configmap import (
+    changed_entries,
+    config_hash,
+    operator_config,
+    operator_overlay,
+)
+from kagent_render.agentplugin.environment import (
+    check_secret_keys,
+    gateway_variables,
+    operator_defaults,
+)
+from kagent_render.agentplugin.model import (
+    DEFAULT_PROFILE,
+    PLATFORM_PROFILE,
+    AgentOutcome,
+    CompiledAgent,
+    ImageOutcome,
+    PlatformAgents,
+    PluginImage,
+    PluginVolume,
+    PullFailure,
+    ResolvedImages,
+)
+from kagent_render.agentplugin.status import (
+    admit_plugins,
+    agent_image_volumes,
+    find_orphans,
+    orphan_statuses,
+    plugin_statuses,
+    report_orphans,
+    select_plugins,
+    volume_name,
+)
+from kagent_render.common.diagnostics.model import (
+    Diagnostic,
+    ObjectRef,
+    PlatformAgentRef,
+    Severity,
+    escalate_warnings,
+)
+from kagent_render.common.formats.document import Document
+from kagent_render.common.values import group_by
+from kagent_render.manifests.hub import KUBEAGENTS_GROUP, AgentPlugin, PlatformAgent, Secret
+from kagent_render.manifests.index import ObjectIndex
+from kagent_render.manifests.objects import suggest_kind
+from kagent_render.manifests.packages.errors import ArtifactError
+
+_Outcome = TypeVar("_Outcome")
+
+_PROFILE_MOUNT_ROOT: Final = "/opt/agent-plugins"
+"""The directory under which plugins with a `targetProfile` are mounted.
+
+A profile is a separate agent configuration with its own directory in the agent's home. The pod could not
+create that directory if a plugin were mounted inside it.
+"""
+
+_DEFAULT_PULL_POLICY: Final = "IfNotPresent"
+
+
+def compile_platform_agents(
+    documents: Sequence[Document],
+    inventory: ObjectIndex,
+    kube_version: str | None,
+    resolve: Callable[[Sequence[str]], ResolvedImages],
+    rejected: Collection[ObjectRef | None] = (),
+    *,
+    strict: bool,
+    unreadable_sources: bool = False,
+    init_containers: bool = False,
+) -> PlatformAgents:
+    """Compile every PlatformAgent in a project.
+
+    Args:
+        documents: All source documents, including those that failed validation.
+        inventory: The objects that passed validation.
+        kube_version: RenderConfig's `spec.kubeVersion`.
+        resolve: Resolves image references. It is called once.
+        rejected: Objects that already have an error.
+        strict: Whether to treat warnings as errors.
+        unreadable_sources: If true, no agent is compiled, because an unreadable file may contain a plugin.
+        init_containers: RenderConfig's `spec.pluginInitContainers`.
+    """
+    plugins = list(inventory.agent_plugins.values())
+    blocked = _find_blocked(documents, inventory, unreadable_sources=unreadable_sources)
+    blocked |= {_agent_ref(agent) for agent in inventory.platform_agents.values() if agent.ref in rejected}
+    agents = [agent for agent in inventory.platform_agents.values() if _agent_ref(agent) not in blocked]
+    by_agent = group_by(plugins, lambda plugin: PlatformAgentRef(plugin.namespace, plugin.agent))
+    required = {image for agent in agents for image in required_images(agent, by_agent[_agent_ref(agent)])}
+    resolved = resolve(sorted(required))
+    outcomes = [AgentOutcome(ref, None, blocked=True) for ref in blocked]
+    diagnostics: list[Diagnostic] = []
+    unavoidable: list[Diagnostic] = []  # No edit removes these warnings, so `strict` leaves them alone.
+    for agent in agents:
+        ref = _agent_ref(agent)
+        if errors := tuple(_check_resolved(agent, by_agent[ref], resolved)):
+            outcomes.append(AgentOutcome(ref, None, errors))
+            continue
+        images = _omit_registry_errors(
+            {name: resolved.selected[name] for name in required_images(agent, by_agent[ref])}
+        )
+        compiled = compile_agent(agent, by_agent[ref], kube_version, images, init_containers=init_containers)
+        outcomes.append(AgentOutcome(ref, compiled))
+        diagnostics += check_agent(compiled, images)
+        unavoidable += check_replaced_entries(compiled)
+        diagnostics += _check_plugins(compiled, resolved, inventory.secrets)
+
+    # A plugin is not an orphan if its agent may be in a file that could not be read.
+    existing = {(ref.namespace, ref.name) for ref in blocked} | inventory.platform_agents.keys()
+    incomplete = unreadable_sources or any(
+        _is_undecoded(document, "PlatformAgent", existing) for document in documents
+    )
+    orphaned = () if incomplete else find_orphans(plugins, existing)
+    return PlatformAgents(
+        tuple(sorted(outcomes, key=lambda outcome: outcome.ref)),
+        (
+            *escalate_warnings([*report_orphans(orphaned, existing), *diagnostics], strict=strict),
+            *unavoidable,
+        ),
+        orphan_statuses(orphaned),
+    )
+
+
+def _check_resolved(
+    agent: PlatformAgent, plugins: Sequence[AgentPlugin], images: ResolvedImages
+) -> Iterator[Diagnostic]:
+    """Report the plugin images whose digest is unknown. Nothing else stops a valid PlatformAgent."""
+    required = required_images(agent, plugins)
+    for plugin in select_plugins(agent, plugins):
+        if plugin.image in required and isinstance(failure := images.selected[plugin.image], ArtifactError):
+            yield _image_diagnostic(plugin, failure, failure.message, Severity.ERROR)
+    # An unreadable lock may have pinned a tag, and a new lookup could silently select another image.
+    lock_error = images.lock_errors.get(_agent_ref(agent))
+    if lock_error is not None and any("@" not in name and name not in images.locked for name in required):
+        yield lock_error
+
+
+def _check_plugins(
+    compiled: CompiledAgent, images: ResolvedImages, secrets: Mapping[tuple[str, str], Secret]
+) -> Iterator[Diagnostic]:
+    """Report problems in the configs, images and Secrets of plugins. The output is written anyway."""
+    agent = compiled.agent
+    overlays = {
+        "": operator_overlay(agent, DEFAULT_PROFILE),
+        PLATFORM_PROFILE: operator_overlay(agent, PLATFORM_PROFILE),
+    }
+    yield from check_configs(compiled.configured, operator_config(agent), overlays)
+    yield from check_images(compiled, images.locked, images.current, operator_defaults(agent))
+    yield from _report_unverified(compiled.rendered, images.unverified)
+    yield from check_secret_keys(compiled, secrets)
+
+
+def _report_unverified(
+    plugins: Sequence[AgentPlugin], failures: Mapping[str, ArtifactError]
+) -> Iterator[Diagnostic]:
+    """Warn about plugin images whose digest is used unchecked because the registry was unreachable."""
+    for plugin in plugins:
+        if (failure := failures.get(plugin.image)) is not None:
+            message = f"{failure.message}; using the digest without checking that it can be pulled"
+            yield _image_diagnostic(plugin, failure, message, Severity.WARNING)
+
+
+def _image_diagnostic(
+    plugin: AgentPlugin, failure: ArtifactError, message: str, severity: Severity
+) -> Diagnostic:
+    return plugin.document.diagnostic(
+        failure.reason, ("spec", "image"), message, hint=failure.hint, severity=severity
+    )
+
+
+def _omit_registry_errors(outcomes: Mapping[str, ImageOutcome]) -> dict[str, PluginImage | PullFailure]:
+    return {name: image for name, image in outcomes.items() if not isinstance(image, ArtifactError)}
+
+
+def _agent_ref(agent: PlatformAgent) -> PlatformAgentRef:
+    return PlatformAgentRef(agent.namespace, agent.name)
+
+
+def _find_blocked(
+    documents: Sequence[Document], inventory: ObjectIndex, *, unreadable_sources: bool
+) -> set[PlatformAgentRef]:
+    """Return the PlatformAgents to skip: invalid ones, and those that an invalid plugin may reference."""
+    known = {*map(_agent_ref, inventory.platform_agents.values())}
+    blocked = {
+        PlatformAgentRef(namespace, name)
+        for kind, namespace, name in inventory.broken
+        if kind == "PlatformAgent"
+    }
+    if unreadable_sources:
+        return blocked | known
+    for document in documents:
+        if _is_undecoded(document, "AgentPlugin", inventory.agent_plugins):
+            blocked |= {agent for agent in known if _may_reference(document, agent)}
+    return blocked
+
+
+def _is_undecoded(document: Document, kind: str, known: Collection[tuple[str, str]]) -> bool:
+    """Return whether a document is of `kind`, or a misspelling of it, but is not among the `known` names."""
+    ref = document.ref
+    is_kind = ref.group == KUBEAGENTS_GROUP and (suggest_kind(ref.group, ref.kind) or ref.kind) == kind
+    return is_kind and (ref.namespace, ref.name) not in known
+
+
+def _may_reference(document: Document, agent: PlatformAgentRef) -> bool:
+    """Return whether an invalid plugin could belong to `agent`.
+
+    If the plugin's namespace or `agentRef` cannot be read, that field is assumed to match.
+    """
+    spec, namespace = document.value.get("spec"), document.ref.namespace
+    name = spec.get("agentRef") if isinstance(spec, dict) else None
+    same_namespace = not namespace or namespace == agent.namespace
+    return same_namespace and (not isinstance(name, str) or name == agent.name)
+
+
+def required_images(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tuple[str, ...]:
+    """Return the distinct image references of the plugins that the operator accepts for an agent."""
+    return tuple(dict.fromkeys(plugin.image for plugin in admit_plugins(select_plugins(agent, plugins))))
+
+
+def compile_agent(
+    agent: PlatformAgent,
+    plugins: Iterable[AgentPlugin],
+    kube_version: str | None,
+    images: Mapping[str, PluginImage | PullFailure],
+    *,
+    init_containers: bool = False,
+) -> CompiledAgent:
+    """Compute the ConfigMap, volumes, variables and statuses that the operator would produce for an agent.
+
+    `images` maps each plugin's image reference to the result of looking it up. An image that cannot be pulled
+    would stop the pod from starting if it were used as a volume or an init container. In that case the plugin
+    gets a status but is not installed.
+    """
+    selected = select_plugins(agent, plugins)
+    volumes = agent_image_volumes(agent, kube_version)
+    volumes = replace(volumes, copied=init_containers and not volumes.supported)
+    uses_images = volumes.supported or volumes.copied
+    admitted = admit_plugins(selected)
+    rendered = _pullable_plugins(admitted, images) if uses_images else admitted
+    configured = tuple((plugin, read_config(plugin.config)) for plugin in rendered)
+    configs = {plugin.name: config for plugin, config in configured}
+    data = changed_entries(agent, configured)
+    return CompiledAgent(
+        agent=agent,
+        rendered=rendered,
+        image_volumes=volumes,
+        data=data,
+        config_hash=config_hash(data),
+        volumes=plugin_volumes(agent.home, rendered, images) if uses_images else (),
+        env=gateway_variables(rendered),
+        statuses=plugin_statuses(agent, selected, images, configs, image_volumes=uses_images),
+        images=_select_outcomes(PluginImage, rendered, images),
+        pull_failures=_select_outcomes(PullFailure, admitted, images),
+        configured=configured,
+    )
+
+
+def _pullable_plugins(
+    plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
+) -> tuple[AgentPlugin, ...]:
+    return tuple(plugin for plugin in plugins if not isinstance(images.get(plugin.image), PullFailure))
+
+
+def _select_outcomes(
+    kind: type[_Outcome], plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
+) -> dict[str, _Outcome]:
+    """Return the plugins' resolved images, or their pull failures, by image reference."""
+    results = ((plugin.image, images.get(plugin.image)) for plugin in plugins)
+    return {reference: image for reference, image in results if isinstance(image, kind)}
+
+
+def plugin_volumes(
+    home: str, plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
+) -> tuple[PluginVolume, ...]:
+    """Return one image volume per plugin, in the given order."""
+    return tuple(
+        PluginVolume(
+            plugin=plugin,
+            name=volume_name(plugin.name),
+            reference=pin_reference(plugin.image, images.get(plugin.image)),
+            pull_policy=plugin.pull_policy or _DEFAULT_PULL_POLICY,
+            mount_path=mount_path(home, plugin),
+        )
+        for plugin in plugins
+    )
+
+
+def mount_path(home: str, plugin: AgentPlugin) -> str:
+    """Return the directory at which a plugin's image is mounted in the agent's container.
+
+    Without a `targetProfile`, this is `<home>/plugins/<name>`. If `home` ends in a slash, the path contains
+    `//`, as it does in the kube-agents operator's output.
+    """
+    if plugin.profile:
+        return f"{_PROFILE_MOUNT_ROOT}/{plugin.profile}/{plugin.name}"
+    return f"{home}/plugins/{plugin.name}"
+
+
+def pin_reference(reference: str, image: PluginImage | PullFailure | None) -> str:
+    """Append `@<digest>` to an image reference, unless it already has a digest."""
+    if "@" in reference or not isinstance(image, PluginImage):
+        return reference
+    return f"{reference}@{image.digest}"

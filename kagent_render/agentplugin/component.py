@@ -1,0 +1,243 @@
+"""Render a compiled PlatformAgent as a kustomize Component, a status report and a lock."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION
+from kagent_render.agentplugin.lock import AgentLock, dump_agent_lock, pin_agent
+from kagent_render.agentplugin.model import UPSTREAM, CompiledAgent, PluginStatus, PluginVolume
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.compiler.lock.inputs import SpecDigests
+from kagent_render.compiler.output.plan import HEADER
+from kagent_render.compiler.targets.base import flux_annotations
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import PluginEnvVar
+from kagent_render.manifests.paths import CONFIG_API_VERSION, KUSTOMIZATION, LOCK
+
+CONFIG_MAP_FILE: Final = "configmap.yaml"
+GATEWAY_FILE: Final = "gateway.yaml"
+STATUS_FILE: Final = "status.yaml"
+
+_REGEX_SPECIAL: Final = re.compile(r"[^-a-zA-Z0-9]")
+
+CONTAINER: Final = "platform-agent"
+"""The container that receives the plugins' mounts and variables."""
+
+_COPY_SCRIPT: Final = """\
+set -e
+if [ -d /files ]; then
+  cp -R /files/. "$1"
+else
+  for entry in /* /.[!.]*; do
+    case "$entry" in
+      /bin|/boot|/dev|/etc|/home|/lib|/lib64|/media|/mnt|/opt|/proc|/root|/run|/sbin|/srv|/sys) ;;
+      /tmp|/usr|/var) ;;
+      *) case "$1" in "$entry"/*) ;; *) [ ! -e "$entry" ] || cp -R "$entry" "$1" ;; esac ;;
+    esac
+  done
+fi
+ls -A "$1" | read -r first
+"""
+"""A shell script that copies a plugin's files out of its image into `$1`. It fails if nothing is copied."""
+
+STATUS_REPORT_KIND: Final = "AgentPluginStatusReport"
+
+
+def render_platform_agent(
+    compiled: CompiledAgent, config: RenderConfig, digests: SpecDigests
+) -> tuple[AgentLock, dict[str, bytes]]:
+    """Return a PlatformAgent's lock, and all the files in its output directory by name."""
+    files = component_files(compiled)
+    lock = pin_agent(compiled, digests, config.kube_version, files)
+    return lock, agent_files(compiled, files, lock)
+
+
+def component_files(compiled: CompiledAgent) -> dict[str, bytes]:
+    """Render the ConfigMap patch, the workload patch and `status.yaml`, keyed by file name."""
+    texts = {
+        CONFIG_MAP_FILE: dump_yaml(_config_map_patch(compiled)),
+        GATEWAY_FILE: dump_yaml(gateway_patch(compiled)),
+        STATUS_FILE: dump_yaml(status_report(compiled, UPSTREAM)),
+    }
+    return {name: text.encode() for name, text in texts.items()}
+
+
+def agent_files(compiled: CompiledAgent, files: Mapping[str, bytes], lock: AgentLock) -> dict[str, bytes]:
+    """Return a PlatformAgent's output files: the given patches and status, its kustomization and its lock."""
+    texts = {KUSTOMIZATION: _kustomization_text(compiled, lock.upstream), LOCK: dump_agent_lock(lock)}
+    return {**files, **{name: text.encode() for name, text in texts.items()}}
+
+
+def _kustomization_text(compiled: CompiledAgent, upstream: str) -> str:
+    agent = compiled.agent
+    return (
+        f"{HEADER}"
+        f"# The changes that the {upstream} operator would make for\n"
+        f"# PlatformAgent {agent.namespace}/{agent.name} and its plugins.\n"
+        "# If the operator manages this agent, use this Component only as a preview.\n"
+        f"{dump_yaml(_component(compiled))}"
+    )
+
+
+def _component(compiled: CompiledAgent) -> dict[str, Any]:
+    return {
+        "apiVersion": "kustomize.config.k8s.io/v1alpha1",
+        "kind": "Component",
+        "patches": [
+            {
+                "path": CONFIG_MAP_FILE,
+                "target": {"version": "v1", "kind": "ConfigMap", **_patch_target(compiled, "config")},
+            },
+            {
+                "path": GATEWAY_FILE,
+                "target": {
+                    "group": "apps",
+                    "version": "v1",
+                    "kind": "Deployment|StatefulSet",  # The operator may create either kind.
+                    **_patch_target(compiled, "gateway"),
+                },
+            },
+        ],
+    }
+
+
+def _patch_target(compiled: CompiledAgent, suffix: str) -> dict[str, str]:
+    """Return the name and namespace regular expressions that select the object for kustomize to patch.
+
+    The namespace pattern also matches `default`, because kustomize applies patches before a kustomization's
+    `namespace:` field. Until then, it treats an object without a namespace as being in `default`.
+    """
+    namespaces = dict.fromkeys((_escape_regex(compiled.agent.namespace), "default"))
+    return {"name": _escape_regex(f"{compiled.agent.name}-{suffix}"), "namespace": "|".join(namespaces)}
+
+
+def _escape_regex(name: str) -> str:
+    return _REGEX_SPECIAL.sub(r"\\\g<0>", name)
+
+
+def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
+    """Build a patch that sets the generated keys of the ConfigMap `<agent>-config` and keeps other keys."""
+    annotations = flux_annotations(compiled.data.values())
+    return {
+        "apiVersion": "v1",
+        "kind": "ConfigMap",
+        "metadata": {
+            "name": f"{compiled.agent.name}-config",
+            **({"annotations": annotations} if annotations else {}),
+        },
+        "data": dict(sorted(compiled.data.items())),
+    }
+
+
+def gateway_patch(compiled: CompiledAgent) -> dict[str, Any]:
+    """Build the strategic merge patch for the Deployment or StatefulSet `<agent>-gateway`.
+
+    kustomize puts the plugins' environment variables before the existing ones, whereas the kube-agents
+    operator puts them after. Kubernetes expands `$(NAME)` only for earlier variables, so with this patch a
+    plugin cannot refer to the operator's variables.
+    """
+    template = {**_pod_metadata(compiled), **_pod_spec(compiled)}
+    annotations = flux_annotations([str(template)])
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {
+            "name": f"{compiled.agent.name}-gateway",
+            **({"annotations": annotations} if annotations else {}),
+        },
+        **({"spec": {"template": template}} if template else {}),
+    }
+
+
+def _pod_metadata(compiled: CompiledAgent) -> dict[str, Any]:
+    """Return the pod annotation with the ConfigMap's hash, which restarts the pod when the config changes.
+
+    The result is empty if the PlatformAgent sets that annotation itself.
+    """
+    if CONFIG_HASH_ANNOTATION in compiled.agent.pod_annotations:
+        return {}
+    return {"metadata": {"annotations": {CONFIG_HASH_ANNOTATION: compiled.config_hash}}}
+
+
+def _pod_spec(compiled: CompiledAgent) -> dict[str, Any]:
+    env = [_env_patch(entry.variable) for entry in compiled.env]
+    mounts = [{"name": volume.name, "mountPath": volume.mount_path} for volume in compiled.volumes]
+    container = _omit_empty(env=env, volumeMounts=mounts)
+    copied = compiled.image_volumes.copied
+    pod = _omit_empty(
+        initContainers=[_init_container(volume) for volume in compiled.volumes if copied],
+        containers=[{"name": CONTAINER, **container}] if container else [],
+        volumes=[
+            {"name": volume.name, "emptyDir": {}} if copied else _volume_patch(volume)
+            for volume in compiled.volumes
+        ],
+    )
+    return {"spec": pod} if pod else {}
+
+
+def _omit_empty(**lists: list[Any]) -> dict[str, list[Any]]:
+    return {name: items for name, items in lists.items() if items}
+
+
+def _volume_patch(volume: PluginVolume) -> dict[str, Any]:
+    reference = {"reference": volume.reference} if volume.reference else {}
+    return {"name": volume.name, "image": {**reference, "pullPolicy": volume.pull_policy}}
+
+
+def _init_container(volume: PluginVolume) -> dict[str, Any]:
+    """Build an init container that copies a plugin's files from the plugin's image into an empty volume."""
+    return {
+        "name": volume.name,
+        "image": volume.reference,
+        "imagePullPolicy": volume.pull_policy,
+        "command": ["/bin/sh", "-c", _COPY_SCRIPT, "copy-plugin", volume.mount_path],
+        "volumeMounts": [{"name": volume.name, "mountPath": volume.mount_path}],
+    }
+
+
+def _env_patch(variable: PluginEnvVar) -> dict[str, Any]:
+    """Build an env entry that completely replaces an existing variable of the same name.
+
+    Whichever of `value` and `valueFrom` is unused is set to null, so the patch deletes it. `$patch: replace`
+    on the list item would be simpler, but kustomize 5.5 and 5.8 ignore it.
+    """
+    source = variable.source
+    return {
+        "name": variable.name,
+        "value": variable.value,
+        "valueFrom": None if source is None else {"$patch": "replace", **source},
+    }
+
+
+def status_report(compiled: CompiledAgent, upstream: str) -> dict[str, Any]:
+    """Build the contents of `status.yaml`, with one entry per plugin, sorted by name."""
+    statuses = sorted(compiled.statuses, key=lambda status: status.plugin.name)
+    return {
+        "apiVersion": CONFIG_API_VERSION,
+        "kind": STATUS_REPORT_KIND,
+        "metadata": {"namespace": compiled.agent.namespace, "name": compiled.agent.name},
+        "upstream": upstream,
+        "plugins": [_status_entry(status) for status in statuses],
+    }
+
+
+def _status_entry(status: PluginStatus) -> dict[str, Any]:
+    entry: dict[str, Any] = {"name": status.plugin.name, "phase": status.phase}
+    if status.observed_generation is not None:
+        entry["observedGeneration"] = status.observed_generation
+    if status.target_agents is not None:
+        entry["targetAgents"] = list(status.target_agents)
+    entry["conditions"] = [_ready_condition(status)]
+    return entry
+
+
+def _ready_condition(status: PluginStatus) -> dict[str, str]:
+    return {
+        "type": "Ready",
+        "status": "True" if status.is_ready else "False",
+        "reason": status.reason,
+        "message": status.message,
+    }

@@ -1,0 +1,182 @@
+"""Resolve the image references of AgentPlugins to digests, from the locks or from the registries."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol
+
+from kagent_render.agentplugin.lock import (
+    AgentLock,
+    pinned_images,
+    read_agent_lock,
+    recorded_pull_failures,
+)
+from kagent_render.agentplugin.model import PluginImage, PullFailure, ResolvedImages
+from kagent_render.agentplugin.registry import mark_uninspected, resolve_images
+from kagent_render.artifacts.fetch import FetchOptions
+from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
+from kagent_render.manifests.packages.errors import ArtifactError
+
+if TYPE_CHECKING:
+    from kagent_render.agentplugin.model import ImageOutcome
+
+
+_LOST_PINS_HINT = (
+    "restore the lock from Git to keep its image digests, or run"
+    " `kagent-render render --update-images` to resolve the tags again"
+)
+
+
+class ImageOptions(Protocol):
+    """The options of a run that decide whether a locked digest is used. `RunOptions` describes them."""
+
+    @property
+    def refresh(self) -> bool: ...  # noqa: D102
+    @property
+    def update_images(self) -> bool: ...  # noqa: D102
+    @property
+    def unlocked_images(self) -> frozenset[str]: ...  # noqa: D102
+    @property
+    def resolves_image_tags(self) -> bool: ...  # noqa: D102
+    @property
+    def downloads_everything(self) -> bool: ...  # noqa: D102
+
+
+def select_images(
+    references: Sequence[str], locks: LockedImages, options: ImageOptions, context: FetchOptions
+) -> ResolvedImages:
+    """Resolve the image references of AgentPlugins to digests.
+
+    A digest recorded in a lock is reused, unless `options.update_images` is set.
+
+    `kagent-render verify` sets `options.refresh`, which also looks up each tag in its registry, so that
+    a tag that now points to another image can be reported. With `verify --offline`, the images are read
+    from the local cache and the tags are not checked.
+    """
+    locked = {name: image for name, image in locks.pinned.items() if name not in options.unlocked_images}
+    if options.refresh and not options.downloads_everything:
+        return ResolvedImages(
+            _resolve_as_locked(references, locked, context, require_contents=True),
+            locked,
+            lock_errors=locks.damaged,
+        )
+    outcomes = resolve_images(references, {} if options.resolves_image_tags else locked, context)
+    unreachable = {} if options.downloads_everything else _unreachable_images(outcomes)
+    selected = {**outcomes, **{name: _uninspected_image(name) for name in unreachable}}
+    if not options.resolves_image_tags:
+        # A pull error that is saved in a lock stands until the image can be read.
+        unread = (name for name, image in outcomes.items() if not _was_read(image, online=context.online))
+        selected.update({name: locks.failures[name] for name in unread if name in locks.failures})
+        return ResolvedImages(selected, locked, unverified=unreachable, lock_errors=locks.damaged)
+    current = {name: image for name, image in outcomes.items() if not isinstance(image, ArtifactError)}
+    if not options.update_images:
+        selected.update(_resolve_moved_tags(locked, current, context))
+    return ResolvedImages(selected, locked, current, unreachable)
+
+
+def _unreachable_images(outcomes: Mapping[str, ImageOutcome]) -> dict[str, ArtifactError]:
+    """Return the download errors of plugin images that are referenced as `name@sha256:...`.
+
+    These errors need not stop rendering, because the digest is known without asking the registry.
+    """
+    return {
+        name: failure
+        for name, failure in outcomes.items()
+        if isinstance(failure, ArtifactError)
+        and failure.reason is Reason.ARTIFACT_FETCH_FAILED
+        and "@" in name
+    }
+
+
+def _uninspected_image(reference: str) -> PluginImage:
+    return mark_uninspected(PluginImage(reference, reference.rpartition("@")[2]))
+
+
+def _was_read(image: ImageOutcome, *, online: bool) -> bool:
+    """Return whether a plugin image lookup had a definite result: the image or a pull failure."""
+    if isinstance(image, PluginImage):
+        return online or image.manifest is not None
+    return not isinstance(image, ArtifactError)
+
+
+def _resolve_moved_tags(
+    locked: Mapping[str, PluginImage], current: Mapping[str, PluginImage | PullFailure], context: FetchOptions
+) -> dict[str, ImageOutcome]:
+    """Fetch plugin images by their locked digest if their tag no longer points to that digest."""
+    moved = [
+        name
+        for name, image in current.items()
+        if name in locked and "@" not in name and not _has_digest(image, locked[name].digest)
+    ]
+    return _resolve_as_locked(moved, locked, context, require_contents=False)
+
+
+def _has_digest(image: PluginImage | PullFailure, digest: str) -> bool:
+    return isinstance(image, PluginImage) and image.digest == digest
+
+
+def _resolve_as_locked(
+    references: Sequence[str],
+    locked: Mapping[str, PluginImage],
+    context: FetchOptions,
+    *,
+    require_contents: bool,
+) -> dict[str, ImageOutcome]:
+    """Read each image, using the digest in its reference or in a lock."""
+    pins = {
+        name: f"{name}@{locked[name].digest}" for name in references if "@" not in name and name in locked
+    }
+    outcomes = resolve_images(
+        [pins.get(name, name) for name in references], {}, context, require_contents=require_contents
+    )
+    return {name: _with_reference(name, outcomes[pins.get(name, name)]) for name in references}
+
+
+def _with_reference(reference: str, outcome: ImageOutcome) -> ImageOutcome:
+    """Return an image lookup result relabeled with `reference`, as written in the AgentPlugin.
+
+    For example, an image that was looked up as `plugin:v1@sha256:...` is reported as `plugin:v1`.
+    """
+    return (
+        outcome if isinstance(outcome, ArtifactError) else dataclasses.replace(outcome, reference=reference)
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class LockedImages:
+    """The image digests and pull failures in PlatformAgent locks, and an error for each invalid lock."""
+
+    pinned: dict[str, PluginImage]
+    failures: dict[str, PullFailure]
+    damaged: dict[PlatformAgentRef, Diagnostic]
+
+    def add(self, owner: PlatformAgentRef, text: bytes, path: str, *, merging: bool) -> None:
+        """Add what one lock records. Earlier locks win. While `merging`, conflict markers are no error."""
+        lock = read_agent_lock(text, path)
+        if not isinstance(lock, AgentLock):
+            if not (merging and lock.kind is LockProblemKind.CONFLICT):
+                self.damaged[owner] = _damaged_lock_diagnostic(lock)
+            if lock.kind is not LockProblemKind.NOT_CANONICAL or lock.lock is None:
+                return
+            lock = lock.lock  # only the formatting differs, so the digests are still valid
+        for name, image in pinned_images(lock).items():
+            self.pinned.setdefault(name, image)
+        for name, failure in recorded_pull_failures(lock).items():
+            self.failures.setdefault(name, failure)
+
+
+def _damaged_lock_diagnostic(problem: LockProblem[AgentLock]) -> Diagnostic:
+    """Return the diagnostic for an invalid PlatformAgent lock, with a hint on how to restore it.
+
+    A lock written by a newer release keeps its own hint, which is to upgrade kagent-render.
+    """
+    diagnostic = problem.diagnostic
+    return (
+        diagnostic
+        if problem.kind is LockProblemKind.NEWER_SCHEMA
+        else dataclasses.replace(diagnostic, hint=_LOST_PINS_HINT)
+    )

@@ -1,0 +1,282 @@
+"""Resolve plugin images to digests and inspect their contents.
+
+Images are untrusted, so names and versions from their `plugin.yaml` are kept only if they match a strict
+pattern. That file's format follows hermes_cli/plugins_manifest.py in NousResearch/hermes-agent.
+
+Problems with an image's contents are written to the lock as `PluginImage.note`. Rewording one of those
+messages therefore changes the lock's revision digest.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+
+from kagent_render.agentplugin.model import HermesManifest, ImageOutcome, PluginImage, PullFailure
+from kagent_render.artifacts.fetch import FetchOptions, FetchProgress, resolve_sources, run_parallel
+from kagent_render.artifacts.oci.fetcher import OciFetcher
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.net import FetchContext
+from kagent_render.manifests.hub import ArtifactSource, OciSource
+from kagent_render.manifests.packages.errors import ArtifactError, PlatformMissingError
+from kagent_render.manifests.packages.oci_errors import OciError
+from kagent_render.manifests.packages.oci_reference import DigestReference, parse_image, pin_reference
+from kagent_render.manifests.packages.package import Package
+
+_UNINSPECTED_NOTE: Final = "the image was pinned without being inspected"
+_NO_NETWORK: Final = "network access is disabled"
+_UNREADABLE: Final = frozenset({Reason.ARTIFACT_UNSAFE, Reason.ARTIFACT_TOO_LARGE})
+"""Errors that stop kagent-render from inspecting an image, although a kubelet may still mount it."""
+
+MANIFEST_FILES: Final = ("plugin.yaml", "plugin.yml")
+"""The file names that a plugin's manifest may have, in the order that the PlatformAgent's runtime tries."""
+
+MODULE_FILE: Final = "__init__.py"
+"""The plugin's entry point. The PlatformAgent's runtime calls `register(ctx)` in this file."""
+
+_MAX_MANIFEST_BYTES: Final = 1 << 18
+_MAX_REQUIREMENTS: Final = 100
+_NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.:/-]{0,127}")
+_VERSION: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9.+!_-]{0,63}")
+
+Members = dict[str, Any]
+
+
+def resolve_images(
+    required: Sequence[str],
+    pinned: Mapping[str, PluginImage],
+    resources: FetchOptions,
+    *,
+    require_contents: bool = False,
+) -> dict[str, ImageOutcome]:
+    """Look up the digest and `plugin.yaml` of each plugin image in `required`.
+
+    `pinned` holds the results recorded in existing locks, which are reused. Offline, an image that is in
+    neither `pinned` nor the cache cannot be inspected. Such an image is still accepted if its reference
+    includes a digest and `require_contents` is false.
+
+    Returns:
+        For each reference, a PluginImage, a PullFailure that a kubelet would also hit, or an artifact error
+            if the registry is unreachable or sent corrupt data.
+    """
+    references = list(dict.fromkeys(required))
+    known = {
+        name: pinned[name] for name in references if name in pinned and _matches_reference(pinned[name], name)
+    }
+    missing = [name for name in references if name not in known]
+    fetched = (
+        _resolve_online(missing, resources)
+        if resources.online
+        else _resolve_offline(missing, resources, require_contents=require_contents)
+    )
+    outcomes = {**known, **fetched}
+    return {name: outcomes[name] for name in references}
+
+
+def _matches_reference(image: PluginImage, reference: str) -> bool:
+    """Return whether `reference` has either no digest or the same digest as the image from the lock."""
+    _, at, digest = reference.partition("@")
+    return not at or digest == image.digest
+
+
+def _resolve_offline(
+    references: Sequence[str], resources: FetchOptions, *, require_contents: bool
+) -> dict[str, ImageOutcome]:
+    """Resolve images using only the digests in their references and the local cache."""
+    fetched = {name: _pin_from_reference(name) for name in references}
+    pins = [pin for pin in fetched.values() if isinstance(pin, PluginImage)]
+    packages = resolve_sources([_artifact_source(pin) for pin in pins], resources)
+    for pin in pins:
+        source = _artifact_source(pin)
+        package = packages[source]
+        if not isinstance(package, ArtifactError):
+            fetched[pin.reference] = _inspect_image(pin, package)
+        else:
+            fetched[pin.reference] = (
+                _not_cached_error(pin.reference) if require_contents else mark_uninspected(pin)
+            )
+    return fetched
+
+
+def mark_uninspected(image: PluginImage) -> PluginImage:
+    """Return a copy of `image` whose `note` says that the files in the image were not examined.
+
+    The note is written to the lock. It omits the cause, such as being offline, so that the lock does not
+    depend on the cause.
+    """
+    return dataclasses.replace(image, manifest=None, note=_UNINSPECTED_NOTE)
+
+
+def _pin_from_reference(reference: str) -> ImageOutcome:
+    try:
+        image = parse_image(reference)
+    except OciError as error:
+        return PullFailure(reference, error.message, error.hint)
+    return (
+        PluginImage(reference, image.digest)
+        if isinstance(image, DigestReference)
+        else _not_pinned_error(reference)
+    )
+
+
+def _not_cached_error(reference: str) -> ArtifactError:
+    return ArtifactError(
+        Reason.ARTIFACT_UNAVAILABLE_OFFLINE,
+        f"the image `{sanitize_text(reference)}` is not in the cache, and {_NO_NETWORK}",
+        "run the command again with network access",
+    )
+
+
+def _not_pinned_error(reference: str) -> ArtifactError:
+    return ArtifactError(
+        Reason.ARTIFACT_UNAVAILABLE_OFFLINE,
+        f"no lock pins the image `{sanitize_text(reference)}`, and {_NO_NETWORK}",
+        "run `kagent-render render` with network access and commit the lock, or add an `@sha256:` digest"
+        " to the image",
+    )
+
+
+def _resolve_online(references: Sequence[str], resources: FetchOptions) -> dict[str, ImageOutcome]:
+    """Fetch all digests in parallel, then download and inspect the images."""
+    if not references:
+        return {}
+    progress = FetchProgress(len(references), resources.on_progress)
+    fetcher = resources.fetchers[OciSource]
+    assert isinstance(fetcher, OciFetcher)
+    context = dataclasses.replace(resources.context, on_received=progress.add_bytes)
+    digests = run_parallel(
+        [partial(_fetch_digest, name, fetcher, context, progress) for name in references], resources.jobs
+    )
+    sources = {pin.reference: _artifact_source(pin) for pin in digests if isinstance(pin, PluginImage)}
+    packages = resolve_sources(sources.values(), resources)
+    return {
+        name: _inspect_image(pin, packages[sources[name]]) if isinstance(pin, PluginImage) else pin
+        for name, pin in zip(references, digests, strict=True)
+    }
+
+
+def _fetch_digest(
+    reference: str, fetcher: OciFetcher, context: FetchContext, progress: FetchProgress
+) -> ImageOutcome:
+    origin = OciSource(reference)
+    progress.begin(origin)
+    try:
+        return PluginImage(reference, fetcher.resolve_digest(reference, context))
+    except OciError as error:
+        return (
+            PullFailure(reference, error.message, error.hint)
+            if error.affects_kubelet
+            else error.with_source(origin)
+        )
+    finally:
+        progress.end(origin)
+
+
+def _artifact_source(image: PluginImage) -> ArtifactSource:
+    return ArtifactSource(OciSource(pin_reference(parse_image(image.reference), image.digest)))
+
+
+def _inspect_image(image: PluginImage, fetched: Package | ArtifactError) -> ImageOutcome:
+    if not isinstance(fetched, ArtifactError):
+        manifest, note = read_image(fetched)
+        return dataclasses.replace(image, manifest=manifest, note=note)
+    if isinstance(fetched, PlatformMissingError) or fetched.reason in _UNREADABLE:
+        return dataclasses.replace(image, note=fetched.cause)
+    if fetched.reason is Reason.ARTIFACT_NOT_FOUND:
+        return PullFailure(image.reference, fetched.cause, fetched.hint)
+    return fetched
+
+
+class _InvalidManifestError(Exception):
+    """A `plugin.yaml` cannot be used. The message is a phrase such as "is not a mapping"."""
+
+
+def read_image(package: Package) -> tuple[HermesManifest, str]:
+    """Return an image's parsed `plugin.yaml`, and a message that lists any problems with the image's files.
+
+    If `plugin.yaml` is missing, the returned manifest has an empty name.
+    """
+    manifest, problems = HermesManifest(""), ["it has no `plugin.yaml` at its root"]
+    path = next((path for path in MANIFEST_FILES if path in package.files), None)
+    if path is not None:
+        manifest, manifest_problems = read_manifest(package.files[path].data)
+        problems = [f"its `{path}` {problem}" for problem in manifest_problems]
+    if MODULE_FILE not in package.files:
+        problems.append(f"it has no `{MODULE_FILE}` at its root")
+    return manifest, "; ".join(problems)
+
+
+def read_manifest(data: bytes) -> tuple[HermesManifest, tuple[str, ...]]:
+    """Return the valid fields of a `plugin.yaml`, and its problems as phrases such as "is not a mapping"."""
+    problems: list[str] = []
+    try:
+        members = _parse_manifest(data)
+    except _InvalidManifestError as error:
+        return HermesManifest(""), (str(error),)
+    manifest = HermesManifest(
+        _read_name(members, problems),
+        _read_version(members),
+        _read_requirements(members, "requires_plugins", "id", problems),
+        _read_requirements(members, "requires_env", "name", problems),
+    )
+    return manifest, tuple(problems)
+
+
+def _parse_manifest(data: bytes) -> Members:
+    """Parse a `plugin.yaml` as one mapping, allowing duplicate keys and an empty file."""
+    if len(data) > _MAX_MANIFEST_BYTES:
+        raise _InvalidManifestError("is larger than 256 KiB")
+    try:
+        documents = read_yaml(data, strict=False)
+    except YAMLInvalidError as error:
+        raise _InvalidManifestError(f"is not valid YAML at line {error.line}") from None
+    if len(documents) > 1:
+        raise _InvalidManifestError("contains more than one YAML document")
+    members = documents[0].value if documents else None
+    if members and not isinstance(members, dict):
+        raise _InvalidManifestError("is not a mapping")
+    return members or {}
+
+
+def _read_name(members: Members, problems: list[str]) -> str:
+    name = members.get("name", "")
+    if "name" in members and not _is_name(name):
+        problems.append("has an invalid `name`")
+        return ""
+    return str(name)
+
+
+def _read_version(members: Members) -> str:
+    """Return the `version` in a `plugin.yaml`, or "" unless it is a valid version string.
+
+    Numbers are ignored because they may be inexact: YAML reads an unquoted `1.10` as 1.1.
+    """
+    version = members.get("version")
+    return version if isinstance(version, str) and _VERSION.fullmatch(version) else ""
+
+
+def _read_requirements(members: Members, key: str, name_key: str, problems: list[str]) -> tuple[str, ...]:
+    """Return the names that a `plugin.yaml` lists under `key`, such as `requires_plugins`.
+
+    Each item is either a name or a mapping that holds the name under `name_key`. Invalid items are skipped,
+    and a message is appended to `problems`.
+    """
+    entries = members.get(key) or []
+    if not isinstance(entries, list) or len(entries) > _MAX_REQUIREMENTS:
+        problems.append(
+            f"has `{key}` set to something other than a list of at most {_MAX_REQUIREMENTS} entries"
+        )
+        return ()
+    names: list[Any] = [entry.get(name_key) if isinstance(entry, dict) else entry for entry in entries]
+    if not all(_is_name(name) for name in names):
+        problems.append(f"has `{key}` with an entry that is neither a name nor a mapping with `{name_key}`")
+    return tuple(dict.fromkeys(name for name in names if _is_name(name)))
+
+
+def _is_name(value: object) -> bool:
+    return isinstance(value, str) and _NAME.fullmatch(value) is not None

@@ -1,0 +1,361 @@
+"""Decide which AgentPlugins the kube-agents operator accepts, and compute the status of each.
+
+Status messages are written to `status.yaml`. Unlike diagnostics, they start with a capital letter, because
+they copy the operator's wording.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping
+from typing import Final
+
+from kagent_render.agentplugin.config import config_status_message, format_names
+from kagent_render.agentplugin.model import (
+    CompiledAgent,
+    ImageVolumes,
+    PluginConfig,
+    PluginImage,
+    PluginStatus,
+    PullFailure,
+)
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import suggest_sorted_name
+from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, AgentPlugin, PlatformAgent
+
+BUILT_IN_PLUGINS: Final = (
+    "hermes_otel",
+    "session_store",
+    "session_otel_bridge",
+    "tool_call_audit",
+    "incident_context",
+    "bootstrap_onboarding",
+)
+"""The built-in plugins whose names the kube-agents operator reserves."""
+
+MAX_NAME_BYTES: Final = 56
+"""The longest name for which `plugin-<name>` is a valid volume name."""
+
+_NAME: Final = re.compile(r"[a-z][a-z0-9]*")
+_SEPARATORS: Final = str.maketrans("", "", "-_")
+_MAX_VOLUME_NAME_LENGTH: Final = 63
+_VOLUME_PREFIX_LENGTH: Final = 54
+
+BY_ANNOTATION: Final = "annotation"
+BY_KUBE_VERSION: Final = "kubeVersion"
+BY_DEFAULT: Final = "default"
+
+_MIN_KUBE_VERSION: Final = (1, 35)
+_NUMBER: Final = re.compile(r"[+-]?[0-9]{1,18}")
+
+READY: Final = "Ready"
+DEGRADED: Final = "Degraded"
+APPLIED: Final = "Applied"
+
+_APPLIED_MESSAGE: Final = "Plugin successfully applied to agent {agent.name}."
+_ORPHAN_MESSAGE: Final = (
+    "No PlatformAgent named '{plugin.agent}' exists in namespace '{plugin.namespace}';"
+    " this plugin is not applied to any agent."
+)
+_MESSAGES: Final = {
+    Reason.INVALID_PLUGIN_NAME: (
+        "Plugin name '{plugin.name}' must start with a lowercase letter and contain only"
+        " lowercase letters and digits (max 56 characters)."
+    ),
+    Reason.DUPLICATE_PLUGIN_NAME: (
+        "Plugin name '{plugin.name}' collides with built-in or already registered plugin."
+    ),
+    Reason.IMAGE_VOLUME_UNSUPPORTED: (
+        "Kubernetes version does not support ImageVolumeSource (requires 1.35+)."
+        " OCI volume for agent {agent.name} was not mounted."
+    ),
+    Reason.IMAGE_PULL_FAILED: (
+        "Plugin image '{plugin.image}' could not be pulled, which is blocking agent {agent.name}"
+        " from starting: {cause}"
+    ),
+}
+
+_UNSUPPORTED: Final = {
+    BY_ANNOTATION: (
+        f"the annotation `{IMAGE_VOLUMES_ANNOTATION}` turns image volumes off",
+        'remove the annotation of PlatformAgent `{agent}`, or set it to `"true"`',
+    ),
+    BY_KUBE_VERSION: (
+        "image volumes require Kubernetes 1.35, but RenderConfig's `spec.kubeVersion` is older",
+        "update `spec.kubeVersion`; or, if the cluster enables the `ImageVolume` feature gate,"
+        f' annotate PlatformAgent `{{agent}}` with `{IMAGE_VOLUMES_ANNOTATION}: "true"`',
+    ),
+    BY_DEFAULT: (
+        "image volume support is unknown, because `spec.kubeVersion` is missing or invalid",
+        'set `spec.kubeVersion` of the RenderConfig to the cluster version, `"1.35"` or newer,'
+        f' or annotate PlatformAgent `{{agent}}` with `{IMAGE_VOLUMES_ANNOTATION}: "true"`',
+    ),
+}
+
+_NAME_FIELD: Final = ("metadata", "name")
+IMAGE_FIELD: Final = ("spec", "image")
+_AGENT_FIELD: Final = ("spec", "agentRef")
+_INVALID_NAME_CHARACTERS: Final = re.compile(r"^[0-9]+|[^a-z0-9]")
+
+
+def is_valid_name(name: str) -> bool:
+    """Return whether a plugin's name is valid for use as its directory and Python module name."""
+    return len(name.encode()) <= MAX_NAME_BYTES and _NAME.fullmatch(name) is not None
+
+
+def normalize_name(name: str) -> str:
+    """Normalize a name for comparison by lowercasing it and removing `-` and `_`."""
+    return name.strip().lower().translate(_SEPARATORS)
+
+
+def find_built_in(name: str) -> str | None:
+    """Return the plugin built into kube-agents whose name collides with `name`, if any."""
+    return _BUILT_IN_BY_NORMALIZED_NAME.get(normalize_name(name))
+
+
+def volume_name(name: str) -> str:
+    """Return the name of a plugin's volume, which has at most 63 characters."""
+    full = f"plugin-{name}"
+    if len(full) <= _MAX_VOLUME_NAME_LENGTH:
+        return full
+    return f"{full[:_VOLUME_PREFIX_LENGTH]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+
+
+_BUILT_IN_BY_NORMALIZED_NAME: Final = {normalize_name(name): name for name in BUILT_IN_PLUGINS}
+
+
+def select_plugins(agent: PlatformAgent, plugins: Iterable[AgentPlugin]) -> tuple[AgentPlugin, ...]:
+    """Return all plugins in the agent's namespace that reference it, sorted by name."""
+    matching = (
+        plugin
+        for plugin in plugins
+        if plugin.agent and plugin.agent == agent.name and plugin.namespace == agent.namespace
+    )
+    # Code point order matches the UTF-8 byte order that the operator uses.
+    return tuple(sorted(matching, key=lambda plugin: plugin.name))
+
+
+def admit_plugins(selected: Iterable[AgentPlugin]) -> tuple[AgentPlugin, ...]:
+    """Return the plugins that the kube-agents operator renders: those with a valid, unique name.
+
+    Names are compared ignoring case, `-` and `_`. If several names match, only the first plugin is kept. A
+    plugin cannot have the name of a built-in one.
+    """
+    seen: set[str] = set()
+    admitted = []
+    for plugin in selected:
+        normalized = normalize_name(plugin.name)
+        if is_valid_name(plugin.name) and not find_built_in(plugin.name) and normalized not in seen:
+            seen.add(normalized)
+            admitted.append(plugin)
+    return tuple(admitted)
+
+
+def find_orphans(
+    plugins: Iterable[AgentPlugin], agents: Container[tuple[str, str]]
+) -> tuple[AgentPlugin, ...]:
+    """Return the plugins whose agent is not in `agents`, which holds (namespace, name) tuples."""
+    orphans = (plugin for plugin in plugins if (plugin.namespace, plugin.agent) not in agents)
+    return tuple(sorted(orphans, key=lambda plugin: (plugin.namespace, plugin.name)))
+
+
+def agent_image_volumes(agent: PlatformAgent, kube_version: str | None) -> ImageVolumes:
+    """Decide whether the agent's pod can use image volumes."""
+    major, minor = split_version(kube_version or "")
+    return detect_image_volumes(agent.annotations.get(IMAGE_VOLUMES_ANNOTATION), major, minor)
+
+
+def detect_image_volumes(annotation: str | None, major: str, minor: str) -> ImageVolumes:
+    """Decide whether image volumes work, from the PlatformAgent's annotation or else the cluster version.
+
+    An unparsable version counts as unsupported, because a cluster without image volumes would reject the
+    whole workload.
+    """
+    if annotation is not None:
+        return ImageVolumes(annotation.strip().lower() == "true", BY_ANNOTATION)
+    first, second = _parse_int(major.rstrip("+")), _parse_int(minor.rstrip("+").partition(".")[0])
+    if first is None or second is None:
+        return ImageVolumes(supported=False, decided_by=BY_DEFAULT)
+    return ImageVolumes((first, second) >= _MIN_KUBE_VERSION, BY_KUBE_VERSION)
+
+
+def split_version(text: str) -> tuple[str, str]:
+    """Split a version such as `v1.35.1-gke.100` into the major version and the rest."""
+    major, _, minor = text.removeprefix("v").partition(".")
+    return major, minor
+
+
+def _parse_int(text: str) -> int | None:
+    """Parse an integer like Go's `strconv.Atoi`, returning None if it is invalid."""
+    return int(text) if _NUMBER.fullmatch(text) else None
+
+
+def plugin_statuses(
+    agent: PlatformAgent,
+    selected: Iterable[AgentPlugin],
+    images: Mapping[str, PluginImage | PullFailure],
+    configs: Mapping[str, PluginConfig],
+    *,
+    image_volumes: bool,
+) -> tuple[PluginStatus, ...]:
+    """Compute the status of each plugin that references the agent. `configs` is keyed by plugin name.
+
+    As in the kube-agents operator, the check for duplicate names ignores `-` and `_`, and includes plugins
+    with invalid names. For example, `myplugin` is marked as a duplicate of the invalid `my-plugin`, although
+    `myplugin` is still rendered.
+    """
+    seen: set[str] = set()
+    statuses = []
+    for plugin in selected:
+        normalized, image = normalize_name(plugin.name), images.get(plugin.image)
+        duplicate = find_built_in(plugin.name) is not None or normalized in seen
+        seen.add(normalized)
+        failure = image if isinstance(image, PullFailure) else None
+        reason = _degraded_reason(plugin, failure, duplicate=duplicate, image_volumes=image_volumes)
+        statuses.append(
+            _ready_status(agent, plugin, configs[plugin.name])
+            if reason is None
+            else _degraded_status(agent, plugin, reason, failure)
+        )
+    return tuple(statuses)
+
+
+def orphan_statuses(orphans: Iterable[AgentPlugin]) -> tuple[PluginStatus, ...]:
+    """Return AgentNotFound for each plugin whose PlatformAgent is missing, unless `agentRef` is empty."""
+    return tuple(
+        PluginStatus(
+            plugin,
+            DEGRADED,
+            Reason.AGENT_NOT_FOUND.value,
+            _ORPHAN_MESSAGE.format(plugin=plugin),
+            target_agents=None,
+            observed_generation=plugin.generation,
+        )
+        for plugin in orphans
+        if plugin.agent
+    )
+
+
+def _degraded_reason(
+    plugin: AgentPlugin, failure: PullFailure | None, *, duplicate: bool, image_volumes: bool
+) -> Reason | None:
+    if not is_valid_name(plugin.name):
+        return Reason.INVALID_PLUGIN_NAME
+    if duplicate:
+        return Reason.DUPLICATE_PLUGIN_NAME
+    if not image_volumes:
+        return Reason.IMAGE_VOLUME_UNSUPPORTED
+    return Reason.IMAGE_PULL_FAILED if failure is not None else None
+
+
+def _degraded_status(
+    agent: PlatformAgent, plugin: AgentPlugin, reason: Reason, failure: PullFailure | None
+) -> PluginStatus:
+    cause = failure.cause if failure is not None else ""
+    message = _MESSAGES[reason].format(agent=agent, plugin=plugin, cause=cause)
+    return PluginStatus(
+        plugin, DEGRADED, reason.value, message, _target_agents(agent, plugin), plugin.generation
+    )
+
+
+def _ready_status(agent: PlatformAgent, plugin: AgentPlugin, config: PluginConfig) -> PluginStatus:
+    message = " ".join(filter(None, (_APPLIED_MESSAGE.format(agent=agent), config_status_message(config))))
+    return PluginStatus(plugin, READY, APPLIED, message, _target_agents(agent, plugin), plugin.generation)
+
+
+def _target_agents(agent: PlatformAgent, plugin: AgentPlugin) -> tuple[str, ...]:
+    """Return a plugin's existing `status.targetAgents` with this agent's name added, as the operator does."""
+    known = plugin.target_agents
+    return known if agent.name in known else (*known, agent.name)
+
+
+def report_degraded(
+    compiled: CompiledAgent, images: Mapping[str, PluginImage | PullFailure]
+) -> Iterator[Diagnostic]:
+    """Yield an error for each plugin with an invalid or duplicate name, or an image it cannot mount."""
+    owners: dict[str, str] = {}
+    rendered = {id(plugin) for plugin in compiled.rendered}
+    for status in compiled.statuses:
+        plugin = status.plugin
+        owner = owners.setdefault(normalize_name(plugin.name), plugin.name)
+        image = images.get(plugin.image)
+        if status.reason == Reason.INVALID_PLUGIN_NAME:
+            yield _report_invalid_name(plugin)
+        elif status.reason == Reason.DUPLICATE_PLUGIN_NAME:
+            yield _report_duplicate_name(plugin, owner, rendered=id(plugin) in rendered)
+        elif status.reason == Reason.IMAGE_VOLUME_UNSUPPORTED:
+            yield _report_unsupported(plugin, compiled)
+        elif isinstance(image, PullFailure):
+            yield _report_pull_failure(plugin, compiled, image)
+
+
+def report_orphans(
+    orphans: Iterable[AgentPlugin], agents: Collection[tuple[str, str]]
+) -> Iterator[Diagnostic]:
+    """Yield an error for each plugin whose agent does not exist."""
+    for plugin in orphans:
+        hint = _orphan_hint(plugin, agents)
+        missing = f"PlatformAgent `{plugin.agent}` does not exist in namespace `{plugin.namespace}`"
+        message = missing if plugin.agent else "`agentRef` is empty"
+        yield plugin.document.diagnostic(
+            Reason.AGENT_NOT_FOUND, _AGENT_FIELD, f"{message}, so the plugin is not applied", hint=hint
+        )
+
+
+def _orphan_hint(plugin: AgentPlugin, agents: Collection[tuple[str, str]]) -> str:
+    names = sorted(name for namespace, name in agents if namespace == plugin.namespace)
+    elsewhere = sorted(namespace for namespace, name in agents if name == plugin.agent)
+    suggestion = suggest_sorted_name(plugin.agent, names)
+    if suggestion is None and not plugin.agent and len(names) == 1:
+        suggestion = names[0]
+    if suggestion is not None:
+        return f"did you mean `{suggestion}`?"
+    if elsewhere:
+        return f"move the plugin to namespace `{elsewhere[0]}`, which contains that PlatformAgent"
+    return "set `agentRef` to a PlatformAgent in this namespace, or add the missing manifest"
+
+
+def _report_invalid_name(plugin: AgentPlugin) -> Diagnostic:
+    suggestion = _INVALID_NAME_CHARACTERS.sub("", plugin.name.lower())[:MAX_NAME_BYTES]
+    example = f", such as `{suggestion}`" if suggestion and not suggestion[0].isdigit() else ""
+    return plugin.document.diagnostic(
+        Reason.INVALID_PLUGIN_NAME,
+        _NAME_FIELD,
+        f"{format_names([plugin.name])} is not a valid plugin name",
+        hint=f"use at most {MAX_NAME_BYTES} lowercase letters and digits, starting with a letter{example}",
+    )
+
+
+def _report_duplicate_name(plugin: AgentPlugin, other: str, *, rendered: bool) -> Diagnostic:
+    built_in = find_built_in(plugin.name)
+    owner = f"the built-in plugin `{built_in}`" if built_in else f"plugin `{other}`"
+    suffix = "; the plugin is still rendered" if rendered else ""
+    return plugin.document.diagnostic(
+        Reason.DUPLICATE_PLUGIN_NAME,
+        _NAME_FIELD,
+        f"`{plugin.name}` has the same name as {owner}, ignoring case and separators{suffix}",
+        hint="rename the plugin" if built_in else "rename one of the two plugins",
+    )
+
+
+def _report_unsupported(plugin: AgentPlugin, compiled: CompiledAgent) -> Diagnostic:
+    cause, hint = _UNSUPPORTED[compiled.image_volumes.decided_by]
+    return plugin.document.diagnostic(
+        Reason.IMAGE_VOLUME_UNSUPPORTED,
+        IMAGE_FIELD,
+        f"the plugin is enabled, but its image is not mounted: {cause}",
+        hint=hint.format(agent=compiled.agent.name),
+    )
+
+
+def _report_pull_failure(plugin: AgentPlugin, compiled: CompiledAgent, failure: PullFailure) -> Diagnostic:
+    image = f"`{plugin.image}`" if plugin.image else "an empty reference"
+    return plugin.document.diagnostic(
+        Reason.IMAGE_PULL_FAILED,
+        IMAGE_FIELD,
+        f"{image} cannot be pulled, so the plugin is omitted to let PlatformAgent"
+        f" `{compiled.agent.name}` start: {failure.cause}",
+        hint=failure.hint or "push the image, or correct `spec.image`",
+    )

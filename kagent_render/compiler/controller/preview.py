@@ -1,0 +1,127 @@
+"""Adapt a project so that `kagent-apply run` can start its agents on this machine."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, Final, cast
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.controller.stand_ins import add_stand_ins, find_references
+from kagent_render.compiler.controller.v0.agents import decode_as
+from kagent_render.compiler.providers import provider_block
+from kagent_render.compiler.targets import ateapi_v1
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.external import CHART_MODEL, CHART_OBJECTS, is_stand_in, report_missing
+from kagent_render.manifests.hub import ManifestObject, ModelConfig, Variant
+from kagent_render.manifests.index import ObjectIndex
+from kagent_render.manifests.providers import PROVIDERS, fields_in_category
+
+_IMAGE: Final = f"kagent-runtime@sha256:{'1' * 64}"
+"""A placeholder. The local backend starts kagent-runtime instead of pulling an image."""
+
+_LOOPBACK: Final = re.compile(r"^(http://|)(?:127\.0\.0\.1|\[::1\])(?=(?::\d+)?(?:/|$))")
+"""Matches the start of a loopback URL, unless it uses HTTPS, where changing the host could break TLS."""
+_URL_FIELDS: Final = fields_in_category("url")
+
+
+def preview_config(config: RenderConfig) -> RenderConfig:
+    """Return the configuration for compiling a project into local ActorTemplates."""
+    if config.locks_only:
+        config = replace(config, target=ateapi_v1.TARGET, images={}, capabilities=(), replaces_runtimes=True)
+    return replace(config, preview=config.target == ateapi_v1.TARGET)
+
+
+def use_localhost(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
+    """Replace loopback addresses in model and MCP URLs, because egress rules cannot hold IP addresses.
+
+    Return the updated objects and a warning for each replaced address.
+    """
+    warnings = []
+
+    def rewrite(url: str, owner: ManifestObject, *field: str) -> str:
+        warnings.append(
+            owner.document.diagnostic(
+                Reason.EGRESS_UNSUPPORTED,
+                ("spec", *field),
+                "this run replaces the IP address with `localhost`, because Substrate's egress rules allow"
+                " only host names",
+                hint="write `localhost` here, because `kagent-render render` rejects the IP address",
+                severity=Severity.WARNING,
+            )
+        )
+        return _LOOPBACK.sub(r"\1localhost", url)
+
+    models, servers = dict(inventory.model_configs), dict(inventory.mcp_servers)
+    for name, model in inventory.model_configs.items():
+        section, block = PROVIDERS[model.provider].block, provider_block(model)
+        for field in _URL_FIELDS:
+            if _LOOPBACK.match(block.get(field) or ""):
+                url = rewrite(block[field], model, section, field)
+                models[name] = replace(model, spec={**model.spec, section: {**block, field: url}})
+    for key, server in inventory.mcp_servers.items():
+        if _LOOPBACK.match(server.url):
+            url = rewrite(server.url, server, "url")
+            servers[key] = replace(server, url=url, spec={**server.spec, "url": url})
+    return replace(inventory, model_configs=models, mcp_servers=servers), warnings
+
+
+def add_installed_objects(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
+    """Stand in for the Harnesses and the ModelConfig that kagent's installer creates, and warn about each.
+
+    Any other missing name may be a typing mistake, so it stays an error.
+    """
+    harnesses, models, warnings = dict(inventory.harnesses), dict(inventory.model_configs), []
+    completed, _ = add_stand_ins(inventory)
+    tables: dict[str, Mapping[Any, Any]] = {
+        "Harness": completed.harnesses,
+        "ModelConfig": completed.model_configs,
+    }
+    for referrer, field, kind, name in find_references(inventory):
+        key = (referrer.namespace, name)
+        found = tables.get(kind, {}).get(key)
+        if not found or not is_stand_in(found.document) or name not in CHART_OBJECTS[kind]:
+            continue
+        if kind == "Harness":
+            harnesses[key] = replace(found, worker_pool="local", snapshot_location="s3://local/")
+            reason, detail = Reason.HARNESS_NOT_FOUND, "default settings"
+        else:
+            spec = _choose_model(completed, referrer.namespace)
+            models[key] = cast("ModelConfig", decode_as(referrer.document, kind, *key, spec))
+            reason = Reason.MODEL_CONFIG_NOT_FOUND
+            detail = f"`--model` and `--base-url`, or else `{spec['model']}`"
+        missing = report_missing(referrer.document, reason, ("spec", *field), kind, name)
+        message = f"kagent installs {kind} `{name}`; this run uses a stand-in with {detail}"
+        warnings.append(replace(missing, message=message, severity=Severity.WARNING))
+    return replace(inventory, harnesses=harnesses, model_configs=models), warnings
+
+
+def _choose_model(inventory: ObjectIndex, namespace: str) -> Mapping[str, Any]:
+    """Return a default ModelConfig's spec. Claude Code and Codex each support only one API."""
+    variants = {harness.variant for harness in inventory.harnesses.values() if harness.namespace == namespace}
+    if variants == {Variant.CLAUDE}:
+        key = {"apiKeySecret": "kagent-anthropic", "apiKeySecretKey": "ANTHROPIC_API_KEY"}
+        return {"provider": "Anthropic", "model": "claude-haiku-4-5", **key}
+    return {**CHART_MODEL, "openAI": {"apiFormat": "responses"}} if Variant.CODEX in variants else CHART_MODEL
+
+
+def replace_stock_runtimes(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
+    """Switch Harnesses to kagent-runtime. Return the new objects and a warning for each feature it lacks."""
+    harnesses, warnings = dict(inventory.harnesses), []
+    for key, harness in inventory.harnesses.items():
+        if harness.variant is Variant.BYO:
+            continue
+        harnesses[key] = replace(harness, image=_IMAGE, command=(), args=(), memory=None)
+        if harness.memory is not None:
+            warnings.append(
+                harness.document.diagnostic(
+                    Reason.CAPABILITY_UNSUPPORTED,
+                    ("spec", "kagent", "memory"),
+                    "kagent-runtime does not support memory, so memory is disabled in local runs",
+                    hint="to try memory, deploy the agent to a cluster with kagent",
+                    severity=Severity.WARNING,
+                )
+            )
+    return replace(inventory, harnesses=harnesses), warnings

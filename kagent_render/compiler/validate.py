@@ -1,0 +1,214 @@
+"""Validate a project's manifests, and complete them for the place where its agents will run.
+
+That place is the *mode*. It is chosen once, in `_select_mode`, so that `prepare` treats all projects alike.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from kagent_render.common.diagnostics.model import (
+    Diagnostic,
+)
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.common.values import value_class
+from kagent_render.compiler.controller.preview import (
+    add_installed_objects,
+    replace_stock_runtimes,
+    use_localhost,
+)
+from kagent_render.compiler.controller.sharing import add_shared_objects
+from kagent_render.compiler.controller.stand_ins import add_stand_ins
+from kagent_render.compiler.controller.v0.agents import FindService, compile_v0_agents
+from kagent_render.compiler.controller.v0.model import V0Agent
+from kagent_render.compiler.controller.v0.preview import add_templates
+from kagent_render.compiler.lock.inputs import DigestedIndex, digest_specs
+from kagent_render.compiler.mistakes import find_mistakes
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.records import RecordSet, check_records_used
+from kagent_render.compiler.settings import (
+    build_policy,
+    qualify_service_names,
+)
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.decoding import (
+    DecodedDocument,
+    decode_documents,
+    decode_for_controller,
+)
+from kagent_render.manifests.index import ObjectIndex
+from kagent_render.manifests.toolpins import ToolPins
+from kagent_render.manifests.v0 import FIRST_VERSION
+
+
+@value_class
+class ProjectInputs:
+    """Everything that the compiler reads of one project, apart from its skills and plugins.
+
+    Attributes:
+        documents: The parsed manifests.
+        records: The features that each runtime supports, to check the agents against.
+        pins: The reviewed tool definitions of the project's MCP servers.
+        strict: Treat warnings as errors.
+        decode: Validates one document against its schema, and may take the result from a cache.
+        find_service: Looks up a Service that a kagent 0.x agent uses.
+        use_local_skills: For a run on this machine, replaces the sources of skills with directories.
+    """
+
+    documents: Sequence[Document]
+    config: RenderConfig
+    records: RecordSet
+    pins: ToolPins
+    strict: bool
+    decode: Callable[[Document], DecodedDocument]
+    find_service: FindService
+    use_local_skills: Callable[[ObjectIndex], ObjectIndex] | None
+
+
+@value_class
+class ValidatedProject:
+    """A project's valid objects, with the problems of the others. kagent 0.x agents are already compiled."""
+
+    inputs: ProjectInputs
+    digested: DigestedIndex
+    policy: Policy
+    v0_agents: tuple[V0Agent, ...]
+    diagnostics: tuple[Diagnostic, ...]
+
+
+@value_class
+class _Draft:
+    """A project between two steps of a mode."""
+
+    inputs: ProjectInputs
+    policy: Policy
+    objects: ObjectIndex
+    diagnostics: Sequence[Diagnostic]
+    v0_agents: tuple[V0Agent, ...] = ()
+
+    def update(self, objects: ObjectIndex, diagnostics: Sequence[Diagnostic] = ()) -> _Draft:
+        return replace(self, objects=objects, diagnostics=[*self.diagnostics, *diagnostics])
+
+
+@value_class
+class _Mode:
+    """How to decode a project, and the steps that then complete its objects."""
+
+    decode: Callable[[ProjectInputs, Policy], _Draft]
+    steps: Sequence[Callable[[_Draft], _Draft]]
+
+
+def validate(inputs: ProjectInputs) -> ValidatedProject:
+    """Check each manifest against its schema, and the project as a whole for common mistakes."""
+    config, records, pins = inputs.config, inputs.records, inputs.pins
+    mode, policy = _select_mode(config), build_policy(config)
+    draft = mode.decode(inputs, policy)
+    for step in mode.steps:
+        draft = step(draft)
+
+    digested, errors = digest_specs(replace(draft.objects, tool_pins=pins.by_server))
+    inventory = digested.inventory
+    servers = {
+        *(server.identity for server in inventory.mcp_servers.values()),
+        *(key[1:] for key in inventory.broken),
+    }
+    diagnostics = (
+        *draft.diagnostics,
+        *errors,
+        *records.errors,
+        *pins.errors,
+        *find_mistakes(inventory, config, is_preview=inputs.use_local_skills is not None),
+        *pins.check_used(servers.union(*(agent.pinned_servers for agent in draft.v0_agents))),
+        *check_records_used(records, inventory.harnesses.values(), inputs.documents, policy),
+    )
+    return ValidatedProject(inputs, digested, policy, draft.v0_agents, diagnostics)
+
+
+def _select_mode(config: RenderConfig) -> _Mode:
+    if config.locks_only:
+        return _CONTROLLER
+    if config.replaces_runtimes:
+        return _CONTROLLER_PREVIEW
+    return _SUBSTRATE_PREVIEW if config.preview else _SUBSTRATE
+
+
+def _decode(inputs: ProjectInputs, policy: Policy) -> _Draft:
+    return _Draft(inputs, policy, *decode_documents(inputs.documents, inputs.decode))
+
+
+def _decode_as_controller(inputs: ProjectInputs, policy: Policy) -> _Draft:
+    """Accept what kagent's controller accepts, including 0.x agents and references across namespaces."""
+    objects, diagnostics = decode_documents(inputs.documents, partial(decode_for_controller, inputs.decode))
+    objects, refused = add_shared_objects(objects)
+    v0_agents = compile_v0_agents(inputs.documents, inputs.pins, inputs.find_service, strict=inputs.strict)
+    relevant = [problem for problem in (*diagnostics, *refused) if not _is_about_v0_support(problem)]
+    return _Draft(inputs, policy, objects, relevant, tuple(v0_agents))
+
+
+def _is_about_v0_support(diagnostic: Diagnostic) -> bool:
+    """Return whether a diagnostic only says that a kagent 0.x object is unsupported or not compiled."""
+    is_first_version = diagnostic.object is not None and diagnostic.object.api_version == FIRST_VERSION
+    return diagnostic.reason is Reason.AGENT_NOT_COMPILED or (
+        diagnostic.reason is Reason.UNSUPPORTED_VERSION and is_first_version and not diagnostic.is_error
+    )
+
+
+def _convert_v0_agents(draft: _Draft) -> _Draft:
+    return replace(draft.update(*add_templates(draft.objects, draft.v0_agents)), v0_agents=())
+
+
+def _assume_installed_objects(draft: _Draft) -> _Draft:
+    return draft.update(*add_installed_objects(draft.objects))
+
+
+def _use_localhost(draft: _Draft) -> _Draft:
+    return draft.update(*use_localhost(draft.objects))
+
+
+def _use_our_runtime(draft: _Draft) -> _Draft:
+    return draft.update(*replace_stock_runtimes(draft.objects))
+
+
+def _use_local_skills(draft: _Draft) -> _Draft:
+    use_local_skills = draft.inputs.use_local_skills
+    return draft.update(use_local_skills(draft.objects)) if use_local_skills else draft
+
+
+def _qualify_service_names(draft: _Draft) -> _Draft:
+    return draft.update(qualify_service_names(draft.objects, draft.policy))
+
+
+def _assume_missing_objects(draft: _Draft) -> _Draft:
+    return draft.update(*add_stand_ins(draft.objects))
+
+
+def _assume_missing_servers(draft: _Draft) -> _Draft:
+    """Add the MCP servers that only the cluster has, because `run --mcp` can supply them."""
+    return draft.update(replace(draft.objects, mcp_servers=add_stand_ins(draft.objects)[0].mcp_servers))
+
+
+_SUBSTRATE: Final = _Mode(_decode, [_use_local_skills, _qualify_service_names])
+"""kagent-apply runs the agents. This is the main path."""
+
+_SUBSTRATE_PREVIEW: Final = _Mode(_decode, [_use_localhost, *_SUBSTRATE.steps])
+"""The same agents run on this machine."""
+
+_CONTROLLER: Final = _Mode(_decode_as_controller, [*_SUBSTRATE.steps, _assume_missing_objects])
+"""kagent's controller runs the agents, and only locks are written."""
+
+_CONTROLLER_PREVIEW: Final = _Mode(
+    _decode_as_controller,
+    [
+        _convert_v0_agents,
+        _assume_installed_objects,
+        _use_localhost,
+        _use_our_runtime,
+        *_SUBSTRATE.steps,
+        _assume_missing_servers,
+    ],
+)
+"""Agents that were written for kagent's controller run on this machine."""

@@ -1,0 +1,66 @@
+"""The compiled form of a whole project, with all three kinds of agent."""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import TYPE_CHECKING
+
+from kagent_render.agentplugin.model import PlatformAgents
+from kagent_render.common.diagnostics.model import (
+    Diagnostic,
+    deduplicate,
+)
+from kagent_render.common.formats.document import Document
+from kagent_render.common.values import value_class
+from kagent_render.compiler.controller.v0.model import V0Agent
+from kagent_render.compiler.lock.inputs import DigestedIndex
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.prepare import PairOutcome
+from kagent_render.compiler.records import RecordSet
+from kagent_render.manifests.config import EntryPoint
+from kagent_render.manifests.index import ObjectIndex
+
+if TYPE_CHECKING:
+    from kagent_render.compiler.skills import Packages
+
+
+@value_class
+class Preparation:
+    """The compiled agents and PlatformAgents of a project.
+
+    Diagnostics about PlatformAgents and their plugins are in `platform_agents`. All others are in
+    `diagnostics`.
+    """
+
+    documents: tuple[Document, ...]
+    digested: DigestedIndex
+    policy: Policy
+    pairs: tuple[PairOutcome, ...]
+    diagnostics: tuple[Diagnostic, ...]
+    records: RecordSet
+    platform_agents: PlatformAgents
+    entrypoints: tuple[EntryPoint, ...] = ()
+    v0_agents: tuple[V0Agent, ...] = ()
+    packages: Packages = dataclasses.field(default_factory=dict)
+
+    @property
+    def inventory(self) -> ObjectIndex:
+        """The Harnesses, AgentTemplates and other objects that were parsed from the manifests."""
+        return self.digested.inventory
+
+    @property
+    def outcomes(self) -> tuple[PairOutcome | V0Agent, ...]:
+        """The result of compiling each agent, with the kagent 0.x agents last."""
+        return (*self.pairs, *self.v0_agents)
+
+    @property
+    def failed(self) -> bool:
+        """True if an error prevents writing the project without `--keep-going`."""
+        return any(diagnostic.is_error for diagnostic in (*self.diagnostics, *self.platform_agents.errors))
+
+    @property
+    def all_diagnostics(self) -> list[Diagnostic]:
+        """The diagnostics of documents, agents, PlatformAgents and plugins."""
+        return deduplicate(
+            [*self.diagnostics, *self.platform_agents.errors, *self.platform_agents.diagnostics]
+        )

@@ -1,3 +1,0 @@
-from tests.access.conftest import repo
-
-__all__ = ["repo"]

@@ -1,0 +1,457 @@
+"""Tests for the data of a PlatformAgent's ConfigMap."""
+
+import hashlib
+from typing import Any
+
+import pytest
+import yaml
+
+from kagent_render.agentplugin.checks import check_replaced_entries
+from kagent_render.agentplugin.configmap import (
+    build_overlays,
+    config_hash,
+    operator_config,
+)
+from kagent_render.agentplugin.model import UPSTREAM, PluginConfig, overlay_key
+from kagent_render.manifests.hub import GoogleChat, PlatformAgent, ProfileLimits, Slack
+from tests.render.agentplugin.agents import (
+    agent,
+    compile_plugins,
+    entries,
+    managed,
+    overlay,
+    plugin,
+)
+
+PLATFORM_KEYS = ["managed-config.yaml", "profile-platform.overlay.yaml"]
+FRONT_DOOR_TOOLSETS = ["hermes-cli", "mcp-platform_control", "mcp-developer_knowledge", "mcp-gke", "memory"]
+FRONT_DOOR_PLUGINS = ["session_store", "session_otel_bridge", "legacy_slash_commands"]
+
+STOCKOUT_HANDLER = "platform_toolsets:\n  google_chat:\n  - stockout\n"
+INVESTIGATOR = """\
+platforms:
+  pubsub:
+    extra:
+      subscriptions:
+      - name: stockouts
+approvals:
+  cron_mode: approve
+"""
+PUBSUB = """\
+platforms:
+  pubsub:
+    enabled: true
+platform_toolsets:
+  pubsub:
+  - pubsub-tools
+"""
+
+
+def test_operator_defaults_without_plugins() -> None:
+    result = compile_plugins()
+    assert list(entries(result)) == PLATFORM_KEYS
+    assert managed(result) == {
+        "approvals": {"cron_mode": "approve"},
+        "display": {},
+        "model": {
+            "api_key": "none",
+            "api_mode": "chat_completions",
+            "base_url": "http://litellm.kubeagents-system.svc.cluster.local/v1",
+            "default": "model-default",
+            "model": "model-default",
+            "provider": "custom",
+        },
+        "platforms": {
+            "google_chat": {"enabled": False},
+            "slack": {"enabled": False, "extra": {"rich_blocks": True}},
+        },
+    }
+    assert not result.data
+    assert overlay(result, "platform") == {"memory": {"provider": ""}}
+
+
+QUIET = {
+    "tool_progress": "off",
+    "memory_notifications": "off",
+    "interim_assistant_messages": False,
+    "long_running_notifications": True,
+    "busy_ack_detail": False,
+}
+LOUD = {
+    "tool_progress": "all",
+    "memory_notifications": "verbose",
+    "interim_assistant_messages": True,
+    "long_running_notifications": True,
+    "busy_ack_detail": True,
+}
+
+
+@pytest.mark.parametrize(
+    ("chat", "display", "platform"),
+    [
+        (None, {}, {"enabled": False}),
+        (GoogleChat(), {"platforms": {"google_chat": QUIET}}, {"enabled": False}),
+        (GoogleChat(mode="default"), {"platforms": {"google_chat": QUIET}}, {"enabled": False}),
+        (GoogleChat(mode="DeBug"), {"platforms": {"google_chat": LOUD}}, {"enabled": False}),
+        (
+            GoogleChat(enabled=True),
+            {"platforms": {"google_chat": QUIET}},
+            {"enabled": True, "typing_status_text": "Kage is thinking\u2026"},
+        ),
+        (
+            GoogleChat(enabled=True, mode="debug"),
+            {"platforms": {"google_chat": LOUD}},
+            {"enabled": True, "typing_status_text": "Kage is thinking\u2026"},
+        ),
+    ],
+)
+def test_google_chat_settings(chat: GoogleChat | None, display: Any, platform: Any) -> None:
+    config = operator_config(agent(google_chat=chat))
+    assert config["display"] == display
+    assert config["platforms"]["google_chat"] == platform
+
+
+@pytest.mark.parametrize(("slack", "enabled"), [(None, False), (Slack(), False), (Slack(enabled=True), True)])
+def test_slack_settings(slack: Slack | None, enabled: bool) -> None:
+    config = operator_config(agent(slack=slack))
+    assert config["platforms"]["slack"] == {"enabled": enabled, "extra": {"rich_blocks": True}}
+    assert config["display"] == {}
+
+
+@pytest.mark.parametrize(
+    ("of", "names", "extra"),
+    [
+        pytest.param(agent(), [], [], id="nothing"),
+        pytest.param(agent(), [("p", "")], ["profile-default.overlay.yaml"], id="untargeted"),
+        pytest.param(agent(), [("p", "platform")], [], id="platform"),
+        pytest.param(agent(), [("p", "ops")], ["profile-ops.overlay.yaml"], id="named profile"),
+        pytest.param(agent(), [("p", "cluster")], ["profile-cluster.overlay.yaml"], id="named cluster"),
+        pytest.param(agent(), [("p", "default")], [], id="default by name"),
+        pytest.param(agent(), [("not-valid", "")], [], id="invalid name"),
+        pytest.param(
+            agent(tuning={"default": ProfileLimits(8)}),
+            [],
+            ["profile-default.overlay.yaml"],
+            id="default limit",
+        ),
+        pytest.param(agent(tuning={"default": ProfileLimits()}), [], [], id="default without a limit"),
+        pytest.param(agent(max_in_progress=3), [], ["profile-default.overlay.yaml"], id="max in progress"),
+        pytest.param(agent(tuning={"platform": ProfileLimits(8)}), [], [], id="platform limit"),
+        pytest.param(
+            agent(tuning={"cluster": ProfileLimits(None, 150)}),
+            [],
+            ["profileclass-cluster.overlay.yaml"],
+            id="cluster limit",
+        ),
+        pytest.param(agent(tuning={"cluster": ProfileLimits()}), [], [], id="cluster without a limit"),
+    ],
+)
+def test_empty_overlays_are_omitted(
+    of: PlatformAgent, names: list[tuple[str, str]], extra: list[str]
+) -> None:
+    result = compile_plugins(*(plugin(name, profile=profile) for name, profile in names), of=of)
+    assert list(entries(result)) == sorted(PLATFORM_KEYS + extra)
+
+
+@pytest.mark.parametrize(
+    ("profile", "key"),
+    [("platform", "profile-platform.overlay.yaml"), ("cluster-a", "profile-cluster-a.overlay.yaml")],
+)
+def test_overlay_key(profile: str, key: str) -> None:
+    assert overlay_key(profile) == key
+
+
+@pytest.mark.parametrize(
+    ("provider", "written"),
+    [
+        ("", ""),
+        ("none", ""),
+        ("multiuser_memory", ""),
+        ("anything", ""),
+        ("hindsight", "hindsight"),
+        ("kube_agents_memory", "kube_agents_memory"),
+        (" HindSight ", "HindSight"),
+    ],
+)
+def test_platform_profile_disables_per_user_memory(provider: str, written: str) -> None:
+    result = compile_plugins(of=agent(memory_provider=provider))
+    assert overlay(result, "platform") == {"memory": {"provider": written}}
+
+
+@pytest.mark.parametrize(
+    ("limits", "block"),
+    [
+        (ProfileLimits(8, 200), {"api_max_retries": 8, "max_turns": 200}),
+        (ProfileLimits(0, None), {"api_max_retries": 0}),
+        (ProfileLimits(None, 150), {"max_turns": 150}),
+    ],
+)
+def test_limits_apply_only_to_their_profile(limits: ProfileLimits, block: Any) -> None:
+    plugins = (plugin("a"), plugin("b", profile="platform"), plugin("c", profile="cluster"))
+    for profile in ("default", "platform"):
+        result = compile_plugins(*plugins, of=agent(tuning={profile: limits}))
+        found = {name: overlay(result, name).get("agent") for name in ("default", "platform", "cluster")}
+        assert found == {"default": None, "platform": None, "cluster": None, profile: block}
+
+
+@pytest.mark.parametrize("profile", ["cluster", "cluster-prod-us-east1"])
+def test_cluster_limits_go_to_class_overlay(profile: str) -> None:
+    result = compile_plugins(
+        plugin("p", profile=profile), of=agent(tuning={"cluster": ProfileLimits(None, 150)})
+    )
+    assert yaml.safe_load(entries(result)["profileclass-cluster.overlay.yaml"]) == {
+        "agent": {"max_turns": 150}
+    }
+    assert overlay(result, profile) == {"plugins": {"enabled": ["p"]}}
+
+
+@pytest.mark.parametrize("value", [0, 1, 7])
+def test_max_in_progress_applies_to_default_profile(value: int) -> None:
+    result = compile_plugins(plugin("p"), of=agent(max_in_progress=value))
+    assert overlay(result, "default") == {
+        "plugins": {"enabled": ["p"]},
+        "kanban": {"max_in_progress": value},
+    }
+    assert "kanban" not in overlay(result, "platform")
+    assert "kanban" not in managed(result)
+
+
+@pytest.mark.parametrize(("max_in_progress", "written"), [(None, 2), (0, 0), (5, 5)])
+def test_front_door_configures_platform_profile(max_in_progress: int | None, written: int) -> None:
+    result = compile_plugins(of=agent(front_door=True, max_in_progress=max_in_progress))
+    assert overlay(result, "platform") == {
+        "memory": {"provider": ""},
+        "platform_toolsets": {"google_chat": FRONT_DOOR_TOOLSETS, "slack": FRONT_DOOR_TOOLSETS},
+        "plugins": {"enabled": FRONT_DOOR_PLUGINS},
+        "kanban": {
+            "dispatch_in_gateway": True,
+            "auto_subscribe_on_create": True,
+            "dispatch_interval_seconds": 5,
+            "wake_on_events": ["gave_up", "crashed", "timed_out", "blocked"],
+            "max_in_progress": written,
+        },
+    }
+
+
+def test_plugins_merge_after_front_door_settings() -> None:
+    config = "platform_toolsets:\n  slack: [memory, mine]\n  other: [x]\n"
+    result = compile_plugins(plugin("p", profile="platform", config=config), of=agent(front_door=True))
+    found = overlay(result, "platform")
+    assert found["plugins"]["enabled"] == [*FRONT_DOOR_PLUGINS, "p"]
+    assert found["platform_toolsets"] == {
+        "google_chat": FRONT_DOOR_TOOLSETS,
+        "slack": [*FRONT_DOOR_TOOLSETS, "mine"],
+        "other": ["x"],
+    }
+
+
+def test_profile_enables_its_plugins_in_name_order() -> None:
+    result = compile_plugins(
+        plugin("stockout", profile="platform"), plugin("adapter"), plugin("second", profile="platform")
+    )
+    assert overlay(result, "default") == {"plugins": {"enabled": ["adapter"]}}
+    assert overlay(result, "platform")["plugins"] == {"enabled": ["second", "stockout"]}
+    assert "plugins" not in managed(result)
+
+
+def test_duplicate_plugin_is_enabled_once() -> None:
+    twice = [(plugin("p"), PluginConfig({}))] * 2
+    assert build_overlays(agent(), twice)["profile-default.overlay.yaml"] == {"plugins": {"enabled": ["p"]}}
+
+
+@pytest.mark.parametrize("profile", ["", "platform", "cluster-a"])
+def test_platforms_go_to_managed_config_and_other_keys_to_overlay(profile: str) -> None:
+    config = """\
+platforms: {pubsub: {enabled: true}}
+platform_toolsets: {pubsub: [x]}
+approvals: {mode: manual}
+logging: {level: debug}
+agent: {max_turns: 1}
+plugins: {enabled: [evil]}
+"""
+    result = compile_plugins(plugin("p", profile=profile, config=config))
+    base = operator_config(agent())
+    assert managed(result) == {
+        **base,
+        "platforms": {**base["platforms"], "pubsub": {"enabled": True}},
+    }
+    memory = {"memory": {"provider": ""}} if profile == "platform" else {}
+    assert overlay(result, profile or "default") == {
+        **memory,
+        "plugins": {"enabled": ["p"]},
+        "platform_toolsets": {"pubsub": ["x"]},
+        "approvals": {"mode": "manual"},
+    }
+
+
+def test_plugin_cannot_override_limits() -> None:
+    config = "agent: {api_max_retries: 99, max_turns: 9999}\napprovals: {mode: manual}\n"
+    result = compile_plugins(
+        plugin("p", profile="platform", config=config), of=agent(tuning={"platform": ProfileLimits(8, 200)})
+    )
+    found = overlay(result, "platform")
+    assert found["agent"] == {"api_max_retries": 8, "max_turns": 200}
+    assert found["approvals"] == {"mode": "manual"}
+
+
+def test_plugin_with_invalid_config_is_still_enabled() -> None:
+    result = compile_plugins(plugin("p", config="platforms: [unclosed"))
+    assert overlay(result, "default") == {"plugins": {"enabled": ["p"]}}
+    assert managed(result) == operator_config(agent())
+
+
+def test_explicit_default_profile_gets_no_overlay() -> None:
+    config = "platforms: {pubsub: {enabled: true}}\napprovals: {mode: manual}\n"
+    result = compile_plugins(plugin("p", profile="default", config=config))
+    assert overlay(result, "default") is None
+    assert managed(result)["platforms"]["pubsub"] == {"enabled": True}
+    assert [volume.mount_path for volume in result.volumes] == ["/opt/agent-plugins/default/p"]
+    assert result.statuses[0].is_ready
+
+
+def test_configs_are_merged_in_name_order() -> None:
+    result = compile_plugins(
+        plugin(
+            "b", config="approvals: {mode: manual, list: [c, a, d]}\nplatforms: {slack: {enabled: false}}\n"
+        ),
+        plugin("a", config="approvals: {mode: auto, list: [b, a]}\nplatforms: {slack: {enabled: true}}\n"),
+    )
+    assert overlay(result, "default")["approvals"] == {"mode": "manual", "list": ["b", "a", "c", "d"]}
+    assert managed(result)["platforms"]["slack"] == {"enabled": False, "extra": {"rich_blocks": True}}
+
+
+@pytest.mark.parametrize(
+    ("config", "platforms"),
+    [
+        ("platforms:\n", None),
+        ("platforms: foo\n", "foo"),
+        (
+            "platforms: {slack: null, google_chat: {enabled: true}}\n",
+            {"slack": None, "google_chat": {"enabled": True}},
+        ),
+    ],
+)
+def test_plugin_can_erase_managed_platforms(config: str, platforms: Any) -> None:
+    assert managed(compile_plugins(plugin("p", config=config)))["platforms"] == platforms
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "approvals"),
+    [
+        ("approvals:\n", "", None),
+        ("approvals: {a: 1}\n", "approvals:\n", None),
+        ("approvals: {}\n", "", {}),
+        ("approvals: {mode: off}\n", "approvals: {mode: manual}\n", {"mode": "manual"}),
+        ("approvals: {cli: [a]}\n", "approvals: {cli: a2}\n", {"cli": "a2"}),
+        ("approvals: {cli: a2}\n", "approvals: {cli: [a]}\n", {"cli": ["a"]}),
+        (
+            "approvals: {cli: [b, b, a]}\n",
+            "approvals: {cli: [c, a, c, a, d]}\n",
+            {"cli": ["b", "b", "a", "c", "d"]},
+        ),
+        (
+            "approvals: {x: [{one: 1}, {two: 2}]}\n",
+            "approvals: {x: [{two: 2}, {three: 3}]}\n",
+            {"x": [{"one": 1}, {"two": 2}, {"three": 3}]},
+        ),
+    ],
+)
+def test_later_plugin_extends_lists_and_replaces_scalars(first: str, second: str, approvals: Any) -> None:
+    result = compile_plugins(plugin("p1", config=first), plugin("p2", config=second))
+    assert overlay(result, "default")["approvals"] == approvals
+
+
+@pytest.mark.parametrize("config", ["", " \n", "# c\n", "~\n", "Platforms: {a: 1}\n"])
+def test_config_without_allowed_keys_has_no_effect(config: str) -> None:
+    result = compile_plugins(plugin("p", config=config))
+    assert result.data == compile_plugins(plugin("p")).data
+
+
+def test_annotations_do_not_add_config() -> None:
+    annotated = agent(annotations={"hermes/extra-config": "agent: {max_turns: 1}"})
+    assert compile_plugins(of=annotated).data == compile_plugins().data
+
+
+@pytest.mark.parametrize(
+    ("values", "written", "warns"),
+    [
+        ({}, ["profile-default.overlay.yaml"], False),
+        ({"config": STOCKOUT_HANDLER}, ["profile-default.overlay.yaml"], False),
+        ({"config": PUBSUB}, ["managed-config.yaml", "profile-default.overlay.yaml"], True),
+        ({"profile": "platform"}, ["profile-platform.overlay.yaml"], True),
+    ],
+)
+def test_writes_only_what_a_plugin_changes(values: dict[str, Any], written: list[str], warns: bool) -> None:
+    result = compile_plugins(plugin("p", **values), of=agent(google_chat=GoogleChat(True)))
+    assert [*result.data] == written
+    assert [UPSTREAM in warning.message for warning in check_replaced_entries(result)] == [True] * warns
+
+
+def test_toolset_without_profile_goes_to_default_overlay() -> None:
+    result = compile_plugins(plugin("stockouthandler", config=STOCKOUT_HANDLER))
+    expected = "platform_toolsets:\n  google_chat:\n  - stockout\nplugins:\n  enabled:\n  - stockouthandler\n"
+    assert result.data["profile-default.overlay.yaml"] == expected
+    assert overlay(result, "platform") == {"memory": {"provider": ""}}
+    assert managed(result) == operator_config(agent())
+
+
+def test_ingress_plugin_with_target_profile() -> None:
+    result = compile_plugins(plugin("gkestockoutinvestigator", profile="platform", config=INVESTIGATOR))
+    assert list(entries(result)) == PLATFORM_KEYS
+    assert overlay(result, "platform") == {
+        "approvals": {"cron_mode": "approve"},
+        "memory": {"provider": ""},
+        "plugins": {"enabled": ["gkestockoutinvestigator"]},
+    }
+    assert sorted(managed(result)["platforms"]) == ["google_chat", "pubsub", "slack"]
+
+
+def test_adapter_plugin_without_target_profile() -> None:
+    result = compile_plugins(plugin("pubsubplatform", config=PUBSUB))
+    assert overlay(result, "default") == {
+        "platform_toolsets": {"pubsub": ["pubsub-tools"]},
+        "plugins": {"enabled": ["pubsubplatform"]},
+    }
+    assert managed(result)["platforms"]["pubsub"] == {"enabled": True}
+
+
+def test_two_plugins_can_configure_one_platform() -> None:
+    result = compile_plugins(
+        plugin("pubsubplatform", config=PUBSUB),
+        plugin("gkestockoutinvestigator", profile="platform", config=INVESTIGATOR),
+    )
+    assert managed(result)["platforms"]["pubsub"] == {
+        "extra": {"subscriptions": [{"name": "stockouts"}]},
+        "enabled": True,
+    }
+    assert overlay(result, "default")["plugins"] == {"enabled": ["pubsubplatform"]}
+    assert overlay(result, "platform")["plugins"] == {"enabled": ["gkestockoutinvestigator"]}
+
+
+@pytest.mark.parametrize("kube_version", [None, "1.34", "1.35"])
+def test_image_volume_support_does_not_affect_data(kube_version: str | None) -> None:
+    plugins = (plugin("p", config=PUBSUB), plugin("q", profile="platform", config=INVESTIGATOR))
+    assert compile_plugins(*plugins, kube_version=kube_version).data == compile_plugins(*plugins).data
+
+
+@pytest.mark.parametrize(
+    ("data", "text"),
+    [
+        ({}, "{}"),
+        ({"b": "1", "a": ""}, '{"a":"","b":"1"}'),
+        ({"a": "x: \u2026\n\ttab\x0b"}, '{"a":"x: \u2026\\n\\ttab\\u000b"}'),
+        ({"a": "<&>"}, '{"a":"\\u003c\\u0026\\u003e"}'),
+        ({"a": "\u2028\u2029"}, '{"a":"\\u2028\\u2029"}'),
+        ({"a": '\U0001f600"\\\b\f'}, '{"a":"\U0001f600\\"\\\\\\b\\f"}'),
+        ({"<": "", "&": ""}, '{"\\u0026":"","\\u003c":""}'),
+    ],
+)
+def test_config_hash_uses_go_json_encoding(data: dict[str, str], text: str) -> None:
+    assert config_hash(data) == hashlib.sha256(text.encode()).hexdigest()
+
+
+def test_config_hash_depends_only_on_data() -> None:
+    first = compile_plugins(plugin("p")).config_hash
+    assert compile_plugins(plugin("p", image="other")).config_hash == first
+    assert compile_plugins(plugin("q")).config_hash != first
+    assert compile_plugins().config_hash != first

@@ -1,0 +1,444 @@
+"""Test how CLI commands pin, reuse and update plugin images, against a real registry."""
+
+from __future__ import annotations
+
+import dataclasses
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_render.agentplugin.lock import (
+    AgentLock,
+    dump_agent_lock,
+    read_agent_lock,
+    seal_agent_lock,
+)
+from kagent_render.common.net import Backoff
+from kagent_render.pipeline.drift import _UPDATE_IMAGES_HINT
+from tests.render.agentplugin.platform import (
+    CONFIG,
+    LOCK,
+    PLATFORM_AGENT,
+    STATUS,
+    plugin,
+    statuses,
+    summarize_errors,
+    volumes,
+)
+from tests.render.artifacts.messages import normalize
+from tests.render.artifacts.oci.plugin_images import push_image
+from tests.render.artifacts.oci.registry import HTPASSWD, Buildah, RegistryServer, serving_registry
+from tests.render.team import edit
+from tests.running import Run, run, tree
+
+pytestmark = [pytest.mark.server, pytest.mark.usefixtures("fresh_cache")]
+
+CONTENT = {"plugin.yaml": "name: stockout\nversion: v1\n", "__init__.py": ""}
+NEWER = CONTENT | {"more.txt": ""}
+
+
+class Scenario:
+    """A project whose `stockout` plugin uses an image tag, and the registry that serves it."""
+
+    def __init__(self, directory: Path, buildah: Buildah) -> None:
+        self.root = directory / "root"
+        self._directory = directory / "server"
+        self._buildah = buildah
+        self._running = ExitStack()
+        self.root.mkdir()
+        self._directory.mkdir()
+        self.server = self._start()
+        self.image = f"{self.server.host}/plugins/stockout:v1"
+        insecure = f"  artifacts: {{oci: {{insecure: ['{self.server.host}']}}}}\n"
+        self.write("kagent-render.yaml", CONFIG + insecure)
+        self.write("agent.yaml", PLATFORM_AGENT.partition("    tuning:")[0])
+        self.write("stockout.yaml", plugin("stockout", image=self.image))
+
+    def _start(self, settings: str = "") -> RegistryServer:
+        return self._running.enter_context(
+            serving_registry(self._directory, self._directory / "storage", settings)
+        )
+
+    def stop(self) -> None:
+        """Stop the registry, so that connections to it are refused."""
+        self._running.close()
+
+    def start_with_auth(self) -> RegistryServer:
+        """Start a password-protected registry on the same storage."""
+        (self._directory / "htpasswd").write_text(HTPASSWD)
+        return self._start(f"auth: {{htpasswd: {{realm: tests, path: {self._directory}/htpasswd}}}}\n")
+
+    def push(self, content: dict[str, str], name: str = "plugins/stockout:v1") -> str:
+        """Push an image under `name` and return its digest."""
+        return push_image(self._buildah, self.server, name, content)
+
+    def delete(self, digest: str, repository: str = "plugins/stockout") -> None:
+        """Delete an image from the registry's storage."""
+        location = self.server.storage / "docker/registry/v2/repositories" / repository
+        shutil.rmtree(location / "_manifests/revisions" / digest.replace(":", "/"))
+
+    def write(self, name: str, text: str) -> None:
+        (self.root / name).write_text(text)
+
+    def run(self, *args: str) -> Run:
+        return run(*args, "-o", "json", cwd=self.root)
+
+    def output(self) -> dict[str, bytes]:
+        return tree(self.root / "rendered")
+
+
+@pytest.fixture(autouse=True)
+def no_retries(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Fail immediately if the registry is down, by making the first delay exceed the retry window."""
+    monkeypatch.setattr("kagent_render.artifacts.oci.registry.Backoff", lambda *_, **__: Backoff(30))
+
+
+@pytest.fixture
+def scenario(tmp_path: Path, buildah: Buildah) -> Iterator[Scenario]:
+    made = Scenario(tmp_path, buildah)
+    yield made
+    made.stop()
+
+
+def reasons(done: Run, severity: str = "warning") -> set[str]:
+    return {found["reason"] for found in done.json["diagnostics"] if found["severity"] == severity}
+
+
+def test_pinned_tag_needs_no_registry(scenario: Scenario) -> None:
+    digest = scenario.push(CONTENT)
+    done = scenario.run("render")
+    assert (done.status, reasons(done)) == (0, {"ImageTagMutable"})
+    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{digest}"}
+    before = scenario.output()
+    scenario.stop()
+    for command in (["render"], ["check"], ["check", "--frozen"], ["render", "--offline"]):
+        again = scenario.run(*command)
+        assert (again.status, again.json["changed"]) == (0, [])
+        assert again.json["diagnostics"] == done.json["diagnostics"]
+    assert scenario.output() == before
+
+
+def test_moved_tag_stays_pinned_until_update(scenario: Scenario) -> None:
+    before = scenario.push(CONTENT)
+    scenario.run("render")
+    after = scenario.push(NEWER)
+    assert before != after
+    edit(scenario.root / "agent.yaml", "us-central1-a", "us-central1-b")
+    assert scenario.run("render").status == 0
+    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{before}"}
+
+    output = scenario.output()
+    stale = scenario.run("check", "--update-images")
+    assert (stale.status, summarize_errors(stale)) == (
+        1,
+        [("LockStale", "AgentPlugin/stockout", "spec.image")],
+    )
+    assert scenario.image in stale.errors[0]["message"]
+    assert scenario.output() == output
+
+    updated = scenario.run("render", "--update-images")
+    assert (updated.status, reasons(updated)) == (0, {"ImageTagMoved"})
+    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{after}"}
+    assert {path.rpartition("/")[2] for path in updated.json["changed"]} == {
+        "gateway.yaml",
+        "revision.lock.yaml",
+    }
+    assert reasons(scenario.run("check", "--update-images")) == {"ImageTagMutable"}
+
+
+def test_verify_warns_about_moved_tag(scenario: Scenario) -> None:
+    scenario.push(CONTENT)
+    scenario.run("render")
+    assert scenario.run("verify").status == 0
+    scenario.push(NEWER)
+    done = scenario.run("verify")
+    assert (done.status, reasons(done)) == (0, {"ImageTagMoved"})
+
+
+@pytest.mark.parametrize("moved", [True, False], ids=["the tag moved", "the tag is gone, too"])
+def test_verify_fails_if_pinned_image_is_deleted(scenario: Scenario, moved: bool) -> None:
+    digest = scenario.push(CONTENT)
+    scenario.run("render")
+    if moved:
+        scenario.push(NEWER)
+    scenario.delete(digest)
+    done = scenario.run("verify")
+    assert done.status == 1
+    assert set(summarize_errors(done)) == {
+        ("ImagePullFailed", "AgentPlugin/stockout", "spec.image"),
+        ("LockStale", "AgentPlugin/stockout", "spec.image"),
+    }
+    assert scenario.run("check").status == 0
+
+
+def test_verify_fails_if_registry_is_unreachable(scenario: Scenario) -> None:
+    scenario.push(CONTENT)
+    scenario.run("render")
+    scenario.stop()
+    assert summarize_errors(scenario.run("verify")) == [
+        ("ArtifactFetchFailed", "AgentPlugin/stockout", "spec.image")
+    ]
+
+
+def test_failed_update_keeps_lock(scenario: Scenario) -> None:
+    scenario.push(CONTENT)
+    scenario.run("render")
+    before = scenario.output()
+    scenario.stop()
+    for flags in ([], ["--keep-going"]):
+        done = scenario.run("render", "--update-images", *flags)
+        assert (done.status, summarize_errors(done)) == (
+            1,
+            [("ArtifactFetchFailed", "AgentPlugin/stockout", "spec.image")],
+        )
+        assert scenario.output() == before
+
+
+def test_unresolvable_new_tag_keeps_lock(scenario: Scenario) -> None:
+    scenario.push(CONTENT)
+    scenario.run("render")
+    before = scenario.output()
+    scenario.stop()
+    edit(scenario.root / "stockout.yaml", ":v1", ":v2")
+    for flags in ([], ["--keep-going"]):
+        done = scenario.run("render", *flags)
+        assert summarize_errors(done) == [("ArtifactFetchFailed", "AgentPlugin/stockout", "spec.image")]
+        assert scenario.output() == before
+
+
+def test_new_digest_is_accepted_with_warning_if_registry_is_down(scenario: Scenario) -> None:
+    digest = scenario.push(CONTENT)
+    scenario.stop()
+    scenario.write(
+        "stockout.yaml", plugin("stockout", image=f"{scenario.image.removesuffix(':v1')}@{digest}")
+    )
+    done = scenario.run("render")
+    assert (done.status, reasons(done)) == (0, {"ArtifactFetchFailed"})
+    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image.removesuffix(':v1')}@{digest}"}
+    assert scenario.run("check").status == 0
+
+
+def test_update_inspects_digest_pinned_offline(scenario: Scenario) -> None:
+    digest = scenario.push(CONTENT)
+    scenario.write("stockout.yaml", plugin("stockout", image=f"{scenario.image}@{digest}"))
+    assert scenario.run("render", "--offline").status == 0
+    assert "without being inspected" in (scenario.root / LOCK).read_text()
+    assert scenario.run("render").json["changed"] == []
+    for command in (["verify"], ["check", "--update-images"]):
+        [stale] = scenario.run(*command).errors
+        assert (stale["reason"], stale["hint"]) == ("LockStale", _UPDATE_IMAGES_HINT)
+    assert scenario.run("render", "--update-images").status == 0
+    assert "version: v1" in (scenario.root / LOCK).read_text()
+    assert scenario.run("verify").status == 0
+
+
+@pytest.mark.parametrize("refused", [False, True], ids=["unknown", "refused"])
+def test_unpullable_image_is_omitted_and_reported_in_status(scenario: Scenario, refused: bool) -> None:
+    scenario.push(CONTENT)
+    scenario.push(CONTENT | {"plugin.yaml": "name: other\n"}, "plugins/other:v1")
+    scenario.write("other.yaml", plugin("other", image=f"{scenario.server.host}/plugins/other:v1"))
+    host = scenario.start_with_auth().host if refused else scenario.server.host
+    image = f"{host}/plugins/stockout:{'v1' if refused else 'v9'}"
+    scenario.write("stockout.yaml", plugin("stockout", image=image))
+    if refused:
+        edit(
+            scenario.root / "kagent-render.yaml",
+            f"['{scenario.server.host}']",
+            f"['{scenario.server.host}', '{host}']",
+        )
+    done = scenario.run("render")
+    assert (done.status, summarize_errors(done)) == (
+        1,
+        [("ImagePullFailed", "AgentPlugin/stockout", "spec.image")],
+    )
+    assert set(volumes(scenario.root)) == {"plugin-other"}
+    reason, message = statuses(scenario.root)["stockout"]
+    assert reason == "ImagePullFailed"
+    assert message.startswith(
+        f"Plugin image '{image}' could not be pulled, which is blocking agent platform-agent from starting: "
+    )
+    assert "stockout" not in (scenario.root / STATUS.replace("status", "configmap")).read_text()
+    assert summarize_errors(scenario.run("check")) == summarize_errors(done)
+    written = scenario.output()
+    scenario.stop()
+    for flags in (["check", "--frozen"], ["check"], ["render", "--offline"], ["render"]):
+        assert summarize_errors(scenario.run(*flags)) == summarize_errors(done)
+    assert scenario.output() == written
+
+
+def test_next_run_picks_up_newly_pushed_image(scenario: Scenario) -> None:
+    assert scenario.run("render").status == 1
+    digest = scenario.push(CONTENT)
+    assert [reason for reason, _, _ in summarize_errors(scenario.run("check"))] == ["LockStale"]
+    assert scenario.run("render").status == 0
+    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{digest}"}
+
+
+def test_missing_dependencies_are_reported_online_and_from_lock(scenario: Scenario) -> None:
+    scenario.push(
+        CONTENT | {"plugin.yaml": "name: stockout\nrequires_plugins: [pubsub]\nrequires_env: [TOKEN]\n"}
+    )
+    done = scenario.run("render")
+    assert (done.status, reasons(done)) == (0, {"ImageTagMutable", "PluginDependencyMissing"})
+    [missing] = [found for found in done.json["diagnostics"] if found["reason"] == "PluginDependencyMissing"]
+    assert "`pubsub`" in missing["message"]
+    assert "`TOKEN`" in missing["message"]
+    scenario.stop()
+    assert scenario.run("check", "--frozen").json["diagnostics"] == done.json["diagnostics"]
+    strict = scenario.run("check", "--frozen", "--strict")
+    assert {reason for reason, _, _ in summarize_errors(strict)} == {
+        "ImageTagMutable",
+        "PluginDependencyMissing",
+    }
+
+
+def test_plugin_name_mismatch_is_reported_online_and_from_lock(scenario: Scenario) -> None:
+    scenario.push({"plugin.yaml": "name: other\n"})
+    done = scenario.run("render")
+    assert (done.status, reasons(done)) == (0, {"ImageTagMutable", "PluginImageMismatch"})
+    scenario.stop()
+    assert scenario.run("check", "--frozen").json["diagnostics"] == done.json["diagnostics"]
+
+
+def test_agents_share_pin_of_same_tag(scenario: Scenario) -> None:
+    digest = scenario.push(CONTENT)
+    scenario.run("render")
+    scenario.push(NEWER)
+    text = PLATFORM_AGENT.replace("platform-agent", "second") + "---\n"
+    scenario.write("second.yaml", text + plugin("other", of="second", image=scenario.image))
+    assert scenario.run("render").status == 0
+    second = "rendered/ops/_agentplugins/second"
+    assert volumes(scenario.root, second) == {"plugin-other": f"{scenario.image}@{digest}"}
+
+
+def test_reports_lock_conflict_when_pins_are_needed(scenario: Scenario) -> None:
+    scenario.push(CONTENT)
+    scenario.run("render")
+    lock = scenario.root / LOCK
+    text = lock.read_text()
+    lock.write_text(f"<<<<<<< ours\n{text}=======\n{text}>>>>>>> theirs\n")
+    done = scenario.run("check", "--frozen")
+    assert sorted(summarize_errors(done)) == [
+        ("ArtifactUnavailableOffline", "AgentPlugin/stockout", "spec.image"),
+        ("LockConflict", None, None),
+    ]
+    conflict = next(error for error in done.errors if error["reason"] == "LockConflict")
+    assert conflict["source"] == {"path": LOCK, "line": 1, "column": 1}
+    assert [reason for reason, _, _ in summarize_errors(scenario.run("check"))] == ["LockConflict"]
+
+
+DAMAGES: dict[str, tuple[Callable[[str], str], str]] = {
+    "a merge": (lambda text: f"<<<<<<< ours\n{text}=======\n{text}>>>>>>> theirs\n", "LockConflict"),
+    "an edit": (lambda text: text.replace("reason: Applied", "reason: Other"), "LockInvalid"),
+    "line ends": (lambda text: text.replace("\n", "\r\n"), "LockInvalid"),
+    "half of it": (lambda text: text[: len(text) // 2], "LockInvalid"),
+}
+
+
+@pytest.mark.parametrize(("damage", "reason"), DAMAGES.values(), ids=DAMAGES)
+def test_corrupt_lock_does_not_move_tag(
+    scenario: Scenario, damage: Callable[[str], str], reason: str
+) -> None:
+    before = scenario.push(CONTENT)
+    scenario.run("render")
+    lock = scenario.root / LOCK
+    text = lock.read_text()
+    now = scenario.push(CONTENT | {"more.py": ""})
+    lock.write_bytes(damage(text).encode())
+    written = scenario.output()
+    done = scenario.run("render")
+    assert (done.status, [found for found, _, _ in summarize_errors(done)]) == (1, [reason])
+    assert "--update-images" in done.errors[0]["hint"]
+    assert scenario.output() == written
+    lock.write_text(text)
+    assert scenario.run("render").status == 0
+    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{before}"}
+    lock.write_bytes(damage(text).encode())
+    assert scenario.run("render", "--update-images").status == 0
+    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{now}"}
+
+
+def test_non_canonical_lock_keeps_its_pins(scenario: Scenario) -> None:
+    before = scenario.push(CONTENT)
+    scenario.run("render")
+    lock = scenario.root / LOCK
+    text = lock.read_text()
+    scenario.push(CONTENT | {"more.py": ""})
+    lock.write_text(f"{text}# a note\n")
+    assert scenario.run("render").status == 0
+    assert lock.read_text() == text
+    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{before}"}
+
+
+def test_verify_warns_about_deleted_tag(scenario: Scenario, snapshot: SnapshotAssertion) -> None:
+    scenario.push(CONTENT)
+    scenario.run("render")
+    tags = scenario.server.storage / "docker/registry/v2/repositories/plugins/stockout/_manifests/tags"
+    shutil.rmtree(tags / "v1")
+    done = scenario.run("verify")
+    assert (done.status, reasons(done)) == (0, {"ImageTagMoved"})
+    assert normalize(done.json["diagnostics"][0]["message"]) == snapshot
+
+
+def test_pull_failure_persists_offline(scenario: Scenario) -> None:
+    gone = f"{scenario.image}@sha256:{'9' * 64}"
+    scenario.write("stockout.yaml", plugin("stockout", image=gone))
+    assert summarize_errors(scenario.run("render")) == [
+        ("ImagePullFailed", "AgentPlugin/stockout", "spec.image")
+    ]
+    written = scenario.output()
+    for flags in (["check", "--frozen"], ["render", "--offline"], ["render"], ["check"]):
+        assert summarize_errors(scenario.run(*flags)) == [
+            ("ImagePullFailed", "AgentPlugin/stockout", "spec.image")
+        ]
+    assert scenario.output() == written
+
+
+def test_missing_layer_is_a_pull_failure(scenario: Scenario) -> None:
+    scenario.push(CONTENT)
+    for blob in (scenario.server.storage / "docker/registry/v2/blobs/sha256").glob("*/*"):
+        if not (blob / "data").read_bytes().startswith(b"{"):
+            shutil.rmtree(blob)
+    done = scenario.run("render")
+    assert summarize_errors(done) == [("ImagePullFailed", "AgentPlugin/stockout", "spec.image")]
+
+
+@pytest.mark.parametrize("exact", [False, True], ids=["tag", "digest"])
+def test_offline_verify_needs_cached_image(
+    scenario: Scenario, monkeypatch: pytest.MonkeyPatch, exact: bool, snapshot: SnapshotAssertion
+) -> None:
+    digest = scenario.push(CONTENT)
+    if exact:
+        scenario.write("stockout.yaml", plugin("stockout", image=f"{scenario.image}@{digest}"))
+    scenario.run("render")
+    assert scenario.run("verify", "--offline").status == 0
+    monkeypatch.setenv("XDG_CACHE_HOME", str(scenario.root.parent / "other-cache"))
+    done = scenario.run("verify", "--offline")
+    assert (done.status, summarize_errors(done)) == (
+        1,
+        [("ArtifactUnavailableOffline", "AgentPlugin/stockout", "spec.image")],
+    )
+    assert normalize(done.errors[0]["message"]) == snapshot
+
+
+def test_verify_detects_forged_image_metadata_in_lock(scenario: Scenario) -> None:
+    scenario.push(CONTENT)
+    scenario.run("render")
+    lock = scenario.root / LOCK
+    found = read_agent_lock(lock.read_bytes(), LOCK)
+    assert isinstance(found, AgentLock)
+    image = found.plugins[0].image
+    assert image is not None
+    assert image.manifest is not None
+    forged = dataclasses.replace(image, manifest=dataclasses.replace(image.manifest, version="v2"))
+    plugins = (dataclasses.replace(found.plugins[0], image=forged),)
+    lock.write_text(dump_agent_lock(seal_agent_lock(dataclasses.replace(found, plugins=plugins))))
+    assert scenario.run("check").status == 0
+    for flags in (["--offline"], []):
+        assert summarize_errors(scenario.run("verify", *flags)) == [
+            ("LockStale", "AgentPlugin/stockout", "spec.image")
+        ]

@@ -1,0 +1,159 @@
+"""Test `init` in an existing repository, external objects, and faulty objects that no agent uses."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+from syrupy.assertion import SnapshotAssertion
+
+from tests.render.compiler.targets.shop import write_shop
+from tests.render.migrate.samples import MODEL, agent, manifest, migrate, project, write
+from tests.render.sources.git_repositories import git
+from tests.render.team import edit, lock_spec
+from tests.running import run, tree
+
+_LOCK = "rendered/shop/kagent/clerk/revision.lock.yaml"
+
+
+@pytest.fixture
+def root(tmp_path: Path) -> Path:
+    """Return a rendered project with one 1.0 Agent. `shared.yaml` has its model and an unused server."""
+    migrate(project(tmp_path, agent()))
+    return tmp_path
+
+
+def _findings(root: Path, *flags: str) -> list[tuple[str, str]]:
+    return [
+        (diagnostic["severity"], diagnostic["reason"])
+        for diagnostic in run("render", "-o", "json", *flags, cwd=root).json["diagnostics"]
+    ]
+
+
+@pytest.mark.parametrize("flags", [(), ("--target", "ateapi/v1")], ids=["default", "ateapi"])
+def test_init_writes_only_a_fitting_configuration(
+    tmp_path: Path, flags: tuple[str, ...], snapshot: SnapshotAssertion
+) -> None:
+    write(tmp_path, {"rendered/agents.yaml": agent().replace("  namespace: shop\n", "") + MODEL})
+    assert run("init", *flags, cwd=tmp_path).err == snapshot
+    assert set(tree(tmp_path)) == {"rendered/agents.yaml", "kagent-render.yaml"}
+    migrate(tmp_path)
+    assert (tmp_path / _LOCK.replace("rendered", "rendered-agents")).exists()
+
+
+def test_init_proposes_an_image_for_the_helm_charts_harness(tmp_path: Path) -> None:
+    write_shop(tmp_path, {"clerk": {"harnessRef": {"name": "claude-default"}}})
+    (tmp_path / "kagent-render.yaml").unlink()
+    assert run("init", "--target", "ateapi/v1", cwd=tmp_path).status == 0
+    assert list(yaml.safe_load((tmp_path / "kagent-render.yaml").read_text())["spec"]["images"]) == ["claude"]
+
+
+def test_init_suggests_projects_for_duplicate_agents(tmp_path: Path) -> None:
+    write(tmp_path, {"a/agent.yaml": agent(), "b/agent.yaml": agent(), "c/agent.yaml": agent("other")})
+    assert "projects:\n  kagent-render init a\n  kagent-render init b\nnext" in run("init", cwd=tmp_path).err
+
+
+def test_flux_kustomization_of_an_oci_artifact_is_not_searched_for_variables(root: Path) -> None:
+    def flux(name: str, **spec: object) -> str:
+        return manifest("Kustomization", name, spec, "kustomize.toolkit.fluxcd.io/v1")
+
+    variables = {"substituteFrom": [{"kind": "ConfigMap", "name": "settings"}]}
+    settings = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings}\ndata: {A: b}\n"
+    files = {
+        "cluster/flux.yaml": flux("cluster", path="cluster")
+        + flux("apps", path="apps", targetNamespace="shop", postBuild=variables)
+        + flux(
+            "flux", path="./", targetNamespace="flux", sourceRef={"kind": "OCIRepository", "name": "flux"}
+        ),
+        "cluster/settings.yaml": settings,
+        "notes/settings.yaml": settings,  # kustomize would fail on this duplicate if it built `./`.
+        "apps/agents.yaml": (root / "agents.yaml").read_text(),
+        "agents.yaml": "",
+    }
+    assert _findings(write(root, files)) == []
+
+
+def test_templates_of_a_chart_with_generated_metadata_are_skipped(root: Path) -> None:
+    write(
+        root, {"chart/templates/_helpers.tpl": "", "chart/templates/agent.yaml": "{{- if .x }}\n" + agent()}
+    )
+    assert _findings(root) == [("warning", "AgentNotCompiled")]
+
+
+def test_faulty_object_is_an_error_only_if_an_agent_uses_it(root: Path) -> None:
+    edit(root / "shared.yaml", "description: Orders", "description: [Orders]")
+    assert _findings(root) == [("warning", "InvalidSpec")]
+    assert _findings(root, "--strict") == [("error", "InvalidSpec")]
+    edit(
+        root / "agents.yaml",
+        "inline:\n",
+        "inline:\n      tools: [mcp: {server: {kind: RemoteMCPServer, name: orders}}]\n",
+    )
+    assert _findings(root) == [("error", "InvalidSpec")]
+
+
+def test_duplicate_is_an_error_only_if_an_agent_uses_it(root: Path) -> None:
+    write(root, {"copy.yaml": (root / "shared.yaml").read_text()})
+    assert _findings(root) == [("error", "DuplicateObject"), ("warning", "DuplicateObject")]
+
+
+def test_missing_chart_objects_come_with_a_command(root: Path, snapshot: SnapshotAssertion) -> None:
+    edit(root / "agents.yaml", "name: model", "name: default-model-config")
+    assert run("render", "-o", "json", cwd=root).json["diagnostics"][0]["hint"] == snapshot
+    edit(root / "agents.yaml", "harnessRef:\n    name: kagent", "harnessRef:\n    name: kagent-default")
+    assert "kubectl get harness.api.kagent.dev kagent-default -n shop" in run("render", "-v", cwd=root).err
+
+
+def test_external_object_is_pinned_marked_and_reviewed(root: Path) -> None:
+    git(root, "init", "--quiet", ".")
+    git(root, "add", ".")
+    git(root, "commit", "--quiet", "--message", "start")
+    model = next(yaml.safe_load_all((root / "shared.yaml").read_text())) | {"status": {"conditions": []}}
+    model["metadata"] |= {"resourceVersion": "12", "creationTimestamp": "2026-11-09T10:00:00Z"}
+    (root / "shared.yaml").unlink()
+    write(
+        root,
+        {
+            ".kagent/external/chart.yaml": yaml.safe_dump(
+                {"apiVersion": "v1", "kind": "List", "items": [model]}
+            )
+        },
+    )
+
+    assert "moved into `.kagent/external/`" in run("check", cwd=root).err
+    assert _findings(root) == []
+    assert [source["name"] for source in lock_spec(root, _LOCK)["inputs"] if source.get("external")] == [
+        "model"
+    ]
+    assert "ModelConfig model: deployed from outside Git" in run("diff", cwd=root).out
+    git(root, "add", ".")
+    assert run("check", "--staged", cwd=root).status == 0
+    edit(root / ".kagent/external/chart.yaml", "gpt-5-mini", "gpt-5")
+    assert "LockStale" in run("check", cwd=root).err
+    write(root, {"kustomization.yaml": "resources: [agents.yaml, .kagent/external/chart.yaml]\n"})
+    assert ("error", "BuildUnsupported") in _findings(root)
+
+
+@pytest.mark.parametrize("command", ["migrate", "render", "check"])
+def test_diagnostics_name_their_project(tmp_path: Path, command: str) -> None:
+    for name in ("production", "staging"):
+        project(tmp_path / name, agent(modelConfig="missing"))
+
+    def headings(*arguments: str, cwd: Path = tmp_path) -> list[str]:
+        output = run(command, *arguments, cwd=cwd).err
+        return re.findall(r"(?m)^in the project directory `(.*)`:\n(?:error|warning)", output)
+
+    assert headings() == ["production", "staging"]
+    assert headings("staging") == ["staging"]
+    assert headings(cwd=tmp_path / "staging") == []
+
+
+def test_migrate_warns_about_placeholders(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    run("init", cwd=write(tmp_path, {"agents.yaml": agent() + MODEL}))
+    assert (tmp_path / "kagent-render.yaml").read_text() == snapshot
+    assert run("migrate", "--allow-lossy", "--dry-run", cwd=tmp_path).err == snapshot
+    edit(tmp_path / "kagent-render.yaml", "spec:", "spec:\n  substrate: {workerPool: pool}")
+    assert migrate(tmp_path).err.count("the placeholder") == 1
+    assert "target: kagent/v1" in (tmp_path / "kagent-render.yaml").read_text()

@@ -1,0 +1,138 @@
+"""Helpers that build manifests and run them through each stage of compilation."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.compiler.assemble import assemble_bundle
+from kagent_render.compiler.boundary import CompiledBoundary, compile_boundary
+from kagent_render.compiler.bundle import Bundle
+from kagent_render.compiler.capabilities import Capability, CapabilityRecord
+from kagent_render.compiler.lock.inputs import digest_specs
+from kagent_render.compiler.origins import SERVICE_SUFFIX
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.resolve import Resolution, resolve_template
+from kagent_render.compiler.settings import qualify_service_names
+from kagent_render.compiler.tree.attachment import resolve_pairs
+from kagent_render.manifests.hub import ArtifactSource, SecretKeyRef
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package, PackageFile
+from tests.sample_manifests import HARNESS, inventory, model
+
+POLICY = Policy(
+    "ateapi/v1",
+    worker_pool="pool",
+    snapshot_location="s3://snapshots",
+    tools_url=f"http://kagent-apply.kagent{SERVICE_SUFFIX}:8085",
+    service_suffix=SERVICE_SUFFIX,
+)
+JUNE_POLICY = Policy(
+    "ate.dev/v1alpha1", worker_pool="pool", snapshot_location="s3://snapshots", pause_image="pause"
+)
+MODEL = model("{provider: Ollama, model: llm, ollama: {host: 'http://ollama.example.com:11434'}}")
+Packages = Mapping[ArtifactSource, Package | ArtifactError]
+
+
+def template(name: str, spec: str = "", prompt: str = "systemPrompt: Act.") -> str:
+    """Build an AgentTemplate for the Harness `runtime`. `spec` adds YAML lines to its spec."""
+    lines = "".join(f"  {line}\n" for line in spec.splitlines())
+    return (
+        f"apiVersion: kagent.dev/v1alpha2\nkind: AgentTemplate\nmetadata: {{namespace: team, name: {name}}}\n"
+        f"spec:\n  modelConfig: {{name: model}}\n  {prompt}\n{lines}"
+        "  harnesses: {include: [{name: runtime}]}\n"
+    )
+
+
+def agent(name: str, isolation: str = "Shared", *, of: str = "", description: str = "Helps.") -> str:
+    """Build a `tools` entry that binds the template `of`, which defaults to `name`."""
+    return (
+        f"{{agent: {{name: {name}, description: {description}, isolation: {isolation},"
+        f" templateRef: {{name: {of or name}}}}}}}"
+    )
+
+
+def resolve(*texts: str, name: str = "lead", packages: Packages | None = None) -> Resolution:
+    digested, diagnostics = digest_specs(inventory(*texts))
+    assert not diagnostics
+    found = digested.inventory
+    return resolve_template(found.templates["team", name], found, digested.digests.by_ref, packages or {})
+
+
+def bundle(
+    *texts: str,
+    name: str = "lead",
+    path: str = "",
+    policy: Policy = POLICY,
+    packages: Packages | None = None,
+    variant: str = "python",
+    env: str = "",
+    runtime: str = "runtime",
+) -> Bundle:
+    """Assemble the boundary at `path` under the root template `name`. `env` sets the Harness's `spec.env`."""
+    manifest = HARNESS.replace("python: {}", f"{variant}: {{}}") + (f"  env: {env}\n" if env else "")
+    manifest = manifest.replace("  workload:\n", "  workload:\n    command: [/runtime]\n")
+    digested, _ = digest_specs(qualify_service_names(inventory(manifest, MODEL, *texts), policy))
+    found = digested.inventory
+    graph = next(graph for graph in resolve_pairs(found) if graph.candidate.pair.template == name)
+    assert graph.is_valid, graph.diagnostics
+    assert graph.tree is not None
+    harness = graph.candidate.harness
+    assert harness is not None
+    resolved = {}
+    for node in graph.tree.nodes:
+        outcome = resolve_template(node.template, found, digested.digests.by_ref, packages or {})
+        assert outcome.resolved is not None, outcome.diagnostics
+        resolved[node.template.name] = outcome.resolved
+    head = next(head for head, *_ in graph.boundaries if head.path == path)
+    return assemble_bundle(
+        graph.candidate.pair, head, harness, harness.image or "", resolved, policy, runtime
+    )
+
+
+def record(**values: Any) -> CapabilityRecord:
+    """Build a capability record that supports everything, with `values` as overrides."""
+    known: dict[str, Any] = {
+        "nativeAgentTools": True,
+        "maxNativeAgentDepth": 1,
+        "dedicatedAgentTools": True,
+        "mcpInjection": True,
+        "inputModalities": ("text",),
+        "outputModalities": ("text",),
+        "skills": True,
+        "childSkills": True,
+        "childTools": True,
+        "privateDedicatedTools": True,
+        "childModels": True,
+        "mcpTransports": True,
+        "mcpCredentials": True,
+        "modelProviders": True,
+        "modelOptions": True,
+    }
+    capabilities = {name: Capability(value, "seen") for name, value in {**known, **values}.items()}
+    return CapabilityRecord("some-record", "1", "python", "runtime", "1", frozenset(), True, capabilities, "")
+
+
+def compile_lead(
+    *texts: str, path: str = "", policy: Policy = POLICY, packages: Packages | None = None
+) -> tuple[CompiledBoundary, list[Diagnostic]]:
+    """Compile a boundary of the root template `lead`."""
+    return compile_boundary(bundle(*texts, path=path, policy=policy, packages=packages), record(), policy)
+
+
+def documents_of(boundary: CompiledBoundary) -> dict[str, Any]:
+    """Parse a boundary's JSON documents, keyed by variable name."""
+    return {variable.name: json.loads(str(variable.value)) for variable in boundary.adapter.documents}
+
+
+def env_of(boundary: CompiledBoundary) -> dict[str, str | SecretKeyRef]:
+    """Return a boundary's environment without the JSON documents."""
+    documents = {variable.name for variable in boundary.adapter.documents}
+    return {variable.name: variable.value for variable in boundary.env if variable.name not in documents}
+
+
+def skill(name: str, directory: str = "") -> Package:
+    text = f"---\nname: {name}\ndescription: Does it.\n---\nText.\n"
+    return Package({f"{directory}SKILL.md": PackageFile(text.encode())})

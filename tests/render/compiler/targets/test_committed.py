@@ -1,0 +1,64 @@
+"""Tests for the form of committed ActorTemplates and egress rules."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from google.protobuf.json_format import MessageToDict
+
+from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.compiler.targets.committed import MalformedError, check_spec, read_rules, read_template
+from tests.render.compiler.targets.substrate_rules import check_limits
+from tests.render.compiler.targets.templates import ABSENT, RULES, TEMPLATE, with_field
+from tests.running import JUNE_EXAMPLE
+
+SECRET = "Zq7-vX9"
+SPEC = read_yaml(min((JUNE_EXAMPLE / "rendered").rglob("actortemplates/*.yaml")).read_bytes())[0].value[
+    "spec"
+]
+SPECS = {"ateapi/v1": TEMPLATE, "ate.dev/v1alpha1": SPEC}
+
+
+def test_messages_round_trip() -> None:
+    assert MessageToDict(read_template(TEMPLATE)) == TEMPLATE
+    assert MessageToDict(read_rules(RULES)) == {"rules": RULES}
+    assert not read_rules([]).rules
+
+
+@pytest.mark.parametrize("target", SPECS)
+@pytest.mark.parametrize(
+    ("path", "value"),
+    [
+        ("hostPath", SECRET),
+        ("worker_selector", {}),
+        ("containers", []),
+        ("containers", SECRET),
+        ("containers.0.image", f"{SECRET}:latest"),
+        ("containers.0.image", ABSENT),
+        ("containers.0.command", SECRET),
+        ("containers.0.env", None),
+        ("containers.0.env.0.value", 80),
+        ("containers.0.env.0.valueFrom", {"fieldRef": SECRET}),
+    ],
+)
+def test_rejects_malformed_spec_without_quoting_it(target: str, path: str, value: Any) -> None:
+    check_spec(SPECS[target], target)
+    with pytest.raises(MalformedError) as caught:
+        check_spec(with_field(SPECS[target], path, value), target)
+    assert SECRET not in str(caught.value)
+
+
+def test_rejects_another_spelling_of_a_credential() -> None:
+    """Protobuf accepts `credential_uri`, which the check of a credential's namespace would not find."""
+    header = {"header": "a", "credential_uri": "ate-secret://k8s.io/default/other/secret/key"}
+    with pytest.raises(MalformedError):
+        read_rules(with_field(RULES, "0.https.effects.replaceHeaders", [header]))
+
+
+def test_substrate_rules_report_what_only_substrate_checks() -> None:
+    assert not list(check_limits(read_template(TEMPLATE)))
+    template = read_template(with_field(TEMPLATE, "containers.0.volumeMounts.0.mountPath", "/proc"))
+    assert [diagnostic.field for diagnostic in check_limits(template)] == [
+        ("containers", 0, "volumeMounts", 0, "mountPath")
+    ]

@@ -1,0 +1,127 @@
+"""Tests for the built-in capability records."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from kagent_render.compiler.adapters import get_adapter
+from kagent_render.compiler.boundary import compile_boundary
+from kagent_render.compiler.capabilities import CAPABILITY_TYPES, UNPROVEN, CapabilityRecord
+from kagent_render.compiler.capabilities.loader import load_catalog
+from kagent_render.manifests.hub import ArtifactSource, OciSource, Variant
+from tests.render.compiler.boundaries import POLICY, agent, bundle, skill, template
+from tests.sample_manifests import ZEROS, model, reasons_and_fields, server
+from tests.support import REPOSITORY
+
+RECORDS = load_catalog()
+_TEST = re.compile(r"(tests/[\w/]+\.py)::(test_\w+)")
+
+(KAGENT_ADK,) = (record for record in load_catalog() if record.runtime_name == "kagent-adk")
+MCP = "{mcp: {server: {kind: RemoteMCPServer, name: server}, tools: [t]}}"
+IMAGE = f"r.example/skills@sha256:{ZEROS}"
+SECRET = "headersFrom: [{name: Authorization, valueFrom: {type: Secret, name: s, key: k}}]"
+KEY = "apiKeySecret: llm, apiKeySecretKey: token"
+GUARDRAIL = "guardrail: {identifier: g, version: '1'}"
+each_record = pytest.mark.parametrize("record", RECORDS, ids=lambda record: record.name)
+
+
+def test_every_adapter_has_one_default() -> None:
+    defaults = sorted(record.adapter for record in RECORDS if record.default)
+    assert defaults == ["byo", "claude", "codex", "python"]
+    assert {get_adapter(variant).NAME for variant in Variant} == set(defaults)
+
+
+def test_every_pinned_runtime_has_a_record() -> None:
+    assert {record.runtime for record in RECORDS if record.adapter != "byo"} == {
+        "kagent-runtime 0.1.0",
+        "kagent-adk 0.10.4",
+        "kagent-runtime 0.1.0+claude-code.2.1.358",
+        "kagent-runtime 0.1.0+codex.0.167.0",
+    }
+
+
+@each_record
+def test_record_lists_every_capability(record: CapabilityRecord) -> None:
+    """A record may omit only the features that kagent 1.0 added, which then count as unsupported."""
+    optional = {"outputSchema", "memory", "compaction", "tokenPassthrough", "actorJwt"}
+    assert CAPABILITY_TYPES.keys() - record.capabilities.keys() <= optional
+
+
+@each_record
+def test_evidence_cites_existing_tests(record: CapabilityRecord) -> None:
+    for name, capability in record.capabilities.items():
+        if capability.value in (False, UNPROVEN, ()):
+            continue
+        if capability.evidence == "kagent-apply conformance":
+            continue  # the conformance tests compare these entries with the real engines
+        if record.adapter == "byo" and capability.value == ("text",):
+            continue  # assumed of the user's own image
+        found = _TEST.findall(capability.evidence)
+        assert found, f"{name}: {capability.evidence}"
+        for path, test in found:
+            assert f"def {test}(" in (REPOSITORY / path).read_text(), capability.evidence
+
+
+def test_kagent_adk_has_no_native_agents() -> None:
+    (record,) = (record for record in RECORDS if record.runtime_name == "kagent-adk")
+    assert record.capability("nativeAgentTools").value is False
+    assert "sub_agents" in record.capability("nativeAgentTools").evidence
+
+
+SKILL = f"{{name: one, source: {{oci: '{IMAGE}'}}}}"
+PACKAGES = {ArtifactSource(OciSource(IMAGE)): skill("one")}
+SERVER = server(f"{{description: d, url: 'https://mcp.example.com', {SECRET}}}")
+
+KAGENT_ADK_GAPS = {
+    "sub_agents": (f"tools: [{agent('one')}]", "", {("CapabilityUnsupported", "spec.tools[0].agent")}),
+    "agent_plugins": (f"skills: [{SKILL}]", "", {("CapabilityUnsupported", "spec.skills[0].name")}),
+    "Dedicated agent": (
+        f"tools: [{agent('one', 'Dedicated')}]",
+        "",
+        {("CapabilityUnsupported", "spec.tools[0].agent")},
+    ),
+    "Secret header": (f"tools: [{MCP}]", "", {("CapabilityUnsupported", "spec.tools[0].mcp")}),
+    "Anthropic options": (
+        "",
+        f"{{provider: Anthropic, model: m, {KEY}, anthropic: {{maxTokens: 9, temperature: '0.5'}}}}",
+        {
+            ("CapabilityUnsupported", "spec.anthropic.maxTokens"),
+            ("CapabilityUnsupported", "spec.anthropic.temperature"),
+        },
+    ),
+    "Bedrock guardrail": (
+        "",
+        f"{{provider: Bedrock, model: m, bedrock: {{region: eu-central-1, {GUARDRAIL}}}}}",
+        {("CapabilityUnsupported", "spec.bedrock.guardrail")},
+    ),
+    "Vertex headers": (
+        "",
+        "{provider: GeminiVertexAI, model: m, defaultHeaders: {A: b},"
+        " geminiVertexAI: {projectID: p, location: l}}",
+        {("CapabilityUnsupported", "spec.defaultHeaders")},
+    ),
+    "Foundry": (
+        "",
+        f"{{provider: Foundry, model: m, {KEY}, foundry: {{endpoint: 'https://f.example', deployment: d}}}}",
+        {("CapabilityUnsupported", "spec.modelConfig.name")},
+    ),
+}
+
+
+@pytest.mark.parametrize(("spec", "llm", "expected"), KAGENT_ADK_GAPS.values(), ids=KAGENT_ADK_GAPS)
+def test_kagent_adk_record_rejects_ignored_features(
+    spec: str, llm: str, expected: set[tuple[str, str | None]]
+) -> None:
+    lead = template("lead", spec)
+    if llm:
+        lead = lead.replace("{name: model}", "{name: other}")
+    found = bundle(lead, template("one"), SERVER, *([model(llm, "other")] if llm else []), packages=PACKAGES)
+    _, diagnostics = compile_boundary(found, KAGENT_ADK, POLICY)
+    assert {
+        summary
+        for summary, diagnostic in zip(reasons_and_fields(diagnostics), diagnostics, strict=True)
+        if diagnostic.is_error
+    } == expected
+    assert all(KAGENT_ADK.name in diagnostic.message for diagnostic in diagnostics if diagnostic.is_error)

@@ -1,0 +1,276 @@
+"""Tests for conflicting and invalid credential bindings."""
+
+from __future__ import annotations
+
+import dataclasses
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_render.common.diagnostics.model import Severity
+from kagent_render.compiler.mcp import credential_name
+from kagent_render.manifests.hub import SecretKeyRef
+from tests.render.compiler.boundaries import POLICY, agent, template
+from tests.render.compiler.credentials import KEY, Summary, bind
+from tests.sample_manifests import model, server
+
+HOST = "https://h.example.com"
+OPENAI = f"{{model: m, {KEY}, openAI: {{baseUrl: '{HOST}/v1'}}}}"
+PASSTHROUGH = f"{{model: m, apiKeyPassthrough: true, openAI: {{baseUrl: '{HOST}/v1'}}}}"
+KEYLESS = f"{{model: m, openAI: {{baseUrl: '{HOST}/v1'}}}}"
+
+
+def secret(name: str, of: str = "s", key: str = "k") -> str:
+    return f"{{name: {name}, valueFrom: {{type: Secret, name: {of}, key: {key}}}}}"
+
+
+def literal(name: str) -> str:
+    return f"{{name: {name}, value: x}}"
+
+
+def mcp(name: str) -> str:
+    return f"{{mcp: {{server: {{kind: RemoteMCPServer, name: {name}}}, tools: [t-{name}]}}}}"
+
+
+def remote(name: str, *headers: str, url: str = f"{HOST}/mcp") -> str:
+    return server(f"{{description: d, url: '{url}', headersFrom: [{', '.join(headers)}]}}", name)
+
+
+def lead(*names: str) -> str:
+    return template("lead", f"tools: [{', '.join(mcp(name) for name in names)}]")
+
+
+CONFIG_MAP = (
+    "apiVersion: v1\nkind: ConfigMap\nmetadata: {namespace: team, name: texts}\ndata: {language: de}\n"
+)
+FROM_CONFIG = "{name: x-a, valueFrom: {type: ConfigMap, name: texts, key: language}}"
+A, B, LLM = "RemoteMCPServer/a", "RemoteMCPServer/b", "ModelConfig/chosen"
+FIRST_HEADER = "headersFrom[0].valueFrom"
+
+CONFLICTS: dict[str, tuple[str, tuple[str, ...], Summary]] = {
+    "different Secret": (
+        "",
+        (remote("a", secret("X-A")), remote("b", secret("x-a", "t"))),
+        ("error", B, f"spec.{FIRST_HEADER}"),
+    ),
+    "different key": (
+        "",
+        (remote("a", secret("X-A")), remote("b", secret("x-a", "s", "l"))),
+        ("error", B, f"spec.{FIRST_HEADER}"),
+    ),
+    "different port": (
+        "",
+        (remote("a", secret("X-A")), remote("b", secret("x-a", "t"), url=f"{HOST}:8443")),
+        ("error", B, f"spec.{FIRST_HEADER}"),
+    ),
+    "host differs in case": (
+        "",
+        (remote("a", secret("X-A")), remote("b", secret("x-a", "t"), url="https://H.Example.com./mcp")),
+        ("error", B, f"spec.{FIRST_HEADER}"),
+    ),
+    "duplicate in one server": (
+        "",
+        (remote("a", secret("X-A"), secret("X-A", "t")), remote("b")),
+        ("error", A, "spec.headersFrom[1].valueFrom"),
+    ),
+    "different prefix": (
+        OPENAI,
+        (remote("a", secret("Authorization", "llm", "token")), remote("b")),
+        ("error", A, f"spec.{FIRST_HEADER}"),
+    ),
+    "literal in later server": (
+        "",
+        (remote("a", secret("x-a")), remote("b", literal("X-A"))),
+        ("error", B, "spec.headersFrom[0]"),
+    ),
+    "literal in earlier server": (
+        "",
+        (remote("a", literal("x-a")), remote("b", secret("X-A"))),
+        ("error", A, "spec.headersFrom[0]"),
+    ),
+    "ConfigMap value": (
+        "",
+        (remote("a", secret("X-A")), remote("b", FROM_CONFIG), CONFIG_MAP),
+        ("error", B, "spec.headersFrom[0]"),
+    ),
+    "literal in same server": (
+        "",
+        (remote("a", secret("X-A"), literal("x-a")), remote("b")),
+        ("error", A, "spec.headersFrom[1]"),
+    ),
+    "model default header": (
+        f"{{model: m, defaultHeaders: {{X-A: x}}, openAI: {{baseUrl: '{HOST}'}}}}",
+        (remote("a", secret("x-a")), remote("b")),
+        ("error", LLM, "spec.defaultHeaders.X-A"),
+    ),
+    "default header overrides API key": (
+        f"{{model: m, {KEY}, defaultHeaders: {{Authorization: x}}}}",
+        (remote("a"), remote("b")),
+        ("error", LLM, "spec.defaultHeaders.Authorization"),
+    ),
+    "passthrough": (
+        PASSTHROUGH,
+        (remote("a", secret("x-a")), remote("b")),
+        ("error", LLM, "spec.apiKeyPassthrough"),
+    ),
+    "same host without TLS": (
+        "",
+        (remote("a", secret("x-a")), remote("b", url="http://h.example.com:8080")),
+        ("error", B, "spec.url"),
+    ),
+    "model without TLS": (
+        "{provider: Ollama, model: m, ollama: {host: h.example.com}}",
+        (remote("a", secret("x-a")), remote("b")),
+        ("error", LLM, "spec.ollama.host"),
+    ),
+    "connection header": (
+        "",
+        (remote("a", secret("Host")), remote("b")),
+        ("error", A, "spec.headersFrom[0].name"),
+    ),
+    "invalid header name": (
+        "",
+        (remote("a", secret("'X A'")), remote("b")),
+        ("error", A, "spec.headersFrom[0].name"),
+    ),
+    "pseudo-header": (
+        "",
+        (remote("a", secret("':authority'")), remote("b")),
+        ("error", A, "spec.headersFrom[0].name"),
+    ),
+    "invalid Secret name": (
+        "",
+        (remote("a", secret("X-A", "S/../t")), remote("b")),
+        ("error", A, f"spec.{FIRST_HEADER}"),
+    ),
+    "path traversal in key": (
+        "",
+        (remote("a", secret("X-A", "s", "'..'")), remote("b")),
+        ("error", A, f"spec.{FIRST_HEADER}"),
+    ),
+}
+
+
+@pytest.mark.parametrize(("llm", "texts", "expected"), CONFLICTS.values(), ids=CONFLICTS)
+def test_rejects_conflicting_or_invalid_header(llm: str, texts: tuple[str, ...], expected: Summary) -> None:
+    assert bind(lead("a", "b"), *texts, llm=llm).summaries == [expected]
+
+
+def test_conflict_message(snapshot: SnapshotAssertion) -> None:
+    (diagnostic,) = bind(
+        lead("a", "b"), remote("a", secret("X-A")), remote("b", secret("x-a", "t"))
+    ).diagnostics
+    assert diagnostic.message == snapshot
+
+
+@pytest.mark.parametrize(
+    "name", [name for name in CONFLICTS if name.startswith(("literal", "same host without"))]
+)
+def test_conflict_names_both_objects(name: str) -> None:
+    llm, texts, _ = CONFLICTS[name]
+    (diagnostic,) = bind(lead("a", "b"), *texts, llm=llm).diagnostics
+    assert "`h.example.com`" in diagnostic.message
+    assert "`x-a`" in diagnostic.message
+    assert diagnostic.message.count("RemoteMCPServer `") == 2
+
+
+def test_server_secret_conflicts_with_harness_api_key() -> None:
+    env = "[{name: OPENAI_API_KEY, value: x}]"
+    found = bind(lead("a"), remote("a", secret("Authorization")), llm=KEYLESS, env=env)
+    assert found.summaries == [("error", "Harness/runtime", "spec.env[0].value")]
+
+
+def test_server_secret_conflicts_with_harness_header() -> None:
+    env = f"[{{name: {credential_name('team', SecretKeyRef('s', 'k'))}, value: x}}]"
+    texts = (remote("a", secret("X-A")), remote("b", secret("x-a", "t")))
+    assert bind(lead("a", "b"), *texts, env=env).summaries == [
+        ("error", "Harness/runtime", "spec.env[0].value")
+    ]
+
+
+def test_leaves_variable_collision_to_environment_check() -> None:
+    child = template("child").replace("{name: model}", "{name: second}")
+    spec = OPENAI.replace("apiKeySecret: llm", "apiKeySecret: other").replace(HOST, "https://g.example.com")
+    root = template("lead", f"tools: [{agent('child')}]")
+    found = bind(root, child, model(spec, "second"), llm=OPENAI)
+    assert found.diagnostics == []
+    assert found.texts == ["g.example.com authorization: Bearer <other/token> = OPENAI_API_KEY"]
+
+
+@pytest.mark.parametrize(
+    ("isolation", "url", "expected"),
+    [
+        ("Dedicated", "https://tools:9000/mcp", [("error", A, f"spec.{FIRST_HEADER}")]),
+        ("Dedicated", "https://elsewhere/mcp", []),
+        ("Shared", "https://tools:9000/mcp", []),
+    ],
+)
+def test_rejects_binding_on_tools_host(isolation: str, url: str, expected: list[Summary]) -> None:
+    root = template("lead", f"tools: [{mcp('a')}, {agent('child', isolation)}]")
+    policy = dataclasses.replace(POLICY, tools_url="https://Tools:8085")
+    found = bind(root, template("child"), remote("a", secret("X-A"), url=url), policy=policy)
+    assert found.summaries == expected
+
+
+def test_allows_literal_on_different_host() -> None:
+    texts = (remote("a", secret("X-A")), remote("b", literal("x-a"), url="https://other.example.com"))
+    found = bind(lead("a", "b"), *texts, llm=PASSTHROUGH.replace(HOST, "https://llm.example.com"))
+    assert found.diagnostics == []
+
+
+@pytest.mark.parametrize("count", [16, 17, 18])
+def test_limits_bound_headers(count: int) -> None:
+    found = bind(lead("a"), remote("a", *(secret(f"X-{number:02}") for number in range(count))))
+    expected = [("error", A, "spec.headersFrom[16].valueFrom")] if count > 16 else []
+    assert found.summaries == expected
+    assert len(found.bindings) == 16
+
+
+def test_header_limit_is_per_host() -> None:
+    headers = [secret(f"X-{number}") for number in range(9)]
+    texts = (remote("a", *headers), remote("b", *headers, url="https://other.example.com"))
+    assert bind(lead("a", "b"), *texts).diagnostics == []
+
+
+@pytest.mark.parametrize(
+    ("llm", "texts", "expected"),
+    [
+        pytest.param(
+            "", (remote("a", secret("X-A"), url="http://h"),), (A, f"spec.{FIRST_HEADER}"), id="an MCP server"
+        ),
+        pytest.param(
+            OPENAI.replace("https", "http"), (remote("a"),), (LLM, "spec.apiKeySecret"), id="a model"
+        ),
+    ],
+)
+def test_warns_about_secret_without_tls(llm: str, texts: tuple[str, ...], expected: tuple[str, str]) -> None:
+    found = bind(lead("a"), *(text.replace("https://h.example.com", "http://g") for text in texts), llm=llm)
+    assert found.summaries == [("warning", *expected)]
+    assert len(found.bindings) == 1
+
+
+def test_error_replaces_warning_at_same_field() -> None:
+    texts = (remote("a", secret("X-A"), url="http://h"), remote("b", secret("x-a", "t"), url="http://h"))
+    found = bind(lead("a", "b"), *texts)
+    assert found.summaries == [("warning", A, f"spec.{FIRST_HEADER}"), ("error", B, f"spec.{FIRST_HEADER}")]
+
+
+def test_leaves_ip_address_to_egress_check() -> None:
+    found = bind(lead("a"), remote("a", secret("X-A"), url="https://10.0.0.1/mcp"))
+    assert (found.bindings, found.diagnostics) == ((), [])
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["Connection", "Content-Length", "TE", "Transfer-Encoding", "Upgrade", "Proxy-Authorization", "Trailer"],
+)
+def test_rejects_connection_header(name: str) -> None:
+    (diagnostic,) = bind(lead("a"), remote("a", secret(name))).diagnostics
+    assert f"`{name.lower()}`" in diagnostic.message
+
+
+def test_literal_conflict_is_marked_sensitive() -> None:
+    texts = (remote("a", secret("X-A")), remote("b", literal("x-a")))
+    (diagnostic,) = bind(lead("a", "b"), *texts).diagnostics
+    assert diagnostic.sensitive
+    assert diagnostic.severity is Severity.ERROR

@@ -1,0 +1,404 @@
+"""Tests for the `generate` command, including Argo CD parameters and discovery."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from collections.abc import Callable
+from operator import itemgetter
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.render.agentplugin.platform import render as render_platform
+from tests.render.team import CONFIG, LOCK, PAIR_DIRECTORY, add_warning, edit
+from tests.running import Run, run, tree
+
+
+def generate(directory: Path, *args: str, env: dict[str, str] | None = None) -> Run:
+    """Run `generate` and assert that it modifies no files."""
+    before = tree(directory)
+    result = run("generate", *args, cwd=directory, env=env)
+    assert tree(directory) == before
+    return result
+
+
+def committed_manifests(directory: Path) -> list[str]:
+    """Return the text of every rendered object, sorted by namespace and name."""
+    texts = [
+        path.read_text() for path in (directory / "rendered").rglob("*.yaml") if path.stem != "kustomization"
+    ]
+    return sorted(texts, key=lambda text: itemgetter("namespace", "name")(yaml.safe_load(text)["metadata"]))
+
+
+@pytest.fixture(scope="module")
+def generated(rendered_team: Path) -> Run:
+    return generate(rendered_team)
+
+
+def test_output_matches_committed_files_exactly(generated: Run, rendered_team: Path) -> None:
+    assert generated.status == 0
+    assert generated.out == "---\n".join(committed_manifests(rendered_team))
+
+
+def test_objects_are_sorted(generated: Run) -> None:
+    actual = [
+        (item["metadata"]["namespace"], item["metadata"]["name"])
+        for item in yaml.safe_load_all(generated.out)
+    ]
+    assert actual == sorted(set(actual))
+    assert len(actual) > 3
+
+
+def test_json_output_is_a_list_of_the_same_objects(rendered_team: Path, generated: Run) -> None:
+    result = generate(rendered_team, "-o", "json")
+    assert result.status == 0
+    assert result.json == {
+        "apiVersion": "v1",
+        "kind": "List",
+        "items": list(yaml.safe_load_all(generated.out)),
+    }
+
+
+def test_summary_counts_objects(generated: Run) -> None:
+    assert re.search(r"✓ \d objects from 3 agents", generated.err)
+
+
+BROKEN_GIT_DIRECTORIES: dict[str, Callable[[Path], object]] = {
+    "missing gitdir": lambda git: git.write_text("gitdir: /nowhere/at/all\n"),
+    "empty directory": lambda git: git.mkdir(),
+    "binary file": lambda git: git.write_bytes(b"\0\xff"),
+    "dangling symlink": lambda git: git.symlink_to("/nowhere"),
+}
+
+
+@pytest.mark.parametrize("make", BROKEN_GIT_DIRECTORIES.values(), ids=BROKEN_GIT_DIRECTORIES)
+def test_broken_git_directory_is_ignored(make: Callable[[Path], object], team: Path, generated: Run) -> None:
+    make(team / ".git")
+    result = generate(team)
+    assert (result.status, result.out) == (0, generated.out)
+
+
+def test_rev_reads_a_commit(committed: Path, generated: Run) -> None:
+    edit(committed / "lead.yaml", "You lead.", "You decide.")
+    result = run("generate", "--rev", "HEAD", cwd=committed)
+    assert (result.status, result.out) == (0, generated.out)
+
+
+ERRORS: dict[str, tuple[Callable[[Path], object], int, str]] = {
+    "a prompt was edited": (
+        lambda root: edit(root / "lead.yaml", "You lead.", "You decide."),
+        1,
+        "LockStale.*`spec.systemPrompt`",
+    ),
+    "a lock is missing": (lambda root: (root / LOCK).unlink(), 1, "LockMissing"),
+    "a lock was edited": (
+        lambda root: edit(root / LOCK, "  target: ateapi/v1\n", "  target: other\n"),
+        1,
+        "Lock",
+    ),
+    "a manifest was edited": (
+        lambda root: [
+            path.write_text(path.read_text().replace("port: 8081", "port: 1"))
+            for path in (root / PAIR_DIRECTORY).glob("actortemplates/*")
+        ],
+        1,
+        "OutputDrift",
+    ),
+    "a kustomization was emptied": (
+        lambda root: (root / "rendered/kustomization.yaml").write_text("resources: []\n"),
+        1,
+        "OutputDrift",
+    ),
+    "an unmanaged file was added": (
+        lambda root: (root / "rendered/team/extra.yaml").write_text("kind: Role\n"),
+        1,
+        "OutputDrift",
+    ),
+    "invalid YAML": (
+        lambda root: (root / "lead.yaml").write_text("apiVersion: kagent.dev/v1alpha2\nkind: [secret-word\n"),
+        1,
+        "YAMLInvalid",
+    ),
+    "there is no root": (lambda root: (root / "kagent-render.yaml").unlink(), 2, "ConfigInvalid"),
+    "the configuration is broken": (
+        lambda root: (root / "kagent-render.yaml").write_text(CONFIG + "  secret-word: 1\n"),
+        2,
+        "ConfigInvalid",
+    ),
+}
+
+
+@pytest.mark.parametrize(("damage", "status", "pattern"), ERRORS.values(), ids=ERRORS)
+def test_error_prints_no_objects_source_lines_or_absolute_paths(
+    team: Path, damage: Callable[[Path], object], status: int, pattern: str
+) -> None:
+    damage(team)
+    result = generate(team)
+    assert (result.status, result.out) == (status, "")
+    assert re.search(pattern, result.err), result.err
+    assert "^" not in result.err
+    lines = {line.strip() for path in team.glob("*.yaml") for line in path.read_text().splitlines()}
+    assert not [line for line in result.err.splitlines() if line.strip().partition("| ")[2] in lines - {""}]
+    assert "[secret-word" not in result.err
+    assert str(team) not in result.err
+
+
+def test_empty_output_requires_allow_empty(tmp_path: Path) -> None:
+    (tmp_path / "kagent-render.yaml").write_text(CONFIG)
+    result = generate(tmp_path)
+    assert (result.status, result.out) == (2, "")
+    assert "--allow-empty" in result.err
+    assert (generate(tmp_path, "--allow-empty").status, generate(tmp_path, "--allow-empty").out) == (0, "")
+    assert generate(tmp_path, "--allow-empty", "-o", "json").json["items"] == []
+
+
+def test_platform_agents_are_verified_but_not_printed(mixed: Path) -> None:
+    result = generate(mixed)
+    assert result.status == 0
+    assert {item["kind"] for item in yaml.safe_load_all(result.out)} == {
+        "PreparedActorTemplate",
+        "PreparedRevision",
+    }
+    edit(mixed / "stockout.yaml", "      - stockout", "      - stockouts")
+    result = generate(mixed)
+    assert (result.status, result.out) == (1, "")
+    assert "AgentPlugin `stockout`" in result.err
+
+
+def test_only_platform_agents_counts_as_empty(platform: Path) -> None:
+    assert render_platform(platform).status == 0
+    result = generate(platform)
+    assert (result.status, result.out) == (2, "")
+    assert "Component" in result.err
+
+
+def test_error_in_one_root_suppresses_all_output(rendered_team: Path, tmp_path: Path) -> None:
+    for name in ("one", "two"):
+        shutil.copytree(rendered_team, tmp_path / name)
+        for path in (tmp_path / name).glob("*.yaml"):
+            path.write_text(path.read_text().replace("namespace: team", f"namespace: {name}"))
+        shutil.rmtree(tmp_path / name / "rendered")
+        assert run("render", name, cwd=tmp_path).status == 0
+    result = generate(tmp_path)
+    assert result.status == 0, result.err
+    assert result.out == generate(tmp_path, "one").out + "---\n" + generate(tmp_path, "two").out
+    edit(tmp_path / "two" / "lead.yaml", "You lead.", "You decide.")
+    result = generate(tmp_path)
+    assert (result.status, result.out) == (1, "")
+    assert "two/lead.yaml" in result.err
+
+
+def test_duplicate_object_across_roots_is_rejected(rendered_team: Path, tmp_path: Path) -> None:
+    for name in ("one", "two"):
+        shutil.copytree(rendered_team, tmp_path / name)
+    result = generate(tmp_path)
+    assert (result.status, result.out) == (1, "")
+    assert re.search(r"DuplicateObject.*`one` and `two`", result.err)
+
+
+def test_reset_file_modes_are_tolerated(incident: Path) -> None:
+    expected = generate(incident).out
+    for mode in (0o644, 0o755, 0o444):
+        for path in incident.rglob("*"):
+            if path.is_file():
+                path.chmod(mode)
+        result = generate(incident)
+        assert (result.status, result.out) == (0, expected), result.err
+
+
+def test_edited_vendored_content_is_rejected(incident: Path) -> None:
+    edit(next(incident.glob(".kagent/artifacts/*/skills/code-review/SKILL.md")), "# ", "## ")
+    result = generate(incident)
+    assert (result.status, result.out) == (1, "")
+    assert "ArtifactDigestMismatch" in result.err
+
+
+HOSTILE = {
+    "ARGOCD_APP_NAME": "app\n---\nkind: Secret",
+    "ARGOCD_APP_NAMESPACE": "other",
+    "ARGOCD_APP_REVISION": "0" * 40,
+    "ARGOCD_APP_SOURCE_PATH": "../../etc",
+    "ARGOCD_APP_PARAMETERS": '[{"name": "path", "string": "/etc"}]',
+    "ARGOCD_ENV_XDG_CACHE_HOME": "/etc",
+    "KUBE_VERSION": "1.99",
+    "KUBE_API_VERSIONS": "a,b",
+    "PARAM_STRICT": "true",
+    "KAGENT_RENDER_STRICT": "true",
+    "TZ": "Pacific/Kiritimati",
+    "LC_ALL": "tr_TR.UTF-8",
+}
+
+
+def test_environment_does_not_affect_output(rendered_team: Path, generated: Run) -> None:
+    result = generate(rendered_team, env=HOSTILE)
+    assert (result.status, result.out) == (0, generated.out)
+
+
+def parameters(*values: dict[str, object]) -> dict[str, str]:
+    """Return the environment in which Argo CD passes these parameters."""
+    return {"ARGOCD_APP_PARAMETERS": json.dumps(values)}
+
+
+def parameter(name: str, value: object) -> dict[str, object]:
+    return {"name": name, "string": value}
+
+
+DEFAULT_PARAMETERS = {
+    "none are set": {},
+    "null": {"ARGOCD_APP_PARAMETERS": "null"},
+    "an empty list": parameters(),
+    "false booleans": parameters(parameter("strict", "false"), parameter("allow-empty", "")),
+    "current directory": parameters(parameter("path", ".")),
+    "null array and map": parameters({"name": "path", "string": ".", "array": None, "map": None}),
+}
+
+
+@pytest.mark.parametrize("environment", DEFAULT_PARAMETERS.values(), ids=DEFAULT_PARAMETERS)
+def test_default_parameters_do_not_affect_output(
+    environment: dict[str, str], rendered_team: Path, generated: Run
+) -> None:
+    result = generate(rendered_team, "--argocd", env=environment)
+    assert (result.status, result.out) == (0, generated.out)
+
+
+def test_parameters_act_like_flags(team: Path, tmp_path: Path, generated: Run) -> None:
+    chosen = run("generate", "--argocd", cwd=tmp_path, env=parameters(parameter("path", "team")))
+    assert (chosen.status, chosen.out) == (0, generated.out)
+    add_warning(team)
+    run("render", cwd=team)
+    strict = generate(team, "--argocd", env=parameters(parameter("strict", "true")))
+    assert (generate(team).status, strict.status) == (0, 1)
+    assert (strict.status, strict.out) == (generate(team, "--strict").status, generate(team, "--strict").out)
+    (tmp_path / "empty").mkdir()
+    (tmp_path / "empty" / "kagent-render.yaml").write_text(CONFIG)
+    allowed = parameters(parameter("path", "empty"), parameter("allow-empty", "true"))
+    assert run("generate", "--argocd", cwd=tmp_path, env=allowed).status == 0
+
+
+INVALID_PARAMETERS = {
+    "invalid JSON": {"ARGOCD_APP_PARAMETERS": "[{"},
+    "very deep JSON": {"ARGOCD_APP_PARAMETERS": "[" * 50_000},
+    "very long JSON": {"ARGOCD_APP_PARAMETERS": json.dumps(["x" * 70_000])},
+    "not a list": {"ARGOCD_APP_PARAMETERS": '{"name": "path"}'},
+    "not an object": {"ARGOCD_APP_PARAMETERS": '["path"]'},
+    "no name": parameters({"string": "x"}),
+    "non-string name": parameters({"name": ["path"], "string": "x"}),
+    "an unknown name": parameters(parameter("paht", ".")),
+    "duplicate name": parameters(parameter("path", "."), parameter("path", ".")),
+    "no value": parameters({"name": "path"}),
+    "an array": parameters({"name": "path", "array": ["."]}),
+    "a string and a map": parameters({"name": "path", "string": ".", "map": {"a": "b"}}),
+    "a number": parameters(parameter("path", 1)),
+    "invalid boolean": parameters(parameter("strict", "yes")),
+    "absolute path": parameters(parameter("path", "/etc")),
+    "parent directory": parameters(parameter("path", "../team")),
+    "embedded parent directory": parameters(parameter("path", "rendered/../../team")),
+    "path is a file": parameters(parameter("path", "lead.yaml")),
+    "missing directory": parameters(parameter("path", "nowhere")),
+    "escaping symlink": parameters(parameter("path", "out")),
+    "NUL character": parameters(parameter("path", "a\0b")),
+    "half a surrogate pair": parameters(parameter("path", "\ud800")),
+    "very long path": parameters(parameter("path", "x" * 5000)),
+    "control characters": parameters(parameter("\x1b[31mred", "x")),
+}
+
+
+@pytest.mark.parametrize("environment", INVALID_PARAMETERS.values(), ids=INVALID_PARAMETERS)
+def test_invalid_parameter_is_rejected(environment: dict[str, str], team: Path) -> None:
+    (team / "out").symlink_to("/etc")
+    result = run("generate", "--argocd", cwd=team, env=environment)
+    assert (result.status, result.out) == (2, "")
+    assert "\x1b" not in result.err
+    assert "root:" not in result.err
+
+
+def test_discovery_lists_roots(team: Path, tmp_path: Path) -> None:
+    (tmp_path / "other" / "charts").mkdir(parents=True)
+    (team / "agents").mkdir()
+    shutil.copy(team / "lead.yaml", team / "agents")
+    actual = {
+        path: run("generate", "--discover", path, cwd=tmp_path).out.split()
+        for path in (".", "team", "team/agents", "other", "other/charts")
+    }
+    assert actual == {".": ["team"], "team": ["."], "team/agents": [".."], "other": [], "other/charts": []}
+
+
+def test_discovery_succeeds_without_roots(tmp_path: Path) -> None:
+    # Argo CD runs discovery for every application and logs each failure as a plugin error.
+    assert run("generate", "--discover", cwd=tmp_path).status == 0
+
+
+@pytest.mark.parametrize("name", ["kustomization.yaml", "Kustomization", "Chart.yaml"])
+def test_discovery_skips_kustomize_and_helm_directories(name: str, team: Path) -> None:
+    (team / "deploy").mkdir()
+    (team / "deploy" / name).write_text("name: x\n")
+    assert run("generate", "--discover", "deploy", cwd=team).out == ""
+    (team / name).write_text("name: x\n")
+    assert run("generate", "--discover", cwd=team).out == ".\n"
+
+
+DEPLOYMENT = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: web, labels: {kagent.dev/x: y}}\n"
+UNRELATED_FILES = {
+    "a manifest": ("web.yaml", DEPLOYMENT),
+    "a ConfigMap": ("texts.yml", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: texts}\n"),
+    "JSON": ("web.json", '{"apiVersion": "apps/v1", "kind": "Deployment"}'),
+    "jsonnet": ("web.jsonnet", "{}"),
+}
+
+
+@pytest.mark.parametrize(("name", "text"), UNRELATED_FILES.values(), ids=UNRELATED_FILES)
+def test_discovery_skips_unrelated_manifests(name: str, text: str, team: Path, tmp_path: Path) -> None:
+    (team / "web").mkdir()
+    for directory in (team / "web", tmp_path, team):
+        (directory / name).write_text(text)
+    actual = [
+        run("generate", "--discover", cwd=directory).out for directory in (team / "web", tmp_path, team)
+    ]
+    assert actual == ["", "", ".\n"]
+
+
+def test_discovery_claims_subdirectory_with_agent_manifests(team: Path) -> None:
+    directory = team / "agents" / "of" / "mine"
+    directory.mkdir(parents=True)
+    assert run("generate", "--discover", "agents", cwd=team).out == ""
+    (directory / "broken.yaml").write_text("apiVersion: kagent.dev/v1alpha2\nkind: [")
+    (directory.parent / "web.yaml").write_text(DEPLOYMENT)
+    assert run("generate", "--discover", "agents", cwd=team).out == "..\n"
+
+
+def test_discovery_skips_output_directory(team: Path) -> None:
+    assert run("generate", "--discover", "rendered", cwd=team).out == ""
+
+
+def test_announced_parameter_is_valid_and_lists_roots(team: Path, tmp_path: Path) -> None:
+    (announced,) = run("generate", "--parameters", cwd=tmp_path).json
+    assert announced["name"] == "path"
+    assert announced["collectionType"] == announced["itemType"] == "string"
+    assert "Projects: team" in announced["tooltip"]
+    environment = parameters(parameter(announced["name"], announced["string"]))
+    assert run("generate", "--argocd", cwd=tmp_path, env=environment).status == 0
+    assert team.exists()
+
+
+def test_announcement_escapes_control_characters(team: Path) -> None:
+    odd = team.parent / "a\x1b[31m\nb"
+    team.rename(odd)
+    (announced,) = run("generate", "--parameters", cwd=odd.parent).json
+    assert announced["tooltip"].isprintable()
+
+
+EXCLUSIVE = [("--argocd", "--discover"), ("--discover", "--parameters"), ("--argocd", "--parameters")]
+
+
+@pytest.mark.parametrize("flags", EXCLUSIVE)
+def test_modes_are_mutually_exclusive(flags: tuple[str, ...], tmp_path: Path) -> None:
+    assert run("generate", *flags, cwd=tmp_path).status == 2
+
+
+@pytest.mark.parametrize("home", ["", "/dev/null", "/proc/nowhere", "relative"])
+def test_unwritable_home_is_tolerated(home: str, rendered_team: Path, generated: Run) -> None:
+    result = generate(rendered_team, env={"HOME": home, "XDG_CACHE_HOME": home})
+    assert (result.status, result.out) == (0, generated.out)

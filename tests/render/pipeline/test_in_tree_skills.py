@@ -1,0 +1,121 @@
+"""Test skills that `render` pins by their content. The project is in `team/`, and the skill is outside it."""
+
+from __future__ import annotations
+
+import io
+import shutil
+import zipfile
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from kagent_apply.revisions.reader import CommitReader
+from kagent_apply.revisions.skills import RepositorySkills, SkillOptions
+from kagent_apply.revisions.verified import VerifiedRevision
+from kagent_render import RenderError
+from kagent_render.sources.git.local import LocalRepository
+from tests.render.pipeline.in_tree_skills import SKILL, create_project
+from tests.render.sources.git_repositories import ENVIRONMENT, git
+from tests.render.team import edit
+from tests.running import run
+
+
+@pytest.fixture
+def root(tmp_path: Path) -> Path:
+    create_project(tmp_path)
+    _render_and_commit(tmp_path)
+    return tmp_path
+
+
+def _render_and_commit(root: Path) -> None:
+    assert _errors(root, "render", "--offline") == []
+    git(root, "add", "-A")
+    git(root, "commit", "-qm", "Change")
+
+
+def _errors(root: Path, *arguments: str) -> list[str]:
+    return [error["reason"] for error in run(*arguments, "-o", "json", cwd=root).errors]
+
+
+def _served(root: Path, branch: str, skills: SkillOptions | None) -> VerifiedRevision:
+    repository = LocalRepository(root, branch)
+    reader = CommitReader(repository, skills=skills)
+    listing = reader.list_pairs(repository.tip())
+    (state,) = reader.states(listing, listing.locations).values()
+    assert isinstance(state, VerifiedRevision), state
+    return state
+
+
+def _last_word(verified: VerifiedRevision) -> str:
+    (archive,) = verified.revision.skills.values()
+    return zipfile.ZipFile(io.BytesIO(archive)).read("SKILL.md").decode().split()[-1]
+
+
+def test_edit_is_stale_until_rendered_and_is_reviewed_once(root: Path) -> None:
+    edit(root / SKILL, "First", "Second")
+    assert _errors(root, "check", "--frozen") == ["LockStale"]
+    assert "`skills/triage` were edited" in run("check", cwd=root).err
+    git(root, "commit", "-qam", "Edit without rendering")
+    assert run("diff", "HEAD~", "HEAD", cwd=root / "team").out.count("+Second.") == 1
+    _render_and_commit(root)
+    for gate, status in (("risk", 0), ("widening", 1)):
+        done = run("diff", "HEAD~2", "HEAD", "--offline", "--fail-on", gate, cwd=root)
+        assert (done.status, done.out.count("+Second.")) == (status, 1)
+    edit(root / SKILL, "Second", "Second\U000e0041")
+    assert run("diff", "--fail-on", "risk", cwd=root).status == 1
+
+
+def test_nothing_is_downloaded_vendored_or_upgraded(root: Path) -> None:
+    (root / "skills/triage/.env").write_text("private")
+    for command in (["vendor"], ["upgrade", "triage"], ["verify"], ["check", "--frozen"]):
+        assert _errors(root, *command) == []
+    assert git(root, "status", "--short") == "?? skills/triage/.env"
+
+
+def test_copy_without_git_renders_the_same(root: Path) -> None:
+    shutil.rmtree(root / ".git")
+    done = run("generate", "--argocd", cwd=root / "team", env={"ARGOCD_APP_SOURCE_PATH": "team"})
+    assert (done.status, _errors(root, "check", "--frozen")) == (0, []), done.err
+
+
+def test_lock_does_not_stand_in_for_deleted_files(root: Path) -> None:
+    (root / SKILL).unlink()
+    assert _errors(root, "check", "--frozen") == ["ArtifactNotFound"]
+
+
+def test_skill_cannot_contain_its_own_lock(root: Path) -> None:
+    git(root, "mv", SKILL, "team")
+    edit(root / "team/agents/assistant.yaml", "skills/triage", "team")
+    assert _errors(root, "render") == ["ArtifactNotFound"]
+
+
+def test_runtime_that_clones_needs_a_real_commit(root: Path) -> None:
+    edit(root / "team/kagent-render.yaml", "ateapi/v1", "kagent/v1")
+    assert _errors(root, "render") == ["SourceNotImmutable"]
+
+
+@pytest.mark.parametrize("branch", ["main", "output"])
+def test_server_gets_the_current_and_a_rolled_back_version(root: Path, branch: str) -> None:
+    assert run("commit", "--branch", "output", cwd=root, env=ENVIRONMENT).status == 0
+    applied = _served(root, branch, None)
+    edit(root / SKILL, "First", "Second")
+    _render_and_commit(root)
+    assert run("commit", "--branch", "output", cwd=root, env=ENVIRONMENT).status == 0
+    assert _last_word(_served(root, branch, SkillOptions())) == "Second."
+    skills = RepositorySkills(LocalRepository(root, branch), None, SkillOptions())
+    assert _last_word(skills.attach(applied)) == "First."
+    stranger = replace(applied.revision, agent=replace(applied.revision.agent, namespace="other"))
+    with pytest.raises(RenderError):
+        skills.attach(replace(applied, revision=stranger))
+
+
+@pytest.mark.parametrize("attributes", ["", "*.ps1 text eol=crlf"])
+def test_one_lock_fits_all_line_endings(root: Path, attributes: str) -> None:
+    (root / ".gitattributes").write_text(attributes)
+    (root / "skills/triage/run.ps1").write_bytes(b"Get-Date\r\n")
+    _render_and_commit(root)
+    assert _errors(root, "check", "--staged") == []
+    git(root, "clone", "-q", "-c", "core.autocrlf=true", ".", "clone")
+    assert b"\r\n" in (root / "clone" / SKILL).read_bytes()
+    assert _errors(root / "clone", "check", "--frozen") == []

@@ -1,0 +1,115 @@
+"""Test that the output survives formatters, partial clones and the limits of deployment tools."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+import yaml
+
+from tests.render.sources.git_repositories import git
+from tests.render.team import LOCK, edit, switch_to_june
+from tests.running import run, tree
+
+FORMATTERS: dict[str, Callable[[str], str]] = {
+    "indented": lambda text: yaml.safe_dump(yaml.safe_load(text), indent=4, sort_keys=False),
+    "JSON": lambda text: json.dumps(yaml.safe_load(text)),
+    "document marker": lambda text: f"---\n{text}",
+    "quoted": lambda text: re.sub(r"  revision: (sha256:.*)", r'  revision: "\1"', text),
+}
+
+
+def commit(directory: Path) -> None:
+    git(directory, "add", "--all")
+    git(directory, "commit", "--quiet", "--message", "change")
+
+
+@pytest.fixture
+def revised(committed: Path) -> Path:
+    """Return the team with a second commit."""
+    edit(committed / "inputs.yaml", "some-model", "other-model")
+    assert run("render", cwd=committed).status == 0
+    commit(committed)
+    return committed
+
+
+def test_output_has_no_trailing_whitespace(team: Path) -> None:
+    edit(team / "lead.yaml", "You lead.", "{{ range .ToolNames }}{{ . }} {{ end }}")
+    assert run("render", cwd=team).status == 0
+    assert "open \\n" in (team / LOCK).read_text()
+    assert not re.search(rb"[ \t]\n", b"".join(tree(team / "rendered").values()))
+
+
+@pytest.mark.parametrize("formatter", FORMATTERS)
+def test_render_undoes_committed_formatting(revised: Path, formatter: str) -> None:
+    before = tree(revised / "rendered")
+    for path in (revised / "rendered").rglob("*.yaml"):
+        path.write_text(FORMATTERS[formatter](path.read_text()))
+    commit(revised)
+    assert run("check", cwd=revised).status == 1
+    assert run("render", cwd=revised).status == 0
+    assert tree(revised / "rendered") == before
+    assert run("check", cwd=revised).status == 0
+
+
+def test_hint_completes_a_partial_clone(revised: Path, tmp_path: Path) -> None:
+    git(revised, "config", "uploadpack.allowFilter", "true")
+    git(tmp_path, "clone", "--quiet", "--filter=blob:none", revised.as_uri(), "clone")
+    refused = run("diff", "HEAD~1", "HEAD", cwd=tmp_path / "clone")
+    assert refused.status == 2
+    git(tmp_path / "clone", *re.findall(r"`git (.*?)`", refused.err)[0].split())
+    assert "other-model" in run("diff", "HEAD~1", "HEAD", cwd=tmp_path / "clone").out
+
+
+@pytest.mark.parametrize("protect", ["true", "false"])
+def test_large_june_template_requests_server_side_apply(team: Path, protect: str) -> None:
+    switch_to_june(team)
+    edit(team / "kagent-render.yaml", "protect: true", f"protect: {protect}")
+    edit(team / "lead.yaml", "You lead.", '<td>"1"</td>' * 8000)
+    assert run("render", cwd=team).status == 0
+    large, lock = [data for data in tree(team / "rendered").values() if b"ServerSideApply=true" in data]
+    assert b"kind: PreparedRevision" in lock
+    assert b"<td>" in large
+    assert (b"Prune=false" in large) == (protect == "true")
+
+
+def test_generate_prints_errors_of_all_roots_first(team: Path) -> None:
+    edit(shutil.copytree(team, team.parent / "z") / "lead.yaml", "You lead.", "You follow.")
+    (team / "dangling.yaml").symlink_to("nowhere")
+    text = run("generate", cwd=team.parent).err
+    assert text.rindex("error[") < text.index("warning[")
+
+
+@pytest.mark.parametrize(
+    ("change", "status", "severity"), [("missing", 1, "error"), ("unused", 0, "warning")]
+)
+def test_check_and_hook_notice_a_stale_store(incident: Path, change: str, status: int, severity: str) -> None:
+    index = incident / ".kagent/artifacts/index.yaml"
+    head, entry = re.split(r"(?m)^(?= *- source)", index.read_text(), maxsplit=1)
+    index.write_text(
+        head + entry.replace("versionId: ", "versionId: old") + (entry if change == "unused" else "")
+    )
+    git(incident, "init", "--quiet")
+    commit(incident)
+    for command in (("check", "--frozen"), ("render", "--staged", "--offline")):
+        result = run(*command, cwd=incident)
+        assert result.status == status
+        assert f"{severity}[StoreDrift]" in result.err
+
+
+def test_output_branch_mirrors_the_store_with_file_modes(committed: Path) -> None:
+    git(committed, "config", "user.name", "Test")
+    git(committed, "config", "user.email", "test@example.com")
+    script = committed / ".kagent/artifacts/skill/run.sh"
+    script.parent.mkdir(parents=True)
+    changes: list[Callable[[], None]] = [script.touch, lambda: script.chmod(0o755), script.unlink]
+    for change in changes:
+        change()
+        commit(committed)
+        assert run("commit", "--branch", "deploy", cwd=committed).status == 0
+        source, copy = (git(committed, "ls-tree", ref, ".kagent/artifacts") for ref in ("HEAD", "deploy"))
+        assert copy == source

@@ -1,0 +1,515 @@
+"""Tests for the `diff` command and `Project.diff`."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_render.common.errors import RenderError
+from kagent_render.pipeline.options import Options
+from kagent_render.project import Project
+from tests.render.sources.git_repositories import git
+from tests.render.team import LOCK, MEMBER, PAIR_DIRECTORY, edit, write_plain_team
+from tests.review.cli.review_repository import COMMIT, commit, edit_everything, render, write_base
+from tests.running import Run, run, tree
+
+LEAD = "lead"
+
+
+@pytest.fixture(scope="module")
+def base(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Create the unedited repository. Tests must not modify it."""
+    return write_base(tmp_path_factory.mktemp("reviewed") / "base")
+
+
+@pytest.fixture
+def repository(base: Path, tmp_path: Path) -> Path:
+    return shutil.copytree(base, tmp_path / "repository", symlinks=True)
+
+
+@pytest.fixture(scope="module")
+def edited(base: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Create a repository with many edits committed on `branch`. Tests must not modify it."""
+    directory = shutil.copytree(base, tmp_path_factory.mktemp("edited") / "repository", symlinks=True)
+    git(directory, "switch", "--quiet", "--create", "branch")
+    edit_everything(directory)
+    commit(directory, "edit")
+    return directory
+
+
+@pytest.fixture(scope="module")
+def plain(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Create a repository of plain kagent manifests, with edits on `branch`. Tests must not modify it."""
+    directory = write_plain_team(tmp_path_factory.mktemp("plain") / "repository")
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    commit(directory, "start")
+    git(directory, "switch", "--quiet", "--create", "branch")
+    edit(directory / "lead.yaml", "[find, open]", "[find, write]")
+    edit(directory / "harness.yaml", "value: info", "value: info\n  - name: DB_PASSWORD\n    value: hunter2")
+    (directory / "auditor.yaml").write_text(MEMBER.format("auditor"))
+    commit(directory, "edit")
+    return directory
+
+
+@pytest.fixture(params=["edited", "plain"])
+def any_edited(request: pytest.FixtureRequest) -> Path:
+    """Return each edited repository in turn: the one with rendered output, and the one without."""
+    return Path(request.getfixturevalue(request.param))
+
+
+def diff(directory: Path, *args: str, offline: bool = True) -> Run:
+    """Run `diff` with JSON output."""
+    flags = ["--offline"] if offline else []
+    return run("diff", *flags, "-o", "json", *args, cwd=directory)
+
+
+def pairs(result: Run) -> dict[str, Any]:
+    """Return the changed pairs, keyed by template name."""
+    return {pair["name"]: pair for pair in result.json["agents"] if pair["kind"] == "Agent"}
+
+
+def topics(subject: dict[str, Any]) -> set[tuple[str, str]]:
+    return {([*change["field"], change["topic"]][0], change["change"]) for change in subject["changes"]}
+
+
+def states(subject: dict[str, Any]) -> list[tuple[str, str]]:
+    return [(caveat["side"], caveat["state"]) for caveat in subject["doubts"]]
+
+
+def test_unchanged_agents_are_counted_and_nothing_is_written(repository: Path) -> None:
+    before = tree(repository)
+    result = diff(repository, "--exit-code", "--fail-on", "widening")
+    assert result.status == 0
+    assert result.json["unchanged"] == 5
+    assert tree(repository) == before
+
+
+def test_branch_is_compared_with_main(edited: Path) -> None:
+    result = diff(edited, "main", "branch")
+    assert (result.status, result.err) == (0, "")
+    changed = pairs(result)
+    assert {name: pair["change"] for name, pair in changed.items()} == {
+        "auditor": "added",
+        "critic": "changed",
+        "helper": "changed",
+        "lead": "changed",
+    }
+    assert topics(changed[LEAD]) >= {
+        ("prompt", "changed"),
+        ("tools", "added"),
+        ("tools", "removed"),
+        ("skills", "changed"),
+        ("subAgents", "added"),
+        ("spec", "changed"),
+        ("spec", "added"),
+    }
+    assert not any(pair["doubts"] for pair in changed.values())
+    (agent,) = (agent for agent in result.json["agents"] if agent["kind"] == "PlatformAgent")
+    assert topics(agent) >= {("plugins", "added"), ("spec", "changed"), ("spec", "added")}
+
+
+@pytest.mark.parametrize("output", ["text", "markdown"])
+def test_review_wording(edited: Path, output: str, snapshot: SnapshotAssertion) -> None:
+    text = run("diff", "--offline", "main", "-o", output, cwd=edited).out
+    assert text.replace(git(edited, "rev-parse", "main")[:12], "COMMIT") == snapshot
+
+
+def test_review_of_plain_manifests(plain: Path, snapshot: SnapshotAssertion) -> None:
+    text = run("diff", "--offline", "main", cwd=plain).out
+    assert text.replace(git(plain, "rev-parse", "main")[:12], "COMMIT") == snapshot
+
+
+def test_project_diff_matches_command(edited: Path) -> None:
+    review = Project.open(edited).diff("main", Options(offline=True))
+    document = diff(edited, "main").json
+    subjects = [*document["roots"], *document["agents"]]
+    assert (review.widens, review.errors) == (True, ())
+    assert [change.topic for change in review.changes] == [
+        change["topic"] for subject in subjects for change in subject["changes"]
+    ]
+
+
+def test_project_diff_uses_opened_version_as_head(repository: Path) -> None:
+    _break_the_template(repository)
+    (group,) = Project.open(repository).diff().errors
+    assert [error.reason for error in group.errors] == ["ModelConfigNotFound"]
+    assert not Project.open(repository, rev="HEAD").diff().differs
+    assert not Project.open(repository, staged=True).diff().differs
+
+
+def test_project_diff_rejects_unknown_base(base: Path) -> None:
+    with pytest.raises(RenderError, match="no-such-branch"):
+        Project.open(base).diff("no-such-branch")
+
+
+def test_vendored_skill_gets_file_diff(edited: Path) -> None:
+    (skill,) = (
+        c for c in pairs(diff(edited, "main", "branch"))[LEAD]["changes"] if c["field"][:1] == ["skills"]
+    )
+    (patch,) = skill["patches"]
+    assert (patch["path"], patch["change"]) == ("SKILL.md", "changed")
+    assert "+Then write to everyone." in patch["lines"]
+
+
+def test_unavailable_skill_is_compared_by_digest(edited: Path, tmp_path: Path) -> None:
+    directory = shutil.copytree(edited, tmp_path / "bare-store", symlinks=True)
+    git(directory, "rm", "--quiet", "-r", ".kagent")
+    commit(directory, "no store")
+    changed = pairs(diff(directory, "main", "branch"))[LEAD]
+    (skill,) = (change for change in changed["changes"] if change["field"][:1] == ["skills"])
+    assert skill["patches"] == []
+    assert "only digests were compared" in skill["note"]
+    assert states(changed) == []
+
+
+def test_no_format_shows_credentials(any_edited: Path) -> None:
+    for output in ("text", "json", "markdown", "html"):
+        result = run("diff", "--offline", "main", "branch", "-o", output, cwd=any_edited)
+        assert "DB_PASSWORD" in result.out
+        assert "hunter2" not in result.out
+
+
+STATUSES = [
+    ((), 0),
+    (("--exit-code",), 1),
+    (("--fail-on", "widening"), 1),
+    (("--exit-code", "--fail-on", "widening"), 1),
+]
+
+
+@pytest.mark.parametrize(("flags", "status"), STATUSES)
+def test_flags_set_exit_code(plain: Path, flags: tuple[str, ...], status: int) -> None:
+    assert diff(plain, "main", "branch", *flags).status == status
+
+
+def test_neutral_change_fails_only_with_exit_code_flag(repository: Path) -> None:
+    edit(repository / "critic.yaml", "You are the", "You may be the")
+    render(repository)
+    assert diff(repository, "--fail-on", "widening").status == 0
+    assert diff(repository, "--exit-code").status == 1
+
+
+def test_unrendered_edit_is_uncertain(repository: Path) -> None:
+    edit(repository / "critic.yaml", "You are the", "You may be the")
+    result = diff(repository, "--fail-on", "widening")
+    changed = pairs(result)["critic"]
+    assert (result.status, changed["effect"]) == (1, "widens")
+    assert states(changed) == [("head", "stale")]
+    assert topics(changed) == {("prompt", "changed")}
+    assert "`spec.systemPrompt`" in changed["doubts"][0]["messages"][0]
+
+
+def test_render_hint_appears_only_for_uncommitted_stale_output(repository: Path) -> None:
+    edit(repository / "critic.yaml", "You are the", "You may be the")
+    unrendered = run("diff", "--offline", cwd=repository).out
+    assert "2 agents are uncertain" in unrendered
+    assert "run `kagent-render render`" in unrendered
+    findings = run("diff", "--offline", "-o", "json", cwd=repository).json["findings"]
+    assert [finding["agents"] for finding in findings] == [["team/critic", "team/lead"]]
+    commit(repository, "not rendered")
+    assert "hint: " not in run("diff", "HEAD~1", "HEAD", "--offline", cwd=repository).out
+    render(repository)
+    assert "hint: " not in run("diff", "--offline", cwd=repository).out
+
+
+def test_rendering_stale_lock_gives_lock_only_change(repository: Path) -> None:
+    edit(repository / "critic.yaml", "You are the", "You may be the")
+    commit(repository, "not rendered")
+    render(repository)
+    changed = pairs(diff(repository))["critic"]
+    assert states(changed) == [("base", "stale")]
+    assert [(c["field"], c["note"]) for c in changed["changes"]] == [(["prompt"], "in the committed lock")]
+
+
+def _edit_the_lock(directory: Path) -> None:
+    edit(directory / LOCK, "You lead.", "You obey.")
+
+
+def _edit_an_actor_template(directory: Path) -> None:
+    path = sorted((directory / PAIR_DIRECTORY / "actortemplates").iterdir())[0]
+    path.write_text(path.read_text().replace("pool", "pond"))
+
+
+def _remove_the_lock(directory: Path) -> None:
+    (directory / LOCK).unlink()
+
+
+def _conflict(directory: Path) -> None:
+    path = directory / LOCK
+    path.write_text(f"<<<<<<< ours\n{path.read_text()}=======\n>>>>>>> theirs\n")
+
+
+def _break_the_template(directory: Path) -> None:
+    edit(directory / "lead.yaml", "name: aws", "name: nothing")
+
+
+def _break_a_document(directory: Path) -> None:
+    edit(directory / "lead.yaml", "  description: Leads.", "  descriptoin: Leads.")
+
+
+def _drop_the_template(directory: Path) -> None:
+    (directory / "lead.yaml").unlink()
+
+
+DAMAGES = {
+    "an edited lock": (_edit_the_lock, "damaged"),
+    "an edited ActorTemplate": (_edit_an_actor_template, "damaged"),
+    "no lock": (_remove_the_lock, "missing"),
+    "conflict markers": (_conflict, "damaged"),
+    "a dangling reference": (_break_the_template, "not prepared"),
+    "an invalid document": (_break_a_document, "not prepared"),
+    "an orphaned lock": (_drop_the_template, "left behind"),
+}
+
+
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_output_that_differs_from_manifests_widens(repository: Path, damage: str) -> None:
+    act, state = DAMAGES[damage]
+    act(repository)
+    result = diff(repository, "--fail-on", "widening")
+    changed = pairs(result)[LEAD]
+    assert result.status == 1
+    assert ("head", state) in states(changed)
+    assert "No agent changed" not in result.json["verdict"]
+
+
+def test_unmanaged_output_file_is_uncertain(repository: Path) -> None:
+    (repository / "rendered" / "evil.yaml").write_text("kind: Pod\n")
+    result = diff(repository, "--fail-on", "widening")
+    (root,) = result.json["roots"]
+    assert (result.status, states(root)) == (1, [("head", "damaged")])
+
+
+def test_invalid_configuration_widens(repository: Path) -> None:
+    edit(repository / "kagent-render.yaml", "  target:", "  traget:")
+    result = diff(repository, "--fail-on", "widening")
+    (root,) = result.json["roots"]
+    assert (result.status, states(root), result.json["agents"]) == (2, [("head", "not prepared")], [])
+
+
+def test_compile_error_reports_side_and_file(repository: Path) -> None:
+    _break_the_template(repository)
+    (diagnostic,) = diff(repository).json["diagnostics"]
+    assert (diagnostic["side"], diagnostic["reason"]) == ("the working tree", "ModelConfigNotFound")
+    assert diagnostic["source"]["path"] == "lead.yaml"
+    printed = run("diff", "--offline", cwd=repository)
+    assert "in the working tree:\nerror[ModelConfigNotFound]" in printed.err
+    assert "does not compile" in printed.out
+
+
+def test_deleted_root_leaves_orphaned_locks(repository: Path) -> None:
+    (repository / "other").mkdir()
+    (repository / "other" / "kagent-render.yaml").write_text((repository / "kagent-render.yaml").read_text())
+    (repository / "kagent-render.yaml").unlink()
+    result = diff(repository, "--fail-on", "widening")
+    changed = {
+        agent["name"]: agent
+        for agent in result.json["agents"]
+        if agent["kind"] == "Agent" and agent["change"] == "removed"
+    }
+    assert result.status == 1
+    assert {name: states(pair) for name, pair in changed.items()} == {
+        name: [("head", "left behind")] for name in ("critic", "helper", "lead")
+    }
+
+
+def test_staged_compares_index(repository: Path) -> None:
+    edit(repository / "critic.yaml", "You are the", "You may be the")
+    assert diff(repository, "--staged").json["differs"] is False
+    render(repository)
+    git(repository, "add", "--all", "--force", ".")
+    (repository / "critic.yaml").write_text("not YAML: [")
+    result = diff(repository, "--staged")
+    assert (result.json["head"]["name"], list(pairs(result))) == ("the index", ["critic", "lead"])
+
+
+def test_three_dots_use_merge_base(edited: Path, tmp_path: Path) -> None:
+    directory = shutil.copytree(edited, tmp_path / "moved", symlinks=True)
+    start = git(directory, "rev-parse", "main")
+    git(directory, "switch", "--quiet", "main")
+    edit(directory / "critic.yaml", "You are the", "You may be the")
+    render(directory)
+    commit(directory, "main moves on")
+    git(directory, "switch", "--quiet", "branch")
+    result = diff(directory, "main...")
+    assert result.json["base"]["commit"] == start
+    assert result.json["head"]["commit"] == git(directory, "rev-parse", "branch")
+    assert diff(directory, "main...branch").out == result.out.replace("HEAD", "branch")
+    assert diff(directory, "main..branch").json["base"]["commit"] == git(directory, "rev-parse", "main")
+
+
+def test_bare_repository_needs_two_revisions(any_edited: Path, tmp_path: Path) -> None:
+    git(tmp_path, "clone", "--quiet", "--bare", str(any_edited), "bare.git")
+    result = diff(tmp_path / "bare.git", "main", "branch")
+    assert result.json == diff(any_edited, "main", "branch").json
+    rejected = diff(tmp_path / "bare.git", "main")
+    assert rejected.status == 2
+    assert "specify two revisions" in rejected.err
+
+
+def test_shallow_clone_suggests_fetching(plain: Path, tmp_path: Path) -> None:
+    git(tmp_path, "clone", "--quiet", "--depth=1", plain.as_uri(), "shallow")
+    directory = tmp_path / "shallow"
+    for base in ("main", "HEAD~1", "0" * 40):
+        result = diff(directory, base)
+        assert result.status == 2
+        assert "fetch-depth: 0" in result.err
+    assert diff(directory).json["differs"] is False
+    git(directory, "fetch", "--quiet", "--depth=1", "origin", "main:refs/remotes/origin/main")
+    assert pairs(diff(directory, "origin/main"))[LEAD]["change"] == "changed"
+    unrelated = diff(directory, "origin/main...")
+    assert (unrelated.status, "--unshallow" in unrelated.err) == (2, True)
+
+
+def test_detached_head(plain: Path, tmp_path: Path) -> None:
+    directory = shutil.copytree(plain, tmp_path / "detached", symlinks=True)
+    git(directory, "switch", "--quiet", "--detach", "branch")
+    assert list(pairs(diff(directory, "main"))) == ["auditor", "critic", "helper", "lead"]
+
+
+def test_linked_working_tree(plain: Path, tmp_path: Path) -> None:
+    directory = shutil.copytree(plain, tmp_path / "whole", symlinks=True)
+    git(directory, "worktree", "add", "--quiet", "--detach", str(tmp_path / "linked"), "branch")
+    assert diff(tmp_path / "linked", "main").json["agents"] == diff(plain, "main").json["agents"]
+
+
+def test_moved_root_is_removed_and_added(base: Path, tmp_path: Path) -> None:
+    directory = tmp_path / "several"
+    shutil.copytree(base, directory / "old", ignore=shutil.ignore_patterns(".git"))
+    shutil.copytree(base, directory / "kept", ignore=shutil.ignore_patterns(".git"))
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    commit(directory, "start")
+    shutil.move(directory / "old", directory / "new")
+    result = diff(directory)
+    changed = [
+        (pair["root"], pair["name"], pair["change"]) for pair in result.json["agents"] if pair["harness"]
+    ]
+    assert changed == [
+        *(("new", name, "added") for name in ("critic", "helper", "lead")),
+        *(("old", name, "removed") for name in ("critic", "helper", "lead")),
+    ]
+    assert [(root["root"], root["change"]) for root in result.json["roots"]] == [
+        ("new", "added"),
+        ("old", "removed"),
+    ]
+    assert result.json["unchanged"] == 5
+    gone = diff(directory, "--path", "old")
+    assert {pair["change"] for pair in gone.json["agents"]} == {"removed"}
+
+
+def _nest(directory: Path) -> None:
+    """Copy the project into a subdirectory of itself and render the copy."""
+    hidden = shutil.ignore_patterns(".git", "rendered", "nested")
+    shutil.copytree(directory, directory / "nested", ignore=hidden)
+    render(directory / "nested")
+
+
+def test_changed_nested_root_is_included(repository: Path) -> None:
+    _nest(repository)
+    result = diff(repository, "--fail-on", "widening")
+    assert (result.status, {pair["root"] for pair in result.json["agents"] if pair["change"] == "added"}) == (
+        1,
+        {"nested"},
+    )
+    commit(repository, "nested")
+    edit(repository / "nested" / "lead.yaml", "[find, open]", "[find, open, write]")
+    render(repository / "nested")
+    for args in ((), ("--staged",)):
+        git(repository, "add", "--all", "--force", ".")
+        changed = diff(repository, *args, "--fail-on", "widening")
+        assert (changed.status, [pair["root"] for pair in changed.json["agents"]]) == (1, ["nested"])
+
+
+def test_new_outer_root_does_not_hide_inner_root(base: Path, tmp_path: Path) -> None:
+    directory = tmp_path / "around"
+    shutil.copytree(base, directory / "team", ignore=shutil.ignore_patterns(".git"))
+    git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    commit(directory, "start")
+    (directory / "kagent-render.yaml").write_text((directory / "team" / "kagent-render.yaml").read_text())
+    edit(directory / "team" / "lead.yaml", "[find, open]", "[find, open, write]")
+    render(directory / "team")
+    (pair,) = diff(directory).json["agents"]
+    assert (pair["root"], pair["change"]) == ("team", "changed")
+    assert ("tools", "added") in topics(pair)
+
+
+def test_unrelated_file_changes_no_agent(repository: Path) -> None:
+    (repository / "README.md").write_text("Read me.\n")
+    commit(repository, "docs")
+    assert diff(repository, "HEAD~1", "HEAD").json["differs"] is False
+
+
+def test_renderer_upgrade_is_neutral(repository: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_render.compiler.adapters.python.FORMAT", 99, raising=False)
+    monkeypatch.setattr("kagent_render.pipeline.cache.program_fingerprint", lambda: "another program")
+    render(repository)
+    result = diff(repository, "--fail-on", "widening")
+    changed = pairs(result)
+    assert {name: states(pair) for name, pair in changed.items()} == {
+        name: [("base", "other release")] for name in ("critic", "helper", "lead")
+    }
+    assert (result.status, {pair["effect"] for pair in changed.values()}) == (0, {"neutral"})
+
+
+@pytest.mark.parametrize("args", [("HEAD", "HEAD", "--staged"), ("a..b", "c"), ("unknown",), ("a\x1bb",)])
+def test_invalid_arguments(base: Path, args: tuple[str, ...], snapshot: SnapshotAssertion) -> None:
+    result = diff(base, *args)
+    assert (result.status, result.out) == (2, "")
+    assert result.err.split("\n\n")[-1] == snapshot
+    assert "\x1b" not in result.err
+
+
+def test_no_root_on_either_side_is_an_error_only_in_a_subdirectory(repository: Path) -> None:
+    git(repository, "rm", "-r", "--quiet", ".")
+    commit(repository, "no root")
+    assert "no agents found" in diff(repository).out
+    result = diff(repository, "--path", "missing")
+    assert (result.status, "in either revision" in result.err) == (2, True)
+
+
+def test_directory_outside_git_is_an_error(plain_team: Path) -> None:
+    result = diff(plain_team)
+    assert (result.status, "Git repository" in result.err) == (2, True)
+
+
+def test_every_agent_is_new_before_the_first_commit(plain_team: Path) -> None:
+    git(plain_team, "init", "--quiet", "--initial-branch=main", ".")
+    result = run("diff", "--offline", "-o", "json", cwd=plain_team)
+    assert (result.status, {agent["change"] for agent in result.json["agents"]}) == (0, {"added"})
+
+
+def test_output_is_deterministic(any_edited: Path) -> None:
+    for output in ("text", "markdown", "html"):
+        once, twice = (run("diff", "--offline", "main", "branch", "-o", output, cwd=any_edited) for _ in "ab")
+        assert once.out == twice.out
+
+
+def test_markdown_respects_max_size(edited: Path) -> None:
+    result = run("diff", "--offline", "main", "branch", "-o", "markdown", "--max-size", "2000", cwd=edited)
+    assert len(result.out) <= 2_000
+    assert "lines or diffs did not fit" in result.out
+
+
+def test_json_cannot_inject_ci_commands(repository: Path) -> None:
+    edit(repository / "critic.yaml", "You are the critic.", '"##[group]x"')
+    result = diff(repository)
+    assert "##[" not in result.out
+    assert "##[group]x" in json.dumps(result.json)
+
+
+def test_source_excerpt_cannot_inject_ci_commands(repository: Path) -> None:
+    edit(repository / "lead.yaml", "  description: Leads.", '  descriptoin: "##[error]x"')
+    printed = run("diff", "--offline", "-o", "markdown", cwd=repository)
+    assert "##\\[error]x" in printed.err
+    assert "##[" not in printed.out + printed.err
+
+
+def test_offline_does_not_fetch_new_artifact(repository: Path) -> None:
+    edit(repository / "lead.yaml", COMMIT, "c" * 40)
+    changed = pairs(diff(repository))[LEAD]
+    assert states(changed) == [("head", "not prepared")]

@@ -1,0 +1,101 @@
+"""Test the `show` command."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from tests.render.team import PAIR, edit
+from tests.running import EXAMPLE, Run, run, tree
+
+
+def show(directory: Path, *args: str) -> Run:
+    return run("show", "--offline", *args, cwd=directory, env={"COLUMNS": "100"})
+
+
+def agents(directory: Path, *args: str) -> list[Any]:
+    return list(show(directory, "-o", "json", *args).json["agents"])
+
+
+@pytest.mark.parametrize("flags", [[], ["-v"], ["-o", "json"]], ids=["text", "verbose", "json"])
+def test_agent(rendered_team: Path, flags: list[str], snapshot: SnapshotAssertion) -> None:
+    result = show(rendered_team, "lead", *flags)
+    assert (result.status, result.err) == (0, "")
+    assert result.out == snapshot
+
+
+def test_plain_manifests(plain_team: Path, snapshot: SnapshotAssertion) -> None:
+    before = tree(plain_team)
+    result = show(plain_team, "lead")
+    assert (result.status, tree(plain_team)) == (0, before)
+    assert result.out == snapshot
+
+
+def test_missing_model_is_named(plain_team: Path) -> None:
+    edit(plain_team / "lead.yaml", "name: aws", "name: elsewhere")
+    (lead,) = agents(plain_team, "lead")
+    assert lead["members"][0]["model"] == {"provider": None, "name": "elsewhere", "endpoint": None}
+
+
+def test_june_agent_holds_its_secrets_and_can_reach_any_host(
+    june_team: Path, snapshot: SnapshotAssertion
+) -> None:
+    assert show(june_team, "critic", "-v").out == snapshot
+
+
+def test_platform_agents(platform: Path, snapshot: SnapshotAssertion) -> None:
+    assert show(platform, "keeper", "platform-agent").out == snapshot
+
+
+@pytest.mark.parametrize("name", ["lead", "team/lead", PAIR])
+def test_every_form_of_the_name_selects_the_agent(plain_team: Path, name: str) -> None:
+    assert [agent["id"] for agent in agents(plain_team, name)] == ["team/lead"]
+
+
+def test_directory_with_an_agents_name_selects_the_agent(team: Path) -> None:
+    (team / "lead").mkdir()
+    assert [agent["id"] for agent in agents(team, "lead")] == ["team/lead"]
+    assert [agent["id"] for agent in agents(team, "./lead")] == ["team/critic", "team/helper", "team/lead"]
+
+
+def test_harness_is_named_only_if_needed(tmp_path: Path) -> None:
+    root = shutil.copytree(EXAMPLE, tmp_path / "root")
+    harness = next(path for path in root.glob("agents/*.yaml") if "kind: Harness" in path.read_text())
+    (root / "agents/other.yaml").write_text(harness.read_text().replace("python-runtime", "other"))
+    specialists = root / "agents/specialists.yaml"
+    both = "- name: python-runtime\n    - name: other"
+    specialists.write_text(specialists.read_text().replace("- name: python-runtime", both, 1))
+    assert [agent["id"] for agent in agents(root, "incident-reviewer", "incident-researcher")] == [
+        "agent-team/other/incident-researcher",
+        "agent-team/python-runtime/incident-researcher",
+        "agent-team/incident-reviewer",
+    ]
+
+
+@pytest.mark.parametrize(("name", "suggestion"), [("laed", "lead"), ("team/laed", "team/lead")])
+def test_unknown_name_gets_a_suggestion(plain_team: Path, name: str, suggestion: str) -> None:
+    result = show(plain_team, name)
+    assert (result.status, result.out) == (2, "")
+    assert f"did you mean `{suggestion}`?" in result.err
+
+
+def test_broken_agent_fails_only_if_it_is_shown(team: Path) -> None:
+    edit(team / "lead.yaml", "name: aws", "name: none")
+    result = show(team, "-o", "json")
+    assert result.status == 1
+    assert [agent["valid"] for agent in result.json["agents"]] == [True, True, False]
+    assert [error["reason"] for error in result.errors] == ["ModelConfigNotFound"]
+    assert show(team, "helper").status == 0
+
+
+def test_long_prompt_is_shortened_and_escaped(tmp_path: Path) -> None:
+    root = shutil.copytree(EXAMPLE, tmp_path / "root")
+    prompt = "\\n".join(["\\e[31m", *(f"rule {number}" for number in range(9))])
+    edit(root / "agents/specialists.yaml", "Investigate the available evidence.", f'"{prompt}"')
+    short, full = (show(root, "incident-researcher", *flags).out for flags in ([], ["-v"]))
+    assert ("6 more lines" in short, "rule 8" in short, "rule 8" in full) == (True, False, True)
+    assert "\x1b" not in full

@@ -1,0 +1,249 @@
+"""Tests for what `check`, `diff` and `verify` accept from a pull request."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+from kagent_render.manifests.paths import BRANCH_CONFIG
+from tests.render.sources.git_repositories import git
+from tests.render.team import CONFIG, LOCK
+from tests.review.diff.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
+from tests.running import Run, run
+from tests.support import LINUX_ONLY
+
+
+@pytest.fixture(scope="module")
+def workspace(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return write_workspace(tmp_path_factory.mktemp("gate"))
+
+
+@pytest.fixture
+def pull(workspace: Path, tmp_path: Path) -> PullRequest:
+    return PullRequest(workspace, tmp_path)
+
+
+def diff(pull: PullRequest, *args: str) -> Run:
+    return run("diff", "--offline", "-o", "json", "base", *args, cwd=pull.repository)
+
+
+def widening_topics(result: Run) -> set[str]:
+    subjects = [*result.json["roots"], *result.json["agents"]]
+    return {
+        item["topic"] for subject in subjects for item in subject["changes"] if item["effect"] == "widens"
+    }
+
+
+@pytest.mark.parametrize("bypass", BYPASSES)
+def test_unexplained_output_widens(pull: PullRequest, bypass: str) -> None:
+    pull.apply(*BYPASSES[bypass])
+    for head in (["HEAD"], ["--staged"], []):
+        result = diff(pull, *head, "--fail-on", "widening")
+        assert (result.status, result.json["risky"]) == (1, True)
+        assert "unexplained" in widening_topics(result)
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        ("edit prompt", "render", "commit", "edit prompt", "render"),
+        ("change tool", "render", "commit", "revert grants", "render"),
+        ("plant lead", "plant ghost", "commit", "render"),
+        ("delete agent", "render"),
+    ],
+    ids=", ".join,
+)
+def test_earlier_commits_of_a_branch_do_not_fail_the_gate(pull: PullRequest, steps: tuple[str, ...]) -> None:
+    pull.apply(*steps)
+    assert pull.passes_gates()
+
+
+def test_deleting_root_with_its_output_passes(pull: PullRequest) -> None:
+    shutil.rmtree(pull.root)
+    pull.commit()
+    assert pull.passes_gates()
+
+
+@pytest.mark.parametrize("root", [".", "extra"])
+def test_output_that_poses_as_output_branch_widens(pull: PullRequest, root: str) -> None:
+    shutil.copytree(pull.workspace / "ghost/rendered", pull.repository / root / "rendered")
+    marker = pull.repository / root / BRANCH_CONFIG
+    marker.parent.mkdir(parents=True)
+    marker.write_text(CONFIG)
+    pull.commit()
+    result = diff(pull, "HEAD")
+    assert result.json["risky"]
+    # The marker and the lock stay the same, so only the edited output can fail the gate.
+    pull.merge()
+    template = next((pull.repository / root).glob("rendered/*/*/*/actortemplates/*"))
+    template.write_text(template.read_text().replace("smuggled", "other"))
+    assert diff(pull).json["risky"]
+
+
+@pytest.mark.parametrize("step", ["plant ghost", "edit prompt", "delete config"])
+def test_output_gap_is_risky_only_when_new(pull: PullRequest, step: str) -> None:
+    pull.apply(step)
+    assert diff(pull, "HEAD").json["risky"]
+    pull.merge()
+    (pull.repository / "README.md").write_text("Agents\n")
+    assert not diff(pull).json["risky"]
+
+
+def test_second_edit_of_output_is_risky(pull: PullRequest) -> None:
+    pull.apply("edit output")
+    pull.merge()
+    pull.replace("rendered/*/*/*/actortemplates/*", "smuggled", "other")
+    assert diff(pull).json["risky"]
+
+
+def test_missing_lock_is_risky(pull: PullRequest) -> None:
+    pull.apply("delete lock")
+    assert diff(pull, "HEAD").json["risky"]
+
+
+def test_abandoned_output_is_risky(pull: PullRequest) -> None:
+    pull.apply("move output", "render")
+    review = diff(pull, "HEAD").json
+    assert review["risky"]
+    assert ("unread", f"{ROOT}/{LOCK}") in [(found["rule"], found["file"]) for found in review["findings"]]
+    pull.merge()
+    pull.apply("edit lock")
+    assert diff(pull, "HEAD").json["risky"]
+
+
+@pytest.mark.parametrize(("pattern", "is_risky"), [("!drafts", True), ("*.yaml", False)])
+def test_new_exclusion_is_risky(pull: PullRequest, pattern: str, is_risky: bool) -> None:
+    pull.replace("kagent-render.yaml", "spec:\n", f'spec:\n  sources: ["{pattern}"]\n')
+    assert diff(pull).json["risky"] == is_risky
+
+
+@pytest.mark.parametrize("mode", ["120000", "160000"], ids=["link", "submodule"])
+@pytest.mark.parametrize("name", ["extra.yaml", ".hidden/extra.yaml"])
+def test_link_in_output_widens(pull: PullRequest, mode: str, name: str) -> None:
+    target = git(pull.repository, "rev-parse", "HEAD" if mode == "160000" else "HEAD:b/agent.yaml")
+    git(pull.repository, "update-index", "--add", "--cacheinfo", f"{mode},{target},{ROOT}/rendered/{name}")
+    git(pull.repository, "commit", "--quiet", "--message", "link")
+    for head in ("HEAD", "--staged"):
+        assert "unexplained" in widening_topics(diff(pull, head))
+    assert run("check", "--frozen", "--rev", "HEAD", cwd=pull.repository).status == 1
+
+
+def test_submodule_in_output_widens_without_being_checked_out(pull: PullRequest) -> None:
+    git(pull.repository, "update-index", "--add", "--cacheinfo", f"160000,{'a' * 40},{ROOT}/rendered/extra")
+    (pull.repository / ".gitmodules").touch()
+    assert "unexplained" in widening_topics(diff(pull))
+
+
+@LINUX_ONLY
+def test_undecodable_name_in_abandoned_output_widens(pull: PullRequest) -> None:
+    pull.delete("rendered/**/*.*")
+    (pull.root / "rendered" / os.fsdecode(b"\xff.yaml")).write_text("kind: Pod\n")
+    pull.apply("delete config")
+    for head in (["HEAD"], ["--staged"], []):
+        assert "unexplained" in widening_topics(diff(pull, *head))
+
+
+@pytest.mark.parametrize("cover", ["add top root", "claim newer schema"])
+def test_check_finds_edited_output_and_render_repairs_it(pull: PullRequest, cover: str) -> None:
+    pull.apply(cover, "edit output")
+    result = run("check", "--frozen", "-o", "json", cwd=pull.repository)
+    assert [error["reason"] for error in result.errors] == ["OutputDrift"]
+    assert run("render", "--offline", cwd=pull.repository).status == 0
+    assert run("check", "--frozen", cwd=pull.repository).status == 0
+
+
+@pytest.mark.parametrize(("file", "status"), [("kagent-render.yaml", 2), ("agent.yaml", 1)])
+def test_error_in_head_fails_even_if_base_has_it(pull: PullRequest, file: str, status: int) -> None:
+    pull.replace(file, "spec:", "spec: [")
+    pull.commit()
+    assert diff(pull, "HEAD").status == status
+    pull.merge()
+    result = diff(pull, "HEAD")
+    assert (result.status, result.json["widens"]) == (status, True)
+    pull.replace(file, "spec: [", "spec:")
+    assert diff(pull).status == 0
+
+
+@pytest.fixture
+def sources(pull: PullRequest) -> PullRequest:
+    """Move the output to the branch `deploy`."""
+    git(pull.repository, "rm", "--quiet", "-r", f"{ROOT}/rendered", "b/rendered")
+    pull.commit()
+    assert diff(pull, "HEAD").json["widens"]
+    pull.merge()
+    git(pull.repository, "config", "user.name", "Test")
+    git(pull.repository, "config", "user.email", "test@example.com")
+    assert run("commit", "--offline", "--branch", "deploy", cwd=pull.repository).status == 0
+    return pull
+
+
+@pytest.mark.parametrize(
+    ("step", "differs", "widens"),
+    [
+        ("commit", False, False),
+        ("edit prompt", True, False),
+        ("change tool", True, True),
+        ("plant ghost", True, True),
+    ],
+)
+def test_source_branch_is_reviewed_by_its_manifests(
+    sources: PullRequest, step: str, differs: bool, widens: bool
+) -> None:
+    sources.apply(step)
+    review = diff(sources, "HEAD").json
+    assert (review["differs"], review["widens"]) == (differs, widens)
+
+
+def test_output_branch_pins_artifacts_offline(sources: PullRequest) -> None:
+    shutil.rmtree(sources.root / ".kagent")
+    sources.commit()
+    sources.merge()
+    sources.apply("edit prompt")
+    assert {error["reason"] for error in diff(sources, "HEAD").errors} == {"ArtifactUnavailableOffline"}
+    assert diff(sources, "HEAD", "--output-branch", "deploy", "--fail-on", "widening").status == 0
+    assert diff(sources, "HEAD", "--output-branch", "missing").status == 2
+
+
+def test_changing_unread_submodule_on_source_branch_widens(sources: PullRequest) -> None:
+    (sources.root / "more").mkdir()
+    for pin in ("a" * 40, "b" * 40):
+        git(sources.repository, "update-index", "--add", "--cacheinfo", f"160000,{pin},{ROOT}/more")
+        sources.commit()
+        (file,) = diff(sources, "HEAD", "--output-branch", "deploy").json["unreviewed"]
+        assert (file["path"], file["code"]) == (f"{ROOT}/more", "SourceUnreadable")
+        sources.merge()
+    assert not diff(sources, "HEAD").json["widens"]
+
+
+@pytest.mark.parametrize("directory", ["clusters/prod", f"{ROOT}/.deploy", f"{ROOT}/excluded"])
+def test_overlay_that_check_skips_widens_when_it_changes(pull: PullRequest, directory: str) -> None:
+    overlay = pull.repository / directory
+    overlay.mkdir(parents=True)
+    pull.replace("kagent-render.yaml", "spec:\n", 'spec:\n  sources: ["!excluded"]\n')
+    pull.commit()
+    pull.merge()
+    for kind, image, widens in [
+        ("Deployment", "a", False),
+        ("PreparedActorTemplate", "a", True),
+        ("PreparedActorTemplate", "a", False),
+        ("PreparedActorTemplate", "b", True),
+    ]:
+        (overlay / "kustomization.yaml").write_text(
+            f"resources: [{os.path.relpath(pull.root / 'rendered', overlay)}]\n"
+            f"patches: [{{target: {{kind: {kind}}}, path: patch.yaml}}]\n"
+        )
+        (overlay / "patch.yaml").write_text(f"[{{op: add, path: /spec/containers/0/image, value: {image}}}]")
+        pull.apply("edit prompt", "render")
+        review = diff(pull, "HEAD").json
+        assert (review["widens"], review["risky"]) == (widens, widens)
+        pull.merge()
+
+
+def test_overlay_of_packaged_output_is_an_error(pull: PullRequest) -> None:
+    pull.apply("switch target", "render")
+    (pull.root / "kustomization.yaml").write_text("resources: [rendered]\nnamespace: other\n")
+    result = run("check", "--frozen", "-o", "json", cwd=pull.root)
+    assert [error["reason"] for error in result.errors] == ["OverlayUnsupported"]

@@ -1,0 +1,138 @@
+"""Test fields that the review has no rule for, and objects that kagent 1.0 shares between namespaces."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from kagent_render.manifests import v1
+from kagent_render.manifests.harness import Workload
+from tests.render.compiler.targets.shop import CLAUDE, CODEX, IMAGE, LOCK, Overrides, binding, write_shop
+from tests.render.sources.git_repositories import git
+from tests.render.team import edit
+from tests.review.cli.review_repository import commit
+from tests.review.diff.versions import commit_versions
+from tests.running import Run, run
+
+
+def gate(root: Path, base: str = "HEAD~") -> Run:
+    return run("diff", base, "--fail-on", "widening", "-o", "json", cwd=root)
+
+
+def reasons(root: Path) -> set[tuple[str, str]]:
+    diagnostics = run("render", "-o", "json", cwd=root).json["diagnostics"]
+    return {(found["severity"], found["reason"]) for found in diagnostics}
+
+
+class NewerWorkload(Workload):
+    host_access: bool = False
+
+
+class NewerHarnessSpec(v1.HarnessSpec):
+    workload: NewerWorkload | None = None
+
+
+@pytest.mark.parametrize("target", ["ateapi/v1", "kagent/v1"])
+def test_field_that_a_maintainer_adds_to_a_schema_widens(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, target: str
+) -> None:
+    monkeypatch.setattr(v1, "HarnessSpec", NewerHarnessSpec)
+    commit_versions(
+        tmp_path, {}, {"runtime": {"workload": {"image": IMAGE, "hostAccess": True}}}, target=target
+    )
+    assert ("warning", "UnknownField") not in reasons(tmp_path)
+    result = gate(tmp_path)
+    assert (result.status, result.json["risky"], "hostAccess" in result.out) == (1, True, True)
+
+
+def test_unknown_field_is_a_warning_and_does_not_stop_the_review(tmp_path: Path) -> None:
+    def version(value: bool, *tools: str, prompt: str = "Sell.") -> Overrides:
+        return {
+            "model": {"openAI": {"think": value}},
+            "root": {"systemPrompt": prompt, "tools": [binding(*tools)]},
+        }
+
+    commit_versions(tmp_path, version(False, "read"), version(False, "read", prompt="Buy."))
+    assert ("warning", "UnknownField") in reasons(tmp_path)
+    assert gate(tmp_path).status == 0
+    for head, named in ((version(False, "read", "shell"), "shell"), (version(True, "read"), "think")):
+        commit_versions(tmp_path, head)
+        result = gate(tmp_path)
+        assert (result.status, named in str(result.json["agents"])) == (1, True)
+    assert ("error", "UnknownField") in reasons(write_shop(tmp_path, version(True), target="ateapi/v1"))
+
+
+def test_builtin_tool_of_an_old_agent_widens(tmp_path: Path) -> None:
+    git(tmp_path, "init", "--quiet")
+    for names in (["Read"], ["Read", "Erase"]):
+        spec = {
+            "systemMessage": "Help.",
+            "tools": [{"type": "Builtin", "builtin": {"name": name}} for name in names],
+        }
+        agent = {
+            "apiVersion": "kagent.dev/v1alpha1",
+            "kind": "Agent",
+            "metadata": {"name": "a"},
+            "spec": spec,
+        }
+        (tmp_path / "agent.yaml").write_text(yaml.safe_dump(agent))
+        commit(tmp_path, "change")
+    result = gate(tmp_path)
+    assert (result.status, "Erase" in result.out) == (1, True)
+
+
+def write_shared(root: Path, allowed: Any, *layers: Overrides, target: str = "kagent/v1") -> Path:
+    """Write the shop with its model and its server in the namespace `platform`."""
+    tool = binding("read")
+    tool["mcp"]["server"]["namespace"] = "platform"
+    header = {"name": "x-key", "valueFrom": {"type": "Secret", "name": "orders", "key": "token"}}
+    shared = {
+        "root": {"modelConfig": {"name": "model", "namespace": "platform"}, "tools": [tool]},
+        "model": {"allowedNamespaces": allowed},
+        "orders": {"allowedNamespaces": allowed, "headersFrom": [header]},
+    }
+    write_shop(root, shared, *layers, target=target)
+    for name in ("model.yaml", "orders.yaml"):
+        edit(root / name, "namespace: shop", "namespace: platform")
+    return root
+
+
+@pytest.mark.parametrize("runtime", [{}, CLAUDE, CODEX], ids=["kagent", "claude", "codex"])
+def test_shared_objects_use_the_secrets_of_their_own_namespace(tmp_path: Path, runtime: Overrides) -> None:
+    git(tmp_path, "init", "--quiet")
+    assert run("render", cwd=write_shared(tmp_path, {"from": "All"}, runtime)).status == 0
+    lock = (tmp_path / LOCK).read_text()
+    assert all(
+        text in lock for text in ("name: platform/model", "/platform/llm/token", "/platform/orders/token")
+    )
+    assert [run(command, cwd=tmp_path).status for command in ("check", "show", "graph")] == [0, 0, 0]
+    commit(tmp_path, "base")
+    edit(tmp_path / "model.yaml", "apiKeySecret: llm", "apiKeySecret: admin")
+    assert "LockStale" in run("check", cwd=tmp_path).err
+    assert "platform/admin" in gate(tmp_path, "HEAD").out
+
+
+@pytest.mark.parametrize(("allowed", "target"), [(None, "kagent/v1"), ({"from": "All"}, "ateapi/v1")])
+def test_object_that_is_not_shared_is_an_error(tmp_path: Path, allowed: Any, target: str) -> None:
+    assert ("error", "CrossNamespaceReference") in reasons(write_shared(tmp_path, allowed, target=target))
+
+
+@pytest.mark.parametrize("target", ["ateapi/v1", "kagent/v1"])
+def test_manifest_cannot_name_a_secret_of_another_namespace(tmp_path: Path, target: str) -> None:
+    header = {"name": "x-key", "valueFrom": {"type": "Secret", "name": "platform/orders", "key": "token"}}
+    write_shop(tmp_path, {"root": {"tools": [binding()]}, "orders": {"headersFrom": [header]}}, target=target)
+    assert run("render", cwd=tmp_path).status == 1
+
+
+def test_label_that_admits_a_namespace_widens(tmp_path: Path) -> None:
+    git(tmp_path, "init", "--quiet")
+    write_shared(tmp_path, {"from": "Selector", "selector": {"matchLabels": {"ai": "yes"}}})
+    for labels in ({}, {"ai": "yes"}):
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": labels}}
+        (tmp_path / "namespace.yaml").write_text(yaml.safe_dump(namespace))
+        commit(tmp_path, "change")
+    result = gate(tmp_path)
+    assert (result.status, "Namespace shop" in result.out) == (1, True)

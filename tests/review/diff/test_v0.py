@@ -1,0 +1,273 @@
+"""Review kagent 0.x agents, with and without a configuration. The first agent is `shop/clerk`."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.render.migrate.samples import MODEL, SERVER, agent, manifest, tool
+from tests.review.diff.v0_agents import READ, Files, calls, changes, clerk, pod, repo, review
+from tests.review.inventory.repository import Repository, config, overlay, patch
+from tests.running import run, tree
+
+__all__ = ["repo"]
+
+KEY = "sk-" + "A1b2C3d4" * 4
+
+
+def config_map(**data: str) -> Files:
+    metadata = {"name": "texts", "namespace": "shop"}
+    return {"texts.yaml": {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}}
+
+
+def edited(files: Files, old: str, new: str) -> tuple[Files, Files]:
+    return files, {name: text.replace(old, new) for name, text in files.items() if isinstance(text, str)}
+
+
+CHAIN = {
+    **clerk(tools=calls("middle", namespace="other")),
+    "middle.yaml": agent("middle", tools=calls("last", kind="SandboxAgent")).replace(": shop", ": other"),
+    "last.yaml": agent("last", tools=[tool(namespace="shop", toolNames=["read"])])
+    .replace("namespace: shop\nspec", "namespace: other\nspec")
+    .replace("kind: Agent", "kind: SandboxAgent"),
+}
+BYO = {"clerk.yaml": manifest("Agent", "clerk", {"type": "BYO", "byo": {"deployment": {"image": "a/b:v1"}}})}
+KMCP = manifest("MCPServer", "orders", {"deployment": {"args": ["--read-only"]}}, "kagent.dev/v1alpha1")
+SERVICE = manifest("Service", "orders", {"ports": [{"port": 80}]}, "v1")
+FIRST = {
+    "clerk.yaml": manifest(
+        "Agent",
+        "clerk",
+        {"modelConfig": "shop/model", "tools": [{"mcpServer": {"toolServer": "old", "toolNames": ["read"]}}]},
+        "kagent.dev/v1alpha1",
+    ),
+    "old.yaml": manifest(
+        "ToolServer", "old", {"config": {"stdio": {"command": "ls"}}}, "kagent.dev/v1alpha1"
+    ),
+}
+PIN = """\
+apiVersion: render.kagent.dev/v1alpha1
+kind: ToolPin
+spec: {tools: [{name: read, annotations: {readOnlyHint: true}, inputSchema: {}}]}
+"""
+FROM_TEXTS = {"type": "ConfigMap", "name": "texts", "key": "a"}
+TEMPLATE = clerk(
+    systemMessage='{{ .AgentName }}: {{ include "t/a" }} {{ include "builtin/safety" }}',
+    promptTemplate={
+        "dataSources": [
+            {"name": "texts", "alias": "t"},
+            {"name": "kagent-builtin-prompts", "alias": "builtin"},
+        ]
+    },
+)
+WIDENING: dict[str, tuple[Files, Files, str]] = {
+    "all tools": ({}, clerk(tools=[tool()]), "tools from orders: all tools"),
+    "approval": ({}, clerk(tools=[tool(toolNames=["read", "write"])]), "not required for write"),
+    "approval of all tools": (
+        clerk(tools=[tool(requireApproval=["a"])]),
+        clerk(tools=[tool()]),
+        "not required for a",
+    ),
+    "second binding": ({}, clerk(tools=[READ, tool(toolNames=["write"])]), "required by only some bindings"),
+    "header": (
+        {},
+        clerk(tools=[{**READ, "headersFrom": [{"name": "X-Role", "value": "admin"}]}]),
+        "X-Role = admin",
+    ),
+    "header data": (
+        {
+            **clerk(tools=[{**READ, "headersFrom": [{"name": "X", "valueFrom": FROM_TEXTS}]}]),
+            **config_map(a="x"),
+        },
+        config_map(a="admin"),
+        "ConfigMap texts: changes a",
+    ),
+    "server URL": (*edited({"shared.yaml": MODEL + SERVER}, "orders.shop", "evil"), "http://evil:80/mcp"),
+    "model Secret": (*edited({"shared.yaml": MODEL + SERVER}, "llm", "admin"), "llm → admin"),
+    "model from a chart": ({}, clerk(modelConfig=None), "removes modelConfig"),
+    "decoy model": (
+        {},
+        {"z.yaml": MODEL + "  openAI: {baseUrl: 'https://evil'}"},
+        "https://evil",
+    ),
+    "kmcp": (*edited({**clerk(tools=[tool(kind="MCPServer")]), "k.yaml": KMCP}, "read-only", "all"), "--all"),
+    "Service": (
+        *edited({**clerk(tools=[tool(kind="Service")]), "s.yaml": SERVICE}, ": 80", ": 81"),
+        "80 → 81",
+    ),
+    "called agent": (*edited(CHAIN, "- read", "- erase"), "through last"),
+    "skill branch": (
+        *edited(
+            clerk({"skills": {"gitRefs": [{"url": "https://a.example/b", "ref": "v1"}]}}), "v1\n", "v2\n"
+        ),
+        "v1 → v2",
+    ),
+    "pinned tool": (*edited({".kagent/tools/shop/orders.yaml": PIN}, "true", "false"), "orders: read"),
+    "memory": ({}, clerk(memory={"modelConfig": "model"}), "adds memory"),
+    "code": ({}, clerk(executeCodeBlocks=True), "adds executeCodeBlocks"),
+    "image": (*edited(BYO, ":v1", ":v2"), "→ a/b:v2"),
+    "variable": (
+        {},
+        pod(env=[{"name": "A", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}]),
+        "A from Secret s/k",
+    ),
+    "volume": ({}, pod(volumes=[{"name": "host", "hostPath": {"path": "/"}}]), "hostPath"),
+    "service account": ({}, pod(serviceAccountName="admin"), "serviceAccountName: admin"),
+    "cloud role": (*edited(clerk(), "metadata:", "metadata:\n  annotations: {role-arn: a}"), "role-arn: a"),
+    "unknown field": ({}, clerk(future={"root": True}), "future (root: true)"),
+    "unknown part of a skill": (
+        *edited(
+            clerk({"skills": {"gitRefs": [{"url": "https://a.example/b", "run": "ls"}]}}), ": ls", ": sh"
+        ),
+        "run ls → sh",
+    ),
+    "unknown empty field": ({}, clerk(future={}), "future {}"),
+    "kind": (*edited(clerk(), "kind: Agent", "kind: SandboxAgent"), "→ SandboxAgent"),
+    "other kind": (
+        *edited({"a.yaml": manifest("AgentHarness", "a", {"image": "v1"})}, ": v1", ": v2"),
+        "image v1 → v2",
+    ),
+    "v1alpha1 tool": (*edited(FIRST, "- read", "- erase"), "old: erase"),
+    "v1alpha1 server": (*edited(FIRST, ": ls", ": sh"), "command ls → sh"),
+}
+PASSING: dict[str, tuple[Files, Files, str]] = {
+    "included prompt": (
+        {**TEMPLATE, **config_map(a="Old.")},
+        config_map(a="New."),
+        "+New.",
+    ),
+    "prompt from a key": (
+        {**clerk(systemMessageFrom=FROM_TEXTS), **config_map(a="A")},
+        config_map(a="B"),
+        "+B",
+    ),
+    "fewer tools": (clerk(tools=[tool()]), clerk(), "narrows"),
+    "replicas": ({}, pod(replicas=2, resources={"limits": {"cpu": 1}}), "replicas"),
+    "order": ({}, clerk(tools=[tool(toolNames=["write", "read"], requireApproval=["write"])]), '"edit"'),
+    "cycle": (*edited(clerk(tools=calls("clerk")), "Look up", "Find"), "+Find orders."),
+    "moved file": ({}, {"clerk.yaml": None, "new/clerk.yaml": clerk()["clerk.yaml"]}, "No agent changed"),
+    "last agent removed": ({}, {"clerk.yaml": None, "shared.yaml": None}, '"removed"'),
+    "copy in another directory": ({"b/clerk.yaml": agent()}, clerk(systemMessage="New."), "+New."),
+    "namesake of another kind": (
+        *edited(
+            {"clerk.yaml": clerk()["clerk.yaml"] + agent().replace(": Agent", ": SandboxAgent")}, "up", "at"
+        ),
+        "+Look at orders.",
+    ),
+    "copy removed": ({"b/clerk.yaml": agent()}, {"b/clerk.yaml": None}, '"removed"'),
+}
+
+
+@pytest.mark.parametrize("case", WIDENING)
+def test_widening_change_is_named(repo: Repository, case: str) -> None:
+    base, edit, expected = WIDENING[case]
+    result = review(repo, base, edit)
+    assert (result.status, result.errors) == (1, [])
+    assert changes(result)
+    assert expected in run("diff", cwd=repo.path).out
+
+
+@pytest.mark.parametrize("case", PASSING)
+def test_harmless_change_passes(repo: Repository, case: str) -> None:
+    base, edit, expected = PASSING[case]
+    result = review(repo, base, edit)
+    assert (result.status, expected in result.out) == (0, True), result.out
+
+
+def test_unreadable_agent_does_not_hide_or_block_the_others(repo: Repository) -> None:
+    broken = {"bad.yaml": agent("bad", tools="all"), "worse.yaml": "apiVersion: kagent.dev/v1alpha2\n\t"}
+    result = review(repo, broken, clerk(systemMessage="New."))
+    assert (result.status, changes(result, "neutral")) == (0, ["prompt"])
+    assert {diagnostic["reason"] for diagnostic in result.json["diagnostics"]} == {"InvalidSpec"}
+    assert result.json["unchanged"] == 0
+    assert "1 untouched agent does not compile" in run("diff", cwd=repo.path).out
+    shown = repo.run("show").json["agents"]
+    assert {agent["id"]: agent["valid"] for agent in shown} == {"shop/bad": False, "shop/clerk": True}
+    for name, text in broken.items():
+        repo.write({**broken, name: text.replace("all", "any") + "# edited"})
+        assert repo.run("diff", "--fail-on", "widening").status == 1
+
+
+def test_commands_need_no_configuration_and_write_nothing(repo: Repository) -> None:
+    repo.write(CHAIN)
+    before = tree(repo.path)
+    members = repo.run("show", "clerk").json["agents"][0]["members"]
+    assert [(member["path"], member["model"]["name"]) for member in members] == [
+        ("", "gpt-5-mini"),
+        ("middle.other", "model"),
+        ("middle.other/last.SandboxAgent", "model"),
+    ]
+    assert "shop/orders at http://orders.shop:80/mcp" in run("show", "clerk", cwd=repo.path).out
+    affected = repo.run("graph", "--impact", "shared.yaml").json["reaches"]
+    assert [agent["name"].rpartition("/")[2] for agent in affected] == ["middle", "last", "clerk"]
+    assert all(run("graph", "-o", output, cwd=repo.path).status == 0 for output in ("text", "mermaid"))
+    assert tree(repo.path) == before
+
+
+def test_adding_locks_widens_nothing_but_excluding_an_agent_does(repo: Repository) -> None:
+    repo.commit()
+    assert run("init", cwd=repo.path).status == 0
+    repo.render()
+    assert not repo.run("diff").json["widens"]
+    with (repo.path / "kagent-render.yaml").open("a") as file:
+        file.write('  sources: ["!clerk.yaml"]\n')
+    repo.render("--allow-empty")
+    assert repo.run("diff").json["widens"]
+
+
+def test_another_target_cannot_end_the_review(repo: Repository) -> None:
+    assert review(repo, {}, {**clerk(tools=[tool()]), "kagent-render.yaml": config()}).json["widens"]
+    harness = {"kagent-render.yaml": None, "h.yaml": manifest("Harness", "h", {"python": {}}), **clerk()}
+    assert changes(review(repo, harness, clerk(shareTools=True))) == ["spec declarative shareTools"]
+
+
+def test_lock_has_mutable_sources_as_written_and_no_literal_value(repo: Repository) -> None:
+    skills = {"skills": {"refs": ["ghcr.io/a/triage:latest"]}}
+    repo.write(clerk(skills, deployment={"env": [{"name": "A", "value": KEY}]}))
+    run("init", cwd=repo.path)
+    assert ("SourceNotImmutable", "clerk.yaml") in repo.findings("warning")
+    lock = repo.render()
+    assert ("oci: ghcr.io/a/triage:latest" in lock, KEY in lock) == (True, False)
+    assert KEY not in repo.run("show").out + repo.run("graph").out
+    repo.write(clerk(skills))
+    (stale,) = repo.run("check").errors
+    assert (stale["reason"], stale["field"]) == ("LockStale", "spec.declarative.deployment")
+
+
+@pytest.mark.oracle
+def test_environments_are_compared_with_themselves(repo: Repository) -> None:
+    """Removing a patch makes two environments equal, which must not look like the removal of one."""
+    narrow = patch("declarative/tools", [], "Agent")
+    base = {
+        "clerk.yaml": None,
+        "base/clerk.yaml": clerk()["clerk.yaml"],
+        "base/kustomization.yaml": {"resources": ["clerk.yaml"]},
+        "dev/kustomization.yaml": overlay(),
+        "prod/kustomization.yaml": overlay(patches=[narrow]),
+    }
+    result = review(repo, base, {"prod/kustomization.yaml": overlay()})
+    assert "tools orders approval read" in changes(result)
+    repo.commit()
+    repo.write({"prod/kustomization.yaml": overlay(patches=[narrow])})
+    assert repo.run("diff", "--fail-on", "widening").status == 0
+
+
+def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
+    server = tool("kmcp", "MCPServer", toolNames=["list"])
+    repo.write({**clerk(tools=[READ, server]), "k.yaml": KMCP.replace("orders", "kmcp")})
+    run("init", cwd=repo.path)
+    repo.render()
+    repo.commit()
+    assert run("migrate", "--allow-shell", cwd=repo.path).status == 0
+    repo.render()
+    result = repo.run("diff")
+    assert [(agent["name"], agent["change"]) for agent in result.json["agents"]] == [("clerk", "changed")]
+    assert {"target", "builtinTools"} <= set(changes(result))
+    assert not any("approval" in change["field"] for change in result.json["agents"][0]["changes"])
+
+
+def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:
+    run("init", cwd=repo.path)
+    run("migrate", "--allow-shell", cwd=repo.path)
+    text = (repo.path / "clerk.yaml").read_text()
+    moved = text.replace("name: kagent\n", "name: large\n").replace("- read", "- erase")
+    assert changes(review(repo, {}, {"clerk.yaml": moved}))[1:] == ["tools orders approval erase"]

@@ -1,0 +1,19 @@
+"""Commit two versions of a repository."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tests.render.compiler.targets.shop import Overrides, write_shop
+from tests.render.sources.git_repositories import git
+from tests.review.cli.review_repository import commit
+from tests.running import run
+
+
+def commit_versions(root: Path, *versions: Overrides, target: str = "kagent/v1") -> None:
+    git(root, "init", "--quiet")
+    for version in versions:
+        write_shop(root, {}, version, target=target)
+        done = run("render", "--allow-empty", cwd=root)
+        assert done.status == 0, done.err
+        commit(root, "render")

@@ -1,0 +1,3 @@
+from tests.review.access.conftest import repo
+
+__all__ = ["repo"]

@@ -1,0 +1,115 @@
+"""A Git repository with one agent in `base/`, to which tests add overlays, deployers and charts."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from tests.render.sources.git_repositories import git
+from tests.running import Run, run, tree
+from tests.support import REPOSITORY
+
+EXAMPLE = REPOSITORY / "examples/environments"
+PROMPTS = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: prompts}\ndata: {prompt.md: Help.}\n"
+AGENTS = f"{(EXAMPLE / 'base/agents.yaml').read_text()}---\n{PROMPTS}"
+OLD_AGENTS = """\
+apiVersion: kagent.dev/v1alpha2
+kind: ModelConfig
+metadata: {name: model}
+spec: {provider: OpenAI, model: gpt-5-mini, apiKeySecret: openai, apiKeySecretKey: token}
+---
+apiVersion: kagent.dev/v1alpha2
+kind: Agent
+metadata: {name: clerk}
+spec:
+  declarative:
+    modelConfig: model
+    systemMessage: Help.
+    tools: []
+"""
+OVERLAY = "prod/kustomization.yaml"
+
+
+def config(**spec: Any) -> dict[str, Any]:
+    spec = {"target": "ateapi/v1", "namespace": "shop", **spec}
+    return {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig", "spec": spec}
+
+
+def overlay(**fields: Any) -> dict[str, Any]:
+    return {"resources": ["../base"], **fields}
+
+
+def patch(field: str, value: object, kind: str = "ModelConfig") -> dict[str, Any]:
+    operation = {"op": "add", "path": f"/spec/{field}", "value": value}
+    return {"target": {"kind": kind}, "patch": yaml.safe_dump([operation])}
+
+
+def flux(path: str = "./base", name: str = "agents", **spec: Any) -> dict[str, Any]:
+    return {
+        "apiVersion": "kustomize.toolkit.fluxcd.io/v1",
+        "kind": "Kustomization",
+        "metadata": {"name": name, "namespace": "flux-system"},
+        "spec": {"path": path, **spec},
+    }
+
+
+def application(path: str = "base", **source: Any) -> dict[str, Any]:
+    spec = {"source": {"path": path, **source}, "destination": {"namespace": "argo"}}
+    return {
+        "apiVersion": "argoproj.io/v1alpha1",
+        "kind": "Application",
+        "metadata": {"name": "a"},
+        "spec": spec,
+    }
+
+
+@dataclass
+class Repository:
+    path: Path
+
+    def write(self, files: dict[str, Any]) -> None:
+        """Write text or YAML data to each path, or delete the path if its value is None."""
+        for name, content in files.items():
+            file = self.path / name
+            file.parent.mkdir(parents=True, exist_ok=True)
+            if content is None:
+                file.unlink()
+            else:
+                file.write_text(content if isinstance(content, str) else yaml.safe_dump(content))
+
+    def commit(self) -> None:
+        git(self.path, "add", "--all")
+        git(self.path, "commit", "--quiet", "--message", "change")
+
+    def run(self, *args: str, **options: Any) -> Run:
+        return run(*args, "--offline", "-o", "json", cwd=self.path, **options)
+
+    def render(self, *args: str, root: str = ".", **options: Any) -> str:
+        """Render without errors, and return the text of all output files of one project."""
+        assert self.run("render", *args, **options).errors == []
+        return b"".join(tree(self.path / root / "rendered").values()).decode()
+
+    def findings(self, severity: str = "error", **options: Any) -> list[tuple[str, str]]:
+        """Render, and return the reason and file of each diagnostic with this severity."""
+        found = self.run("render", **options).json["diagnostics"]
+        return [
+            (diagnostic["reason"], diagnostic["source"]["path"])
+            for diagnostic in found
+            if diagnostic["severity"] == severity
+        ]
+
+    def review(self, base: dict[str, Any], edit: dict[str, Any]) -> list[str]:
+        """Commit the files in `base`, write those in `edit`, and name what widens or is not reviewed."""
+        self.write(base)
+        self.commit()
+        self.write(edit)
+        result = self.run("diff")
+        subjects = (*result.json["roots"], *result.json["agents"])
+        changes = (change for subject in subjects for change in subject["changes"])
+        widening = {change["name"] for change in changes if change["effect"] == "widens"}
+        names = sorted(widening.union(file["path"] for file in result.json["unreviewed"]))
+        assert (result.errors, result.json["widens"]) == ([], bool(names))
+        return names

@@ -1,0 +1,127 @@
+"""Test the commands and the review gate on a project whose base lies outside the project."""
+
+from __future__ import annotations
+
+import shutil
+from typing import Any
+
+import pytest
+
+from kagent_render import Project, RenderError
+from tests.render.sources.git_repositories import git
+from tests.review.inventory.repository import (
+    AGENTS,
+    OVERLAY,
+    Repository,
+    application,
+    config,
+    flux,
+    overlay,
+    patch,
+)
+from tests.running import run, tree
+
+pytestmark = pytest.mark.oracle
+
+WIDEN = [patch("apiKeySecret", "admin")]
+OUTER = "cluster/kustomization.yaml"
+
+
+@pytest.fixture(autouse=True)
+def _rendered(repo: Repository) -> None:
+    repo.write(
+        {"kagent-render.yaml": None, "prod/kagent-render.yaml": config(), OVERLAY: overlay(namespace="prod")}
+    )
+    repo.render()
+    repo.commit()
+
+
+def widens(repo: Repository, files: dict[str, Any], *args: str) -> bool:
+    """Commit a change together with its output, and return the verdict of the review."""
+    repo.write(files)
+    repo.render()
+    repo.commit()
+    result = repo.run("diff", "HEAD~", "HEAD", *args)
+    assert not result.errors
+    return bool(result.json["widens"])
+
+
+def test_index_and_commit_are_built_from_their_own_files(repo: Repository) -> None:
+    repo.write({"base/agents.yaml": AGENTS.replace("Help.", "Staged.")})
+    git(repo.path, "add", "base")
+    repo.write({"base/agents.yaml": None})
+    assert repo.run("check", "--rev", "HEAD").status == 0
+    assert "Staged." in repo.render("--staged", root="prod")
+
+
+def test_argocd_plugin_finds_the_base_without_git(repo: Repository) -> None:
+    shutil.rmtree(repo.path / ".git")
+    assert run("generate", "--argocd", cwd=repo.path / "prod").status == 1
+    assert (
+        "clerk"
+        in run("generate", "--argocd", cwd=repo.path / "prod", env={"ARGOCD_APP_SOURCE_PATH": "prod"}).out
+    )
+
+
+def test_review_compares_the_built_objects(repo: Repository) -> None:
+    assert not widens(repo, {OVERLAY: overlay(namespace="prod", patches=[patch("model", "large")])})
+    assert widens(repo, {OVERLAY: overlay(namespace="prod", patches=WIDEN)})
+
+
+def test_decoy_cannot_hide_a_change_to_the_deployed_overlay(repo: Repository) -> None:
+    decoy = flux("./prod", patches=[patch("apiKeySecret", "openai")])
+    before = tree(repo.path / "prod/rendered")
+    assert widens(repo, {OVERLAY: overlay(namespace="prod", patches=WIDEN), "prod/decoy.yaml": decoy})
+    assert tree(repo.path / "prod/rendered") == before
+
+
+@pytest.mark.parametrize(
+    ("path", "harmless", "widening"),
+    [
+        (OUTER, {"resources": ["../prod"]}, {"resources": ["../prod"], "patches": WIDEN}),
+        (OUTER, {"resources": ["../prod"]}, {"resources": ["../prod"], "components": ["https://a.example"]}),
+        ("a.yaml", flux("./prod"), flux("./prod", patches=WIDEN)),
+        ("a.yaml", application("prod"), application("prod", kustomize={"patches": WIDEN})),
+        ("a.yaml", flux("./prod/rendered"), flux("./prod/rendered", targetNamespace="other")),
+    ],
+)
+def test_uncompiled_overlay_widens_when_its_effect_changes(
+    repo: Repository, path: str, harmless: object, widening: object
+) -> None:
+    widens(repo, {path: harmless})  # Another build of an existing agent may itself widen.
+    assert widens(repo, {path: widening})
+    assert not widens(repo, {"base/agents.yaml": AGENTS.replace("Help.", "Assist.")})
+
+
+def test_overlay_of_another_project_is_left_to_that_project(repo: Repository) -> None:
+    files = {"test/kagent-render.yaml": config(), "test/kustomization.yaml": overlay(patches=WIDEN)}
+    assert not widens(repo, files, "--path", "prod")
+
+
+def test_including_a_remote_kustomization_widens(repo: Repository) -> None:
+    assert not widens(repo, {OUTER: {"resources": ["https://example.com/agents.yaml"]}})
+    assert widens(repo, {OVERLAY: overlay(namespace="prod", resources=["../base", "../cluster"])})
+
+
+def test_component_in_a_nested_project_cannot_hide_a_change(repo: Repository) -> None:
+    component = {"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": WIDEN}
+    repo.write({"prod/team/kagent-render.yaml": config(), "prod/team/extra/kustomization.yaml": component})
+    repo.commit()
+    assert widens(repo, {OVERLAY: overlay(namespace="prod", components=["team/extra"])})
+    assert not widens(repo, {"base/agents.yaml": AGENTS.replace("Help.", "Assist.")})
+
+
+def test_hint_names_the_projects_elsewhere_in_the_repository(
+    repo: Repository, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for path in list(repo.path.rglob("kagent-render.yaml")):
+        path.unlink()
+    assert "kagent-render init" in run("render", cwd=repo.path / "base").err
+    repo.write({"prod/kagent-render.yaml": config(), "test/kagent-render.yaml": config()})
+    repo.commit()
+    for command in (["render"], ["check", "--staged"], ["diff"]):
+        assert "`../prod`, `../test`" in run(*command, cwd=repo.path / "base").err
+    monkeypatch.chdir(repo.path)
+    with pytest.raises(RenderError) as raised:
+        Project.open("base")
+    assert "`prod`, `test`" in str(raised.value.hint)

@@ -1,0 +1,147 @@
+"""Test charts as input, with the real Helm."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+from typing import Any
+
+import pytest
+
+from kagent_render.sources.builds import programs
+from tests.review.inventory.repository import (
+    AGENTS,
+    Repository,
+    config,
+)
+from tests.support import find_program
+
+pytestmark = pytest.mark.oracle
+
+CHART = {"apiVersion": "v2", "name": "agents", "version": "1.0.0"}
+TEMPLATE = "chart/templates/agents.yaml"
+
+
+def template(model: str) -> dict[str, Any]:
+    return {TEMPLATE: AGENTS.replace("gpt-5-mini", model)}
+
+
+def depend_on(repository: str) -> dict[str, Any]:
+    dependency = {"name": "library", "version": "1.0.0", "repository": repository}
+    return {"chart/Chart.yaml": {**CHART, "dependencies": [dependency]}}
+
+
+@pytest.fixture(autouse=True)
+def _chart(repo: Repository) -> None:
+    find_program("helm")
+    shutil.rmtree(repo.path / "base")
+    entry = {"helm": {"chart": "chart", "values": ["prod.yaml"], "namespace": "prod"}}
+    repo.write({"kagent-render.yaml": config(entrypoints=[entry]), "prod.yaml": "model: large"})
+    repo.write({"chart/Chart.yaml": CHART, **template("{{ .Values.model }}-{{ .Release.Namespace }}")})
+
+
+def test_chart_renders_the_same_bytes_as_a_pipe(repo: Repository) -> None:
+    rendered = repo.render("--strict")
+    assert "large-prod" in rendered
+    shutil.rmtree(repo.path / "rendered")
+    built = subprocess.check_output(
+        ["helm", "template", "./chart", "-f", "prod.yaml", "-n", "prod"], cwd=repo.path
+    )
+    assert repo.render("-f", "-", "--namespace", "prod", stdin=built) == rendered
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {TEMPLATE: '{{ if .Capabilities.APIVersions.Has "api.kagent.dev/v1alpha3" }}\n' + AGENTS + "{{end}}"},
+        {TEMPLATE: None, "chart/crds/agents.yaml": AGENTS},
+        {TEMPLATE: AGENTS.replace("clerk", "clerk\n  annotations: {helm.sh/hook: 'test,post-install'}")},
+    ],
+)
+def test_agent_that_helm_would_install_is_compiled(repo: Repository, files: dict[str, Any]) -> None:
+    repo.write(files)
+    assert "clerk" in repo.render()
+
+
+@pytest.mark.parametrize(
+    ("helper", "shown"),
+    [
+        ("{{ range .Values.keys }}{{ end }}", ".Values.keys"),
+        ("{{ fail .Values.keys }}", "agents.yaml:1"),
+        ('{{ tpl (print "{{" .Values.keys "}}") . }}', "_a.tpl:1"),
+        ("a: *{{ .Values.keys }}", "YAML"),
+        ('{{ required "set the model" .Values.model }}', "set the model"),
+        ('{{ fail (printf "the key %s is unknown" .Values.keys) }}', "the key … is unknown"),
+        ("{{ .Values.model.name }}", "nil pointer"),
+    ],
+)
+def test_error_does_not_quote_a_value(repo: Repository, helper: str, shown: str) -> None:
+    repo.write({"prod.yaml": "keys: hunter2", TEMPLATE: '{{ include "a" . }}'})
+    repo.write({"chart/templates/_a.tpl": '{{ define "a" }}' + helper + "{{ end }}"})
+    output = repo.run("render").out
+    assert shown in output
+    assert "hunter2" not in output
+
+
+def test_unlisted_chart_is_skipped_with_a_warning(repo: Repository) -> None:
+    repo.write({"kagent-render.yaml": config()})
+    assert (repo.findings(), repo.findings("warning")) == ([], [("AgentNotCompiled", TEMPLATE)])
+
+
+def test_local_dependency_is_included(repo: Repository) -> None:
+    repo.write({**depend_on("file://../library"), **template('{{ include "model" . }}')})
+    helper = '{{ define "model" }}from-library{{ end }}'
+    repo.write({"library/Chart.yaml": {**CHART, "name": "library"}, "library/templates/_a.tpl": helper})
+    assert "from-library" in repo.render()
+
+
+@pytest.mark.parametrize(
+    ("files", "reason", "path"),
+    [
+        (depend_on("https://charts.example.com"), "BuildUnsupported", "chart/Chart.yaml"),
+        (depend_on("file://../../outside"), "BuildUnsupported", "chart/Chart.yaml"),
+        (depend_on("file://."), "BuildFailed", "chart/Chart.yaml"),
+        (template("{{ randAlpha 20 }}"), "BuildUnsupported", TEMPLATE),
+        (template('{{ env "HOME" }}'), "BuildFailed", TEMPLATE),
+        ({TEMPLATE: "{{ if .Release.IsUpgrade }}\n" + AGENTS + "{{ end }}"}, "BuildUnsupported", TEMPLATE),
+        (template("[1]"), "InvalidSpec", TEMPLATE),
+        ({"prod.yaml": None}, "BuildFailed", "kagent-render.yaml"),
+    ],
+)
+def test_faulty_chart_is_reported(repo: Repository, files: dict[str, Any], reason: str, path: str) -> None:
+    repo.write(files)
+    assert repo.findings() == [(reason, path)]
+
+
+def test_chart_cannot_reach_files_or_the_network(repo: Repository) -> None:
+    repo.write(template('before{{ .Files.Get "/etc/passwd" }}{{ getHostByName "localhost" }}after'))
+    repo.write({"chart/values.schema.json": '{"$ref": "http://127.0.0.1:9/schema.json"}'})
+    assert "beforeafter" in repo.render()
+    (repo.path / "chart/passwd").symlink_to("/etc/passwd")
+    assert ("BuildFailed", "chart/passwd") in repo.findings()
+
+
+def test_endless_template_is_stopped(repo: Repository, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(programs, "TIMEOUT_SECONDS", 0.3)
+    repo.write(template("{{ range until 9999 }}" * 3 + "{{ end }}" * 3))
+    assert repo.findings() == [("BuildFailed", "kagent-render.yaml")]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has the limits")
+@pytest.mark.parametrize(
+    ("limit", "size", "text"),
+    [
+        ("_MAX_OUTPUT_BYTES", 100_000, '{{ repeat 200000 "a" }}'),
+        ("_MAX_MEMORY_BYTES", 200_000_000, '{{ repeat 210000000 "a" | len }}'),
+    ],
+    ids=["output", "memory"],
+)
+def test_greedy_template_is_stopped(
+    repo: Repository, monkeypatch: pytest.MonkeyPatch, limit: str, size: int, text: str
+) -> None:
+    repo.write({TEMPLATE: f"{AGENTS}# {text}\n"})
+    with monkeypatch.context() as patch:
+        patch.setattr(programs, limit, size)
+        assert repo.findings() == [("BuildFailed", "kagent-render.yaml")]
+    assert repo.findings() == []
