@@ -8,7 +8,7 @@ resources:
 - access.yaml
 images:
 - name: kagent-apply
-  newName: kagent-apply
+  newName: kagent-apply-local
   newTag: trial
 configMapGenerator:
 - name: kagent-apply

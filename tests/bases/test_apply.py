@@ -255,7 +255,7 @@ def test_component_allows_only_egress_to_the_api_server(cluster: list[Any]) -> N
 def test_image_installs_locked_packages_and_runs_as_the_pod_user(pod: Any) -> None:
     text = re.sub(r"\\\n", " ", (REPOSITORY / "images/apply/Containerfile").read_text())
     steps = [line for line in text.splitlines() if line and not line.startswith("#")]
-    last = steps[steps.index("FROM ${PYTHON_IMAGE}") :]
+    last = steps[steps.index("FROM ${PYTHON_IMAGE} AS base") :]
     user, group = (pod["spec"]["securityContext"][name] for name in ("runAsUser", "runAsGroup"))
     assert f"USER {user}:{group}" in last
     (install,) = (line for line in last if line.startswith(("RUN", "ADD")))

@@ -88,7 +88,7 @@ def fakes(credentials: dict[str, str]) -> None:
     pod = restricted_pod(
         "fakes",
         {"/tls": {"secret": {"secretName": "tls"}}, "/source": {"configMap": {"name": "source"}}},
-        image="kagent-apply:trial",
+        image="kagent-apply-local:trial",
         command=["python", "-m", "tests.pods.programs"],
         env=[
             {"name": "SSL_CERT_FILE", "value": "/tls/ca.crt"},

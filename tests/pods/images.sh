@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage, by run.sh: images.sh docker|buildah PREFIX. Builds our three images and one of PostgreSQL.
+# Usage, by run.sh: images.sh docker|buildah PREFIX. Builds our four images and one of PostgreSQL.
 # buildah uses substitutes in place of a registry, and exports to $WORK/images. PODS_CACHE=DIR keeps its layers.
 set -euo pipefail
 builder=$1 prefix=$2 cache=${PODS_CACHE:-$WORK}
@@ -44,6 +44,8 @@ for program in apply render runtime; do
   build "$program" "images/$program/Containerfile" . &
   builds+=($!)
 done
+build apply-local images/apply/Containerfile --target local . &
+builds+=($!)
 build postgresql tests/pods/postgresql.Containerfile tests/pods
 for pid in "${builds[@]}"; do wait "$pid"; done
 [ "$builder" = docker ] || buildah images --filter dangling=false

@@ -17,7 +17,7 @@ export WORK PODS_KUBECONFIG=$WORK/kubeconfig KUBECONFIG=$WORK/kubeconfig
 
 run_on_kind() {
   command -v kind >/dev/null || fail "Docker runs, but kind is not installed"
-  images=("$name"/kagent-{apply,render,runtime,postgresql}:trial)
+  images=("$name"/kagent-{apply,apply-local,render,runtime,postgresql}:trial)
   trap 'set +e; kind delete cluster --name "$name"; docker image rm "${images[@]}"; rm -rf "$WORK"' EXIT
   tests/pods/images.sh docker "$name"
   kind create cluster --name "$name" --image kindest/node:v1.34.0 --wait 5m
