@@ -15,7 +15,7 @@ from kagent_render.common.formats.json import json_digest
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, CapabilityRecord
 from kagent_render.compiler.capabilities.loader import load_catalog, read_record
-from kagent_render.pipeline import check as preparing
+from kagent_render.pipeline import compile as preparing
 from tests.golden.rendering import REPOSITORIES
 from tests.running import run
 

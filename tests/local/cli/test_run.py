@@ -216,7 +216,7 @@ def test_invalid_arguments(project: Path, arguments: list[str], expected: str) -
 
 def test_interrupt_during_startup_does_not_mention_a_server(project: Path) -> None:
     program = (
-        "import signal; from kagent_apply.cli import main, run;"
+        "import signal; from kagent_apply.cli import main; from kagent_local.cli import run;"
         " run.open_project = lambda *_: signal.default_int_handler(signal.SIGINT, None); main.main()"
     )
     done = subprocess.run([sys.executable, "-c", program, "run"], capture_output=True, text=True)

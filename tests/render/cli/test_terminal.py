@@ -21,10 +21,10 @@ pytestmark = pytest.mark.process
 SLOW = """\
 import threading
 from kagent_render.cli import progress
-from kagent_render.pipeline import check
+from kagent_render.pipeline import compile as compiling
 progress._DELAY_SECONDS = 0
 reading, shown = threading.Event(), threading.Event()
-show, update, read_sources = progress.ProgressLine._show, progress.ProgressLine.update, check.read_sources
+show, update, read_sources = progress.ProgressLine._show, progress.ProgressLine.update, compiling.read_sources
 def show_while_reading(self):
     reading.wait()
     show(self)
@@ -33,7 +33,7 @@ def read_after_first_frame(*args, **kwargs):
     reading.set()
     shown.wait(TIMEOUT)
     return read_sources(*args, **kwargs)
-progress.ProgressLine._show, check.read_sources = show_while_reading, read_after_first_frame
+progress.ProgressLine._show, compiling.read_sources = show_while_reading, read_after_first_frame
 """
 """Setup code that pauses the step "Reading manifests" until the first frame is drawn or a timeout expires."""
 SHOWN, HIDDEN = SLOW.replace("TIMEOUT", "30"), SLOW.replace("TIMEOUT", "0.3")

@@ -227,7 +227,7 @@ def test_reports_changed_adapter_format(team: Path, monkeypatch: pytest.MonkeyPa
 
 def test_reports_changed_capability_record(team: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     changed = tuple(dataclasses.replace(record, version="changed") for record in load_catalog())
-    monkeypatch.setattr("kagent_render.pipeline.check.load_catalog", lambda **_: changed)
+    monkeypatch.setattr("kagent_render.pipeline.compile.load_catalog", lambda **_: changed)
     result = check(team, "--no-cache")
     assert stale(result) == [CRITIC, HELPER, LEAD]
     assert all("capability record `kagent-runtime`" in error["message"] for error in result.errors)
