@@ -85,17 +85,6 @@ def _match_one(name: str, candidates: set[tuple[str, str]], plural: str) -> tupl
     return matches[0] if matches else None
 
 
-def resolve_namespace(client: Client, namespace: str) -> str:
-    """Return `namespace` if it is set, or else the only namespace with instances that the caller may list.
-
-    Raises `ConfigError` if there is no such namespace, or more than one.
-    """
-    names = [namespace] if namespace else client.list_namespaces()
-    if len(names) != 1:
-        raise ConfigError("`--namespace` is required", format_candidates(names) if names else None)
-    return names[0]
-
-
 def matches_id(short: str, full: str) -> bool:
     """Return whether `short` has at least four characters and is a prefix or suffix of the ID `full`.
 

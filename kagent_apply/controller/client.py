@@ -19,7 +19,10 @@ from kagent_apply.errors import ApplyError
 _LOGGER: Final = logging.getLogger(__name__)
 
 FIELD_MANAGER: Final = "kagent-apply"
-RBAC_HINT: Final = "grant the permissions in `kustomize/apply/cluster`"
+RBAC_HINT: Final = (
+    "grant the permissions in `kustomize/apply/cluster`, and for `--target ate.dev/v1alpha1` those in"
+    " `kustomize/apply/v1alpha1`"
+)
 
 _TIMEOUTS: Final = (10.0, 30.0)
 """Seconds to connect, and to wait for data."""

@@ -7,6 +7,7 @@ instances from it. If usage is unknown, for example because the database is down
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -30,6 +31,7 @@ MAX_DELETIONS: Final = 20
 """The maximum number of deletions per pass."""
 
 _SUBSTRATE_TIMEOUT_SECONDS: Final = 10.0
+_GENERATED_NAME: Final = re.compile(".+-[0-9a-f]{12}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +49,7 @@ class GarbageCollector:
     The collector remembers every agent seen since startup, so it also deletes removed agents' ActorTemplates.
 
     Args:
-        api: The cluster.
+        api: The cluster, if the server uses `ate.dev/v1alpha1`, whose ActorTemplates are Kubernetes objects.
         substrate: The ActorTemplates of Substrate 1.0, if the server uses that version.
         in_use: Returns the names of the ActorTemplates that instances and checkpoints need, by namespace.
         on_event: Called when an ActorTemplate is deleted or garbage collection pauses.
@@ -57,7 +59,7 @@ class GarbageCollector:
 
     def __init__(
         self,
-        api: Kubernetes,
+        api: Kubernetes | None,
         substrate: TemplateStore | None,
         in_use: Callable[[], Mapping[str, Collection[str]]],
         on_event: EventHandler,
@@ -114,21 +116,32 @@ class GarbageCollector:
             self._on_event(ControllerEvent(EventKind.DELETION_HELD, reason))
 
     def _find_owned(self, state: AppliedState) -> Iterator[tuple[_Template, Callable[[], None]]]:
-        """Yield each ActorTemplate that belongs to this server's agents, with a function that deletes it."""
+        """Yield each ActorTemplate that this server may delete, with a function that deletes it."""
+        if self._api is not None:
+            yield from self._find_in_kubernetes(self._api, state)
+        if self._substrate is not None:
+            yield from self._find_in_substrate(self._substrate)
+
+    def _find_in_kubernetes(
+        self, api: Kubernetes, state: AppliedState
+    ) -> Iterator[tuple[_Template, Callable[[], None]]]:
         for (namespace, name), value in state.templates.get(ACTOR_TEMPLATES, {}).items():
             agent = find_owner(value)
             if agent is not None and (agent in self._agents or namespace in self._exclusive_namespaces):
-                delete = partial(self._api.delete, ACTOR_TEMPLATES, value)
+                delete = partial(api.delete, ACTOR_TEMPLATES, value)
                 yield _Template(namespace, name, value["metadata"]["uid"]), delete
-        if self._substrate is None:
-            return
-        for namespace in sorted({agent.namespace for agent in self._agents}):
-            for name in self._substrate.templates(namespace, _SUBSTRATE_TIMEOUT_SECONDS):
-                # These have no labels, so only the name identifies the agent.
-                if any(_belongs_to(agent, namespace, name) for agent in self._agents):
-                    delete = partial(
-                        self._substrate.delete_template, namespace, name, _SUBSTRATE_TIMEOUT_SECONDS
-                    )
+
+    def _find_in_substrate(self, substrate: TemplateStore) -> Iterator[tuple[_Template, Callable[[], None]]]:
+        namespaces = {agent.namespace for agent in self._agents}.union(self._exclusive_namespaces)
+        for namespace in sorted(namespaces):
+            for name in substrate.templates(namespace, _SUBSTRATE_TIMEOUT_SECONDS):
+                # These have no labels, so only the name says who created one, and for which agent.
+                if namespace in self._exclusive_namespaces:
+                    is_ours = _GENERATED_NAME.fullmatch(name) is not None
+                else:
+                    is_ours = any(_belongs_to(agent, namespace, name) for agent in self._agents)
+                if is_ours:
+                    delete = partial(substrate.delete_template, namespace, name, _SUBSTRATE_TIMEOUT_SECONDS)
                     yield _Template(namespace, name), delete
 
     def _delete(self, template: _Template, delete: Callable[[], None]) -> None:

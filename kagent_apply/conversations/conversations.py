@@ -34,7 +34,7 @@ from kagent_apply.model.instance import (
     LifecycleStatus,
     PreparedMember,
     PreparedRevision,
-    share_digest,
+    member_token_digest,
 )
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import SqlStore
@@ -301,7 +301,7 @@ class Conversations:
 
     async def resolve_token(self, token: str) -> MemberTask | None:
         """Return the running task that an actor's bearer token belongs to, or None for an invalid token."""
-        digest = share_digest(token)
+        digest = member_token_digest(token)
         return None if digest is None else await asyncio.to_thread(self._tasks.find_by_token, digest)
 
     async def _admit(self, instance: Instance, new: NewTask) -> StoredTask | Conflict | LifecycleStatus:

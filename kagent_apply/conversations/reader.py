@@ -27,7 +27,7 @@ from kagent_apply.conversations.catchup import mark_lost_turns, restore_turns
 from kagent_apply.conversations.log import Appender, EventLog, build_task
 from kagent_apply.instances.lease import LeaseLostError
 from kagent_apply.model.errors import DriverError, DriverUnavailableError, PoolFullError, Reason
-from kagent_apply.model.instance import Instance, new_share_token
+from kagent_apply.model.instance import Instance, new_member_token
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.tasks import Stop, StoredTask
 from kagent_render.common.net import Backoff
@@ -337,7 +337,7 @@ class TaskReader:
         A task has one valid token, so a new token revokes any that a previous replica issued.
         """
         if not self._token:
-            token = new_share_token(secrets.token_bytes)
+            token = new_member_token(secrets.token_bytes)
             if not await asyncio.to_thread(
                 self._log.tasks.dispatch, self._task.key, self._log.lease, token.digest
             ):

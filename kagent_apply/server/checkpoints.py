@@ -1,6 +1,6 @@
 """The handlers of CheckpointService.
 
-A checkpoint belongs to the creator of its instance. Share tokens grant no access to checkpoints.
+A checkpoint belongs to the creator of its instance.
 """
 
 from __future__ import annotations

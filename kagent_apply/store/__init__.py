@@ -1,1 +1,1 @@
-"""Persist instances, shares and their revisions in SQLite or PostgreSQL."""
+"""Persist instances and their revisions in SQLite or PostgreSQL."""

@@ -48,6 +48,7 @@ APPLY = {
 
 COMPONENTS = {
     "kustomize/apply/cluster": APPLY,
+    "kustomize/apply/v1alpha1": APPLY,
     "kustomize/argocd-cmp": REPO_SERVER,
     "kustomize/argocd-health": SETTINGS,
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -210,22 +211,13 @@ def test_server_accepts_the_settings(container: Any, settings: dict[str, Any]) -
     assert (loaded.listen, loaded.store, warnings) == (settings["listen"], "postgresql://db/kagent", ())
 
 
-def _rules(rules: list[Any]) -> set[tuple[str, str, str]]:
-    """Expand RBAC rules into (group, resource, verb) tuples."""
-    return {
-        (group, resource, verb)
-        for rule in rules
-        for group in rule["apiGroups"]
-        for resource in rule["resources"]
-        for verb in rule["verbs"]
-    }
-
-
 def test_component_grants_only_the_documented_permissions(cluster: list[Any]) -> None:
-    text = (REPOSITORY / "docs/design/controller.md").read_text()
-    role = yaml.safe_load(text.partition("## Permissions")[2].split("```yaml\n")[1].split("```")[0])
-    roles = [item for item in cluster if item["kind"] in ("ClusterRole", "Role")]
-    assert _rules([rule for item in roles for rule in item["rules"]]) == _rules(role["rules"])
+    granted = set()
+    for rule in _one(cluster, "ClusterRole")["rules"]:
+        granted.update(product(rule["verbs"], rule["resources"]))
+    listed = "preparedrevisions", "preparedactortemplates", "actortemplates", "harnesses", "workerpools"
+    patched = "preparedrevisions/status", "harnesses/status"
+    assert granted == {*product(["list"], listed), *product(["patch"], patched)}
     assert "*" not in json.dumps([item["rules"] for item in cluster if "rules" in item])
     binding = _one(cluster, "ClusterRoleBinding")
     assert [(subject["name"], subject["namespace"]) for subject in binding["subjects"]] == [
@@ -270,3 +262,11 @@ def test_image_installs_locked_packages_and_runs_as_the_pod_user(pod: Any) -> No
         for name in line.split()[1:-1]
     ]
     assert [name for name in copied if not (REPOSITORY / name).exists()] == []
+
+
+def test_component_for_the_older_target_selects_it_and_may_delete(tmp_path: Path) -> None:
+    objects = build_component("kustomize/apply/v1alpha1", tmp_path, namespace="kagent")
+    (container,) = _one(objects, "Deployment")["spec"]["template"]["spec"]["containers"]
+    assert {"name": "KAGENT_APPLY_TARGET", "value": "ate.dev/v1alpha1"} in container["env"]
+    (rule,) = _one(objects, "ClusterRole")["rules"]
+    assert (rule["verbs"], rule["resources"]) == (["delete"], ["actortemplates"])

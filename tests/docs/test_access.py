@@ -30,7 +30,7 @@ def test_policy_example() -> None:
     (example,) = code_blocks(sections(PAGE, 2)["Authorize requests"], "yaml")
     policy = parse_policy("policy.yaml", example.text.encode())
     assert policy.allows(Caller("ci"), Verb.DELETE, "payments")
-    assert not policy.allows(Caller("ci"), Verb.SHARE, "payments")
+    assert not policy.allows(Caller("ci"), Verb.UPDATE, "payments")
     assert policy.allows(Caller("alice", ("sre",)), Verb.ALL_CREATORS, "anywhere")
 
 

@@ -28,12 +28,6 @@ class AgentInstanceOperation(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     AGENT_INSTANCE_OPERATION_SUSPEND: _ClassVar[AgentInstanceOperation]
     AGENT_INSTANCE_OPERATION_RESUME: _ClassVar[AgentInstanceOperation]
     AGENT_INSTANCE_OPERATION_DELETE: _ClassVar[AgentInstanceOperation]
-
-class AgentInstanceSharePermission(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
-    __slots__ = ()
-    AGENT_INSTANCE_SHARE_PERMISSION_UNSPECIFIED: _ClassVar[AgentInstanceSharePermission]
-    AGENT_INSTANCE_SHARE_PERMISSION_READ_ONLY: _ClassVar[AgentInstanceSharePermission]
-    AGENT_INSTANCE_SHARE_PERMISSION_READ_WRITE: _ClassVar[AgentInstanceSharePermission]
 AGENT_INSTANCE_STATE_UNSPECIFIED: AgentInstanceState
 AGENT_INSTANCE_STATE_CREATING: AgentInstanceState
 AGENT_INSTANCE_STATE_READY: AgentInstanceState
@@ -46,9 +40,6 @@ AGENT_INSTANCE_OPERATION_CREATE: AgentInstanceOperation
 AGENT_INSTANCE_OPERATION_SUSPEND: AgentInstanceOperation
 AGENT_INSTANCE_OPERATION_RESUME: AgentInstanceOperation
 AGENT_INSTANCE_OPERATION_DELETE: AgentInstanceOperation
-AGENT_INSTANCE_SHARE_PERMISSION_UNSPECIFIED: AgentInstanceSharePermission
-AGENT_INSTANCE_SHARE_PERMISSION_READ_ONLY: AgentInstanceSharePermission
-AGENT_INSTANCE_SHARE_PERMISSION_READ_WRITE: AgentInstanceSharePermission
 
 class Failure(_message.Message):
     __slots__ = ("reason", "message")
@@ -195,67 +186,3 @@ class DeleteAgentInstanceResponse(_message.Message):
     AGENT_INSTANCE_FIELD_NUMBER: _ClassVar[int]
     agent_instance: AgentInstance
     def __init__(self, agent_instance: _Optional[_Union[AgentInstance, _Mapping]] = ...) -> None: ...
-
-class AgentInstanceShare(_message.Message):
-    __slots__ = ("id", "namespace", "agent_instance_id", "creator", "permission", "created_at")
-    ID_FIELD_NUMBER: _ClassVar[int]
-    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
-    AGENT_INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
-    CREATOR_FIELD_NUMBER: _ClassVar[int]
-    PERMISSION_FIELD_NUMBER: _ClassVar[int]
-    CREATED_AT_FIELD_NUMBER: _ClassVar[int]
-    id: str
-    namespace: str
-    agent_instance_id: str
-    creator: str
-    permission: AgentInstanceSharePermission
-    created_at: _timestamp_pb2.Timestamp
-    def __init__(self, id: _Optional[str] = ..., namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., creator: _Optional[str] = ..., permission: _Optional[_Union[AgentInstanceSharePermission, str]] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ...) -> None: ...
-
-class CreateAgentInstanceShareRequest(_message.Message):
-    __slots__ = ("namespace", "agent_instance_id", "permission")
-    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
-    AGENT_INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
-    PERMISSION_FIELD_NUMBER: _ClassVar[int]
-    namespace: str
-    agent_instance_id: str
-    permission: AgentInstanceSharePermission
-    def __init__(self, namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., permission: _Optional[_Union[AgentInstanceSharePermission, str]] = ...) -> None: ...
-
-class CreateAgentInstanceShareResponse(_message.Message):
-    __slots__ = ("share", "token")
-    SHARE_FIELD_NUMBER: _ClassVar[int]
-    TOKEN_FIELD_NUMBER: _ClassVar[int]
-    share: AgentInstanceShare
-    token: str
-    def __init__(self, share: _Optional[_Union[AgentInstanceShare, _Mapping]] = ..., token: _Optional[str] = ...) -> None: ...
-
-class ListAgentInstanceSharesRequest(_message.Message):
-    __slots__ = ("namespace", "agent_instance_id", "page")
-    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
-    AGENT_INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
-    PAGE_FIELD_NUMBER: _ClassVar[int]
-    namespace: str
-    agent_instance_id: str
-    page: _common_pb2.PageRequest
-    def __init__(self, namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., page: _Optional[_Union[_common_pb2.PageRequest, _Mapping]] = ...) -> None: ...
-
-class ListAgentInstanceSharesResponse(_message.Message):
-    __slots__ = ("shares", "page")
-    SHARES_FIELD_NUMBER: _ClassVar[int]
-    PAGE_FIELD_NUMBER: _ClassVar[int]
-    shares: _containers.RepeatedCompositeFieldContainer[AgentInstanceShare]
-    page: _common_pb2.PageResponse
-    def __init__(self, shares: _Optional[_Iterable[_Union[AgentInstanceShare, _Mapping]]] = ..., page: _Optional[_Union[_common_pb2.PageResponse, _Mapping]] = ...) -> None: ...
-
-class RevokeAgentInstanceShareRequest(_message.Message):
-    __slots__ = ("namespace", "share_id")
-    NAMESPACE_FIELD_NUMBER: _ClassVar[int]
-    SHARE_ID_FIELD_NUMBER: _ClassVar[int]
-    namespace: str
-    share_id: str
-    def __init__(self, namespace: _Optional[str] = ..., share_id: _Optional[str] = ...) -> None: ...
-
-class RevokeAgentInstanceShareResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...

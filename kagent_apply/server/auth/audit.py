@@ -32,7 +32,7 @@ class RpcRecord:
         method: The RPC, as `Service/Method`.
         status: The name of the gRPC status code.
         verb: The permission that was checked, such as `create`.
-        name: The instance, share or agent that the request refers to.
+        name: The instance or agent that the request refers to.
         owner: The user who created the instance, if that is not the caller.
         incident: For an internal error, an ID that appears in both the response and the server log.
         cause: For an internal error, the exception's type, location and redacted message.

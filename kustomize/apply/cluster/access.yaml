@@ -17,7 +17,7 @@ rules:
   verbs: [patch]
 - apiGroups: [ate.dev]
   resources: [actortemplates]
-  verbs: [list, delete]
+  verbs: [list]
 # Only for `kagent-apply doctor`.
 - apiGroups: [ate.dev]
   resources: [workerpools]

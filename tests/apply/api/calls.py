@@ -13,27 +13,6 @@ ID = "1f0e4e12-93a7-4d5e-8a52-0c6c4f3f9b11"
 IDENTITY = text(1, "payments") + text(2, ID)
 INSTANCE = {"namespace": "payments", "agent_instance_id": ID}
 CHECKPOINT = {"namespace": "payments", "checkpoint_id": ID}
-SHARE = (
-    inner(
-        1,
-        text(1, ID),
-        text(2, "payments"),
-        text(3, "i"),
-        text(4, "ann"),
-        number(5, 2),
-        inner(6, number(1, 60)),
-    ),
-    {
-        "share": {
-            "id": ID,
-            "namespace": "payments",
-            "agent_instance_id": "i",
-            "creator": "ann",
-            "permission": "AGENT_INSTANCE_SHARE_PERMISSION_READ_WRITE",
-            "created_at": "1970-01-01T00:01:00Z",
-        }
-    },
-)
 PAGE = inner(3, number(1, 20), text(2, "next"))
 PAGE_JSON = {"page": {"limit": 20, "page_token": "next"}}
 NEXT_PAGE = inner(2, text(1, "next"))
@@ -153,26 +132,6 @@ INSTANCES: dict[str, tuple[Side, Side]] = {
     "DeleteAgentInstance": (
         ("DeleteAgentInstanceRequest", IDENTITY, INSTANCE),
         ("DeleteAgentInstanceResponse", *_instance(number(8, 6), state=_state("DELETED"))),
-    ),
-    "CreateAgentInstanceShare": (
-        (
-            "CreateAgentInstanceShareRequest",
-            IDENTITY + number(3, 1),
-            {**INSTANCE, "permission": "AGENT_INSTANCE_SHARE_PERMISSION_READ_ONLY"},
-        ),
-        ("CreateAgentInstanceShareResponse", SHARE[0] + text(2, "once"), {**SHARE[1], "token": "once"}),
-    ),
-    "ListAgentInstanceShares": (
-        ("ListAgentInstanceSharesRequest", IDENTITY + PAGE, {**INSTANCE, **PAGE_JSON}),
-        (
-            "ListAgentInstanceSharesResponse",
-            SHARE[0] + NEXT_PAGE,
-            {"shares": [SHARE[1]["share"]], **NEXT_PAGE_JSON},
-        ),
-    ),
-    "RevokeAgentInstanceShare": (
-        ("RevokeAgentInstanceShareRequest", IDENTITY, {"namespace": "payments", "share_id": ID}),
-        ("RevokeAgentInstanceShareResponse", b"", {}),
     ),
 }
 

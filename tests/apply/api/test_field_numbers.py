@@ -34,13 +34,6 @@ INSTANCES = {
     "ResumeAgentInstanceResponse": _REPLY,
     "DeleteAgentInstanceRequest": _IDENTITY,
     "DeleteAgentInstanceResponse": _REPLY,
-    "AgentInstanceShare": "id=1 namespace=2 agent_instance_id=3 creator=4 permission=5 created_at=6",
-    "CreateAgentInstanceShareRequest": f"{_IDENTITY} permission=3",
-    "CreateAgentInstanceShareResponse": "share=1 token=2",
-    "ListAgentInstanceSharesRequest": f"{_IDENTITY} page=3",
-    "ListAgentInstanceSharesResponse": "shares=1 page=2",
-    "RevokeAgentInstanceShareRequest": "namespace=1 share_id=2",
-    "RevokeAgentInstanceShareResponse": "",
 }
 CHECKPOINTS = {
     "Checkpoint": "id=1 namespace=2 agent_instance_id=3 head_task_id=4 history_sequence=5 state=6"
@@ -66,7 +59,6 @@ FIELDS = [
 ENUMS = {
     "AgentInstanceState": "UNSPECIFIED CREATING READY SUSPENDED FAILED DELETING DELETED",
     "AgentInstanceOperation": "UNSPECIFIED CREATE SUSPEND RESUME DELETE",
-    "AgentInstanceSharePermission": "UNSPECIFIED READ_ONLY READ_WRITE",
     "CheckpointState": "UNSPECIFIED CREATING READY FAILED DELETING",
 }
 FOUND = {

@@ -17,11 +17,11 @@ MEMBERS = 2
 """The example's coordinator has one Dedicated sub-agent."""
 
 
-def connect(address: str, directory: Path, caller: int = 0, share_token_file: Path | None = None) -> Client:
+def connect(address: str, directory: Path, caller: int = 0) -> Client:
     """Connect as one of the callers in `tokens_file`."""
     path = directory / f"token-{caller}"
     path.write_text(token(caller))
-    return Client(address, token_file=path, share_token_file=share_token_file)
+    return Client(address, token_file=path)
 
 
 def start(client: Client, *messages: str) -> str:

@@ -6,7 +6,6 @@ import re
 import shlex
 from collections.abc import Iterator
 from contextlib import suppress
-from pathlib import Path
 from unittest.mock import patch
 
 import pytest
@@ -109,16 +108,6 @@ def test_interrupting_a_pending_approval_keeps_the_chat_open(
         Terminal(client, NAMESPACE, instance, Screen(width=None, color=False)).chat()
     prompt.assert_called_once()
     assert client.list_tasks(NAMESPACE, instance).tasks[0].status.state == TASK_STATE_CANCELED
-
-
-def test_only_a_writable_share_can_approve(client: Client, instance: str, tmp_path: Path) -> None:
-    call("send", instance, "drop")
-    for writable, expected in ((False, "PERMISSION_DENIED"), (True, "drop=True")):
-        (tmp_path / "token").write_text(client.create_share(NAMESPACE, instance, writable=writable).token)
-        done = call(
-            "send", "-n", NAMESPACE, "--share-token-file", str(tmp_path / "token"), instance, "approve"
-        )
-        assert expected in done.out + done.err
 
 
 def test_waiting_task_survives_suspend_but_blocks_checkpoints(instance: str) -> None:

@@ -111,10 +111,8 @@ def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
         with running(run, *args, env={**env, "OTEL_BSP_SCHEDULE_DELAY": "100"}) as server:
             made = reply(server, files, "ann", "create", *AGENT)["agentInstance"]["id"]
             named = ("-n", "agent-team", made)
-            shared = reply(server, files, "ann", "share", "create", *named)
-            errors = _denied(server, files, named, shared["share"]["id"])
-            share = shared["token"]
-            presented = server.call("get", *named, "--token-file", str(files.write("token-share", share)))
+            errors, forged = _denied(server, files, named), "a-token-that-nobody-issued-0123456789"
+            presented = server.call("get", *named, "--token-file", str(files.write("token-forged", forged)))
             errors += error_of(presented)
             assert "UNAUTHENTICATED" in presented.err
             assert reply(server, files, "ann", "get", *named)["agentInstance"]["creator"] == "ann"
@@ -123,8 +121,8 @@ def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
             seen += get_probe(probes, "/readyz")[1].encode() + read_all(run, *WRITTEN) + errors.encode()
             assert server.end(signal.SIGTERM) == 0
         seen += spans_of(collector) + read_all(run, *WRITTEN[:3])
-    assert b"CreateAgentInstanceShare" in seen, "the searched data must cover the requests"
-    for secret in (*TOKENS.values(), share):
+    assert b"CreateAgentInstance" in seen, "the searched data must cover the requests"
+    for secret in (*TOKENS.values(), forged):
         assert secret.encode() not in seen
     audit = [json.loads(line) for line in (run / "audit.log").read_text().splitlines()]
     assert {(line["subject"], line["status"]) for line in audit} >= {
@@ -134,7 +132,7 @@ def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
     }
 
 
-def _denied(server: ServerProcess, files: Files, named: tuple[str, ...], share: str) -> str:
+def _denied(server: ServerProcess, files: Files, named: tuple[str, ...]) -> str:
     """Check that another caller cannot find the instance, and return the error output."""
     found = [
         error_of(call_as(server, files, "bob", *command))
@@ -143,9 +141,6 @@ def _denied(server: ServerProcess, files: Files, named: tuple[str, ...], share: 
             ("suspend", *named),
             ("resume", *named),
             ("delete", *named),
-            ("share", "create", *named),
-            ("share", "list", *named),
-            ("share", "revoke", "-n", "agent-team", share),
         )
     ]
     assert all("NOT_FOUND" in text for text in found), found

@@ -20,7 +20,7 @@ from kagent_apply.model.instance import AgentName, State
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import PairStatus
 from tests.apply.cli.calling import call
-from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, share, succeed, uuid
+from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, succeed, uuid
 
 IN = ("-n", "payments")
 CREATE = ("create", *IN, "--harness", "python-runtime", "--template", "triage")
@@ -61,14 +61,13 @@ def test_list_follows_pages_up_to_limit(fakes: Fakes) -> None:
     [
         ("list", *IN),
         ("list", *IN, "--all-creators"),
-        ("share", "list", *IN, uuid(1)),
         ("revisions", "-n", "elsewhere"),
         ("revisions",),
     ],
     ids=" ".join,
 )
 def test_empty_table_prints_note(fakes: Fakes, command: tuple[str, ...], snapshot: SnapshotAssertion) -> None:
-    store_instances(fakes, *([instance(1)] if command[0] == "share" else []))
+    store_instances(fakes)
     assert call(*command).err == snapshot
     assert call(*command, "-o", "json").err == ""
 
@@ -170,12 +169,10 @@ ERRORS = {
     "invalid-id": (("get", *IN, f"x{uuid(7)[1:]}"), 1),
     "no-agents": (("create", "-n", "empty", "triage"), 2),
     "short-id": (("get", *IN, "7"), 1),
-    "no-namespace": (("share", "revoke", uuid(7)), 2),
     "missing-token": (("list", *IN, "--token-file", "/nowhere"), 2),
     "missing-ca": (("list", *IN, "--tls-ca", "/nowhere"), 2),
     "no-key": (("list", *IN, "--tls-cert", "/nowhere"), 2),
     "zero-timeout": (("list", *IN, "--timeout", "0"), 2),
-    "unknown-share": (("share", "revoke", *IN, uuid(7)), 1),
     "unreachable": (("list", *IN, "--server", "127.0.0.1:1"), 2),
 }
 
@@ -209,20 +206,6 @@ def test_timeout_warns_that_operation_continues(fakes: Fakes) -> None:
     go.set()
     assert found.status == 1
     assert "may still be running" in found.err
-
-
-def test_share_commands(fakes: Fakes) -> None:
-    store_instances(fakes, instance(1))
-    result = call("share", "create", *IN, uuid(1), "--permission", "read-write")
-    assert "permission  read-write\n" in result.out
-    token = call("share", "create", *IN, uuid(1), "-o", "json").json["token"]
-    assert f"token       {token}\n" in result.out
-    fakes.store.share_rows = {uuid(3): replace(share(3), created_at=datetime.now(UTC) - AGE)}
-    assert call("share", "list", *IN, uuid(1)).out == (
-        f"ID                                    PERMISSION  AGE\n{uuid(3)}  read-only   3h\n"
-    )
-    assert call("share", "revoke", *IN, uuid(3)).out == f"revoked {uuid(3)}\n"
-    assert fakes.store.share_rows == {}
 
 
 PAIRS = [

@@ -10,7 +10,6 @@ import sys
 from collections.abc import Iterator
 from contextlib import closing
 from itertools import count, islice
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -130,14 +129,6 @@ def test_default_namespace(monkeypatch: pytest.MonkeyPatch) -> None:
     assert rows == [["NAMESPACE", "ID"], ["blue", blue], ["red", red]]
     limited = call("list", "-A", "--limit", "1")
     assert (red in limited.out, "--limit" in limited.err) == (False, True)
-
-
-def test_share_token(client: Client, tmp_path: Path) -> None:
-    instance = _create()
-    (tmp_path / "token").write_text(client.create_share("red", instance).token)
-    arguments = ("-n", "red", "--share-token-file", str(tmp_path / "token"), instance)
-    assert call("tasks", *arguments).status == 0
-    assert "PERMISSION_DENIED" in call("send", *arguments, "hello").err
 
 
 def test_broken_stream_yields_each_event_once(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import copy
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from kagent_apply.controller.events import EventKind
 from kagent_apply.controller.gc import find_owner
+from kagent_apply.server.settings import SettingsError, load_settings
 from kagent_apply.store.interface import StoreError
+from tests.apply.cli.real_server import wait_for
 from tests.apply.controller.cluster import V1ALPHA1, Cluster, Object, Replica, objects, template_names
 from tests.apply.revisions.harness import NAMESPACE, agent, edition
+from tests.support import REPOSITORY
 
 
 def deploy(cluster: Cluster, number: int, *, ready: bool = True) -> set[str]:
@@ -25,13 +29,32 @@ def deploy(cluster: Cluster, number: int, *, ready: bool = True) -> set[str]:
     return template_names([template])
 
 
+JuneReplica = partial(Replica, target="ate.dev/v1alpha1")
+
+
+def may_delete(cluster: Cluster) -> bool:
+    account = "--as=system:serviceaccount:kagent:kagent-apply"
+    return cluster.server.kubectl("auth", "can-i", "delete", "actortemplates.ate.dev", account).status == 0
+
+
+@pytest.fixture
+def right_to_delete(cluster: Cluster) -> Iterator[None]:
+    access = f"--filename={REPOSITORY}/kustomize/apply/v1alpha1/access.yaml"
+    assert cluster.server.kubectl("apply", access).status == 0
+    wait_for(lambda: may_delete(cluster))
+    yield
+    assert cluster.server.kubectl("delete", access).status == 0
+    wait_for(lambda: not may_delete(cluster))
+
+
 @pytest.mark.server
+@pytest.mark.usefixtures("right_to_delete")
 def test_keeps_templates_that_a_revision_an_instance_or_a_replica_needs(
     cluster: Cluster, tmp_path: Path
 ) -> None:
     first = deploy(cluster, 1)
     second = deploy(cluster, 2, ready=False)
-    replica = Replica(cluster, tmp_path).run()  # Another replica may still serve the first revision.
+    replica = JuneReplica(cluster, tmp_path).run()  # Another replica may still serve the first revision.
     assert cluster.actor_templates() == first | second
 
     deploy(cluster, 2)
@@ -49,29 +72,61 @@ def test_keeps_templates_that_a_revision_an_instance_or_a_replica_needs(
     assert cluster.actor_templates() == second
 
     cluster.delete(objects(edition(2, V1ALPHA1), "reviewer")[1:])
-    Replica(cluster, tmp_path / "unaware").run()
+    JuneReplica(cluster, tmp_path / "unaware").run()
     assert cluster.actor_templates() == second
     replica.run()
     assert cluster.actor_templates() == set()
 
 
 @pytest.mark.server
+@pytest.mark.usefixtures("right_to_delete")
 def test_unknown_agents_are_collected_only_in_exclusive_namespaces(cluster: Cluster, tmp_path: Path) -> None:
     cluster.apply(objects(edition(1, V1ALPHA1), "reviewer")[:1])
-    Replica(cluster, tmp_path, exclusive_namespaces=(NAMESPACE,), cluster_writes="status").run()
+    JuneReplica(cluster, tmp_path, exclusive_namespaces=(NAMESPACE,), cluster_writes="status").run()
     assert cluster.actor_templates()
-    Replica(cluster, tmp_path, exclusive_namespaces=(NAMESPACE,)).run()
+    JuneReplica(cluster, tmp_path, exclusive_namespaces=(NAMESPACE,)).run()
     assert not cluster.actor_templates()
 
 
 @pytest.mark.server
+@pytest.mark.usefixtures("right_to_delete")
 def test_template_that_changes_during_the_pass_is_kept(cluster: Cluster, tmp_path: Path) -> None:
     both = deploy(cluster, 1) | deploy(cluster, 2)
-    replica = Replica(cluster, tmp_path)
+    replica = JuneReplica(cluster, tmp_path)
     replica.controller.index.refresh()
     cluster.set_status(objects(edition(1, V1ALPHA1), "reviewer")[0], {"phase": "Failed"})
     replica.controller.reconcile()
     assert (cluster.actor_templates(), replica.events[-1].kind) == (both, EventKind.TEMPLATE_KEPT)
+
+
+@pytest.mark.server
+def test_server_for_substrate_1_deletes_nothing_in_kubernetes(cluster: Cluster, tmp_path: Path) -> None:
+    assert not may_delete(cluster)
+    both = deploy(cluster, 1) | deploy(cluster, 2)
+    Replica(cluster, tmp_path, exclusive_namespaces=(NAMESPACE,)).run()
+    assert cluster.actor_templates() == both
+
+
+@pytest.mark.server
+def test_substrate_1_loses_unknown_templates_only_in_exclusive_namespaces(
+    cluster: Cluster, tmp_path: Path
+) -> None:
+    applied = objects(edition(1), "reviewer")
+    cluster.apply(applied)
+    unknown, in_use = "removed-agent-0123456789ab", "removed-agent-ba9876543210"
+    kept = {*template_names(applied), in_use, "made-by-hand"}
+    replica = Replica(cluster, tmp_path, exclusive_namespaces=(NAMESPACE, "without-agents"))
+    replica.in_use = lambda: {NAMESPACE: [in_use]}
+    names = replica.templates.names
+    names |= {NAMESPACE: [*kept, unknown], "without-agents": [unknown], "shared": [unknown]}
+    replica.run()
+    assert (set(names[NAMESPACE]), names["without-agents"], names["shared"]) == (kept, [], [unknown])
+
+
+def test_exclusive_namespace_must_be_served() -> None:
+    flags = {"cluster": True, "echo": True, "namespaces": "red", "exclusive_namespaces": "red,blue"}
+    with pytest.raises(SettingsError, match="--exclusive-namespaces"):
+        load_settings(flags, {}, None)
 
 
 @pytest.mark.server

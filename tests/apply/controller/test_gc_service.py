@@ -44,7 +44,7 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
         connect(f"127.0.0.1:{server.port}", tmp_path) as client,
     ):
         revisions, store = components.dependencies.revisions, components.dependencies.store
-        collector = GarbageCollector(Mock(), templates, store.actor_templates, lambda _: None, grace=0)
+        collector = GarbageCollector(None, templates, store.actor_templates, lambda _: None, grace=0)
         applied = [AppliedRevision({}, read(name, edition(2)), Mock()) for name in agents.BOUNDARIES]
 
         def collect() -> set[str]:

@@ -43,7 +43,7 @@ def test_containerfile_copies_the_packages_that_the_tests_use() -> None:
 @pytest.mark.server
 def test_every_module_of_the_service_can_be_imported(tmp_path: Path) -> None:
     python, environment = service_image.install(tmp_path)
-    command = [python, service_image.IMAGE / "precompile.py", "kagent_apply"]
+    command = [str(python), str(service_image.IMAGE / "precompile.py"), "kagent_apply"]
     subprocess.run(command, env=environment, cwd=tmp_path, check=True)
 
 

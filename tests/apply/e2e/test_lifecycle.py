@@ -6,13 +6,12 @@ import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any
 
 import pytest
 
 from tests.apply.e2e.actors import in_state
 from tests.apply.e2e.agents import BOUNDARIES
-from tests.apply.e2e.client import Client, actor_names, actors_of, instance_fields, instance_of, state
+from tests.apply.e2e.client import Client, actor_names, actors_of, instance_of, state
 from tests.apply.e2e.conftest import Deployment
 from tests.apply.revisions.harness import NAMESPACE, edition, revision
 from tests.apply.server.serving import Reply
@@ -139,12 +138,9 @@ def test_error_reasons(caller: Client) -> None:
 def test_other_callers_cannot_see_instance(deployment: Deployment, caller: Client) -> None:
     created = caller.create_ok("reviewer", "first")
     other = deployment.caller()
-    about = instance_fields(created.id)
     assert {other.act(verb, created.id).code for verb in ("Get", "Suspend", "Resume", "Delete")} == {
         "NOT_FOUND"
     }
-    assert other.call("CreateAgentInstanceShare", permission=1, **about).code == "NOT_FOUND"
-    assert other.call("ListAgentInstanceShares", **about).code == "NOT_FOUND"
     assert other.listed() == []
     assert other.listed(match_labels=dict(created.labels)) == []
     elsewhere = caller.call("GetAgentInstance", namespace="elsewhere", agent_instance_id=created.id)
@@ -158,34 +154,6 @@ def test_accepts_all_uuid_forms(caller: Client) -> None:
     instance_id = uuid.UUID(created.id)
     for spelled in (str(instance_id).upper(), instance_id.hex, f"{{{instance_id}}}", instance_id.urn):
         assert caller.act_ok("Get", spelled).id == created.id
-
-
-def test_share_lifecycle(deployment: Deployment, caller: Client) -> None:
-    created = caller.create_ok("reviewer", "first")
-    about = instance_fields(created.id)
-    replies = [caller.call("CreateAgentInstanceShare", permission=1 + n % 2, **about) for n in range(3)]
-    assert len({reply.message.token for reply in replies}) == 3
-    shares = sorted((reply.message.share for reply in replies), key=lambda share: share.id)
-
-    def listed(**page: Any) -> Any:
-        return caller.call("ListAgentInstanceShares", page=page, **about).message
-
-    assert list(listed().shares) == shares
-    first = listed(limit=2)
-    rest = listed(limit=2, page_token=first.page.next_page_token)
-    assert [*first.shares, *rest.shares] == shares
-    assert not rest.page.next_page_token
-    other = deployment.caller()
-    revoking: dict[str, Any] = {"namespace": NAMESPACE, "share_id": shares[0].id}
-    assert other.call("RevokeAgentInstanceShare", **revoking).code == "NOT_FOUND"
-    assert caller.call("RevokeAgentInstanceShare", **revoking).code == "OK"
-    assert caller.call("RevokeAgentInstanceShare", **revoking).code == "NOT_FOUND"
-    assert list(listed().shares) == shares[1:]
-    caller.act_ok("Delete", created.id)
-    assert caller.call("ListAgentInstanceShares", **about).code == "NOT_FOUND"
-    gone = shares[1].id
-    assert caller.call("RevokeAgentInstanceShare", namespace=NAMESPACE, share_id=gone).code == "NOT_FOUND"
-    other.close()
 
 
 def test_pagination_and_label_filters(caller: Client) -> None:

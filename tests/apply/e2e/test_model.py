@@ -19,10 +19,10 @@ from kagent_apply.settings.model import Settings
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.agents import BOUNDARIES
-from tests.apply.e2e.client import ACTOR_STATES, Client, actor_names, instance_fields, state, until
+from tests.apply.e2e.client import ACTOR_STATES, Client, actor_names, state, until
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
-from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
+from tests.apply.revisions.harness import Upstream, edition, revision
 from tests.support import repeats
 
 pytestmark = pytest.mark.process
@@ -90,7 +90,6 @@ class ModelInstance:
     name: str
     revision: str
     lifecycle: str = "READY"
-    shares: list[str] = field(default_factory=list)
 
     @property
     def exists(self) -> bool:
@@ -175,25 +174,6 @@ class Machine(RuleBasedStateMachine):
     def acts_as_other_caller(self, data: st.DataObject, verb: str) -> None:
         assert self.other.act(verb, self._any(data).id).code == "NOT_FOUND"
         assert self.other.listed() == []
-
-    @rule(data=st.data())
-    def shares(self, data: st.DataObject) -> None:
-        known = self._any(data)
-        reply = self.one.call("CreateAgentInstanceShare", permission=2, **instance_fields(known.id))
-        assert reply.code == ("OK" if known.exists else "NOT_FOUND")
-        if known.exists:
-            known.shares.append(reply.message.share.id)
-
-    @rule(data=st.data())
-    def revokes(self, data: st.DataObject) -> None:
-        known = self._any(data)
-        number = known.shares.pop() if known.shares else NEVER
-        reply = self.one.call("RevokeAgentInstanceShare", namespace=NAMESPACE, share_id=number)
-        assert reply.code == ("OK" if known.exists and number != NEVER else "NOT_FOUND")
-        left = self.one.call("ListAgentInstanceShares", **instance_fields(known.id))
-        assert left.code == ("OK" if known.exists else "NOT_FOUND")
-        if known.exists:
-            assert [share.id for share in left.message.shares] == sorted(known.shares)
 
     @rule(number=st.integers(1, 3))
     def commits(self, number: int) -> None:

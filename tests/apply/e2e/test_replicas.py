@@ -66,11 +66,6 @@ def test_replicas_share_instances(replicas: Replicas) -> None:
     assert state(two.act_ok("Suspend", created.id)) == "SUSPENDED"
     assert state(one.act_ok("Resume", created.id)) == "READY"
     assert two.act("Resume", created.id).code == "ABORTED"
-    share = two.call(
-        "CreateAgentInstanceShare", permission=1, namespace="agent-team", agent_instance_id=created.id
-    )
-    revoked = one.call("RevokeAgentInstanceShare", namespace="agent-team", share_id=share.message.share.id)
-    assert revoked.code == "OK"
     assert state(two.act_ok("Delete", created.id)) == "DELETED"
     assert one.act("Get", created.id).code == "NOT_FOUND"
     assert one.listed() == two.listed() == []

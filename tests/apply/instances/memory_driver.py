@@ -9,7 +9,7 @@ from enum import StrEnum
 from threading import RLock
 from typing import Any, TypeVar
 
-from kagent_apply.backends.driver import Actor, ActorName, ActorState
+from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverDeniedError,
@@ -49,7 +49,10 @@ STOPPED_STATES = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
 
 
 class MemoryDriver:
-    """A fake driver that checks each call against the stored instance."""
+    """A fake driver that checks each call against the stored instance.
+
+    Like the driver for `ate.dev/v1alpha1`, it has no `wake`, so an instance cannot outlive its actors.
+    """
 
     def __init__(self, store: Any, seconds: ManualClock) -> None:
         self.actors: dict[ActorName, Actor] = {}
@@ -200,3 +203,19 @@ class MemoryDriver:
             self.put(name, now.actor_template)
         elif fault is Fault.NAME_CLASH:
             self.put(name, "of-another")
+
+
+class WakingDriver(MemoryDriver):
+    """A fake of the drivers for Substrate 1.0 and the local backend, which can restart a crashed actor."""
+
+    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
+        def restart() -> tuple[Route, bool]:
+            current = self._require_actor(actor)
+            self.actors[actor.name] = replace(current, state=ActorState.SUSPENDED)
+            self._resume(self._restrict(actor))
+            return Route("router"), current.state is ActorState.CRASHED
+
+        return self._call(actor.name, "wake", timeout, restart)
+
+
+DRIVERS = [WakingDriver, MemoryDriver]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -22,7 +22,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import NotServed, PairStatus
 from tests.apply.instances.clocks import ManualClock
-from tests.apply.instances.memory_driver import MemoryDriver
+from tests.apply.instances.memory_driver import MemoryDriver, WakingDriver
 from tests.apply.instances.observed_store import no_hook, observed_store
 
 AGENT = AgentName("payments", "python", "triage")
@@ -88,6 +88,7 @@ class Scenario:
     """A store, driver and revision index shared by simulated replicas."""
 
     members: int = 1
+    driver_type: type[MemoryDriver] = WakingDriver
     seconds: ManualClock = field(default_factory=ManualClock)
     limits: OperationLimits = field(
         default_factory=lambda: OperationLimits(concurrent_starts=1)
@@ -95,7 +96,7 @@ class Scenario:
 
     def __post_init__(self) -> None:
         self.store = observed_store(self.seconds)
-        self.driver = MemoryDriver(self.store, self.seconds)
+        self.driver = self.driver_type(self.store, self.seconds)
         self.revisions = MemoryRevisions(revision(self.members))
 
     def process(self, **changed: Any) -> Operations:
@@ -148,13 +149,18 @@ class Scenario:
             for actor in [self.driver.actors.get(ActorName(AGENT.namespace, member.actor))]
         ]
 
-    def assert_consistent(self) -> None:
-        """Assert that the instance is idle, its actors match its state, and none was created twice."""
+    def assert_consistent(self, damaged: Collection[str] = ()) -> None:
+        """Assert that the instance is idle, its actors match its state, and none was created twice.
+
+        The actors named in `damaged` may instead be lost, because the next message replaces them.
+        """
         status = self.instance().status
         assert status.operation is None
         assert self.instance().lease is None
         if status.state in ACTORS:
-            assert set(self.states()) == {ACTORS[status.state]}
+            for member, state in zip(self.instance().members, self.states(), strict=True):
+                is_lost = member.actor in damaged and state in (None, ActorState.CRASHED, ActorState.DELETING)
+                assert is_lost or state is ACTORS[status.state]
         assert all(created == 1 for created in self.driver.created.values()), "an Actor was made twice"
 
 

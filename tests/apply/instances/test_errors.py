@@ -24,7 +24,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.store.interface import StoreError
-from tests.apply.instances.memory_driver import Fault
+from tests.apply.instances.memory_driver import Fault, MemoryDriver
 from tests.apply.instances.scenario import CREATION, CREATOR, OPERATIONS, TIMEOUT, Scenario
 
 Arrange = Callable[[], object]
@@ -45,7 +45,7 @@ def after_operations(operation: Operation, *before: Operation) -> Arrange:
 def with_fault(operation: Operation, fault: Fault, index: int = 0) -> Arrange:
 
     def arrange() -> object:
-        scenario = Scenario()
+        scenario = Scenario(driver_type=MemoryDriver)  # With `wake`, a lost actor is no error.
         scenario.advance_to(operation)
         scenario.driver.faults[index] = fault
         return scenario.request(scenario.process(), operation)
@@ -191,7 +191,10 @@ RPC_REASONS = {
     Reason.INPUT_REQUIRED,
     Reason.UPDATE_REFUSED,
     *(Reason.INVALID_REQUEST, Reason.MALFORMED_REQUEST, Reason.NOT_ALLOWED, Reason.LIMIT_EXCEEDED),
-    *(Reason.UNAUTHENTICATED, Reason.AUTHENTICATION_UNAVAILABLE, Reason.SHARE_NOT_FOUND),
+    *(
+        Reason.UNAUTHENTICATED,
+        Reason.AUTHENTICATION_UNAVAILABLE,
+    ),
     *(Reason.CHECKPOINT_NOT_FOUND, Reason.TOO_MANY_CHECKPOINTS, Reason.ACTOR_UNUSABLE),
     *(Reason.STORE_UNAVAILABLE, Reason.STORE_FULL),
     FailureReason.SNAPSHOT_UNUSABLE,

@@ -37,7 +37,7 @@ class RealClock(ManualClock):
 
 
 def _scenario() -> Scenario:
-    return Scenario(2, RealClock(), LIMITS)
+    return Scenario(2, seconds=RealClock(), limits=LIMITS)
 
 
 def _until(condition: Callable[[], bool]) -> None:

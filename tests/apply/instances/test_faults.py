@@ -1,10 +1,11 @@
-"""Inject every fault into every driver call of every operation."""
+"""Inject every fault into every driver call of every operation, with and without `ActorWaker`."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cache
+from itertools import product
 from unittest.mock import patch
 
 import pytest
@@ -15,7 +16,7 @@ from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.instances.service import Operations
 from kagent_apply.model.errors import DriverRejectedError, Reason, StatusCode
 from kagent_apply.model.instance import FailureReason, Operation, State
-from tests.apply.instances.memory_driver import Fault
+from tests.apply.instances.memory_driver import DRIVERS, Fault, MemoryDriver, WakingDriver
 from tests.apply.instances.scenario import ENDS, OPERATIONS, Scenario, run_inline
 
 ACTOR_FAULTS = {
@@ -41,6 +42,7 @@ STATUSES = {
 class Case:
     """A fault in one call of a two-member operation."""
 
+    driver: type[MemoryDriver]
     operation: Operation
     index: int
     call: str
@@ -48,7 +50,7 @@ class Case:
     recovered: bool = False
 
     def __str__(self) -> str:
-        where = f"{self.operation.name}, call {self.index} ({self.call})"
+        where = f"{self.driver.__name__}, {self.operation.name}, call {self.index} ({self.call})"
         return f"{where}: {self.fault}" + (", then recovered" if self.recovered else "")
 
 
@@ -61,12 +63,12 @@ def _calls(operation: Operation) -> list[str]:
 
 
 def _cases() -> Iterator[Case]:
-    for operation in OPERATIONS:
+    for driver, operation in product(DRIVERS, OPERATIONS):
         for index, call in enumerate(_calls(operation)):
             for fault in Fault:
                 if (fault is Fault.NOT_READY) <= (call == "prepare"):
-                    yield Case(operation, index, call, fault)
-                    yield Case(operation, index, call, fault, recovered=True)
+                    yield Case(driver, operation, index, call, fault)
+                    yield Case(driver, operation, index, call, fault, recovered=True)
 
 
 CASES = [case for case in _cases() if not case.recovered or case.fault in STATUSES]
@@ -86,6 +88,10 @@ def _reason(case: Case) -> FailureReason | None:
         return FailureReason.ACTOR_MISMATCH if case.fault is Fault.NAME_CLASH else None
     if case.operation is Operation.DELETE:
         return None
+    if case.driver is WakingDriver and (
+        case.operation is not Operation.CREATE or case.fault is Fault.CRASHED
+    ):
+        return None  # A crashed actor is restarted, and the next message replaces a lost one.
     if case.fault is Fault.CRASHED and case.call == "restrict":
         return FailureReason.ACTOR_CRASHED  # Detected by the following resume.
     read = case.call == "actor" or case.fault is Fault.CRASHED
@@ -110,7 +116,7 @@ def _try_request(scenario: Scenario, operation: Operation) -> OperationError | N
 
 @pytest.mark.parametrize("case", CASES, ids=str)
 def test_fault_at_each_call(case: Case) -> None:
-    scenario = Scenario(2)
+    scenario = Scenario(2, case.driver)
     scenario.advance_to(case.operation)
     state = None if case.operation is Operation.CREATE else scenario.instance().status.state
     scenario.driver.faults[case.index] = case.fault
@@ -122,7 +128,7 @@ def test_fault_at_each_call(case: Case) -> None:
         assert (error.status, error.reason) == (StatusCode.FAILED_PRECONDITION, reason)
         if case.operation in {Operation.CREATE, Operation.RESUME}:
             assert ActorState.RUNNING not in scenario.states()
-        _assert_deletable(scenario, case, reason)
+        _assert_deletable(scenario, reason)
     elif case.fault in STATUSES:
         assert error is not None
         assert error.status is STATUSES[case.fault]
@@ -136,21 +142,38 @@ def test_fault_at_each_call(case: Case) -> None:
         assert error is not None  # One such call uses up the time for the whole step.
         assert error.status is StatusCode.UNAVAILABLE
         _assert_completes(scenario, case, state)
+    elif _loses_actor_during_call(case):
+        assert error is not None  # The next attempt skips that actor.
+        assert error.status is StatusCode.UNAVAILABLE
+        _assert_completes(scenario, case, state)
     else:
         assert error is None
     if scenario.instance().status.state is not State.FAILED:
-        scenario.assert_consistent()
+        may_lose = case.driver is WakingDriver and case.operation is not Operation.CREATE
+        _, actor = scenario.driver.calls[case.index]
+        scenario.assert_consistent([actor] if may_lose and case.fault in ACTOR_FAULTS else [])
+        _assert_leaves_only_foreign_actors(scenario)
 
 
-def _assert_deletable(scenario: Scenario, case: Case, reason: FailureReason) -> None:
+def _loses_actor_during_call(case: Case) -> bool:
+    is_gone = case.fault in ACTOR_FAULTS and case.fault is not Fault.CRASHED
+    return is_gone and case.operation in {Operation.SUSPEND, Operation.RESUME} and case.call != "actor"
+
+
+def _assert_deletable(scenario: Scenario, reason: FailureReason) -> None:
     status = scenario.instance().status
     assert (status.state, status.operation) == (State.FAILED, None)
     assert status.failure is not None
     assert status.failure.reason is reason
+    _assert_leaves_only_foreign_actors(scenario)
+
+
+def _assert_leaves_only_foreign_actors(scenario: Scenario) -> None:
     others = {
         name: actor for name, actor in scenario.driver.actors.items() if actor.uid in scenario.driver.foreign
     }
-    deletion = _try_request(scenario, Operation.DELETE)
+    is_deleted = scenario.instance().status.state is State.DELETED
+    deletion = None if is_deleted else _try_request(scenario, Operation.DELETE)
     assert {name: scenario.driver.actors.get(name) for name in others} == others, (
         "an unrelated Actor was modified"
     )
@@ -258,20 +281,24 @@ FAILING_STATES = {
     },
     Operation.DELETE: {},
 }
-"""Actor states that fail each operation. It succeeds from all other states."""
+"""Actor states that fail each operation, unless the driver has `wake`. Others succeed."""
 
 
 @pytest.mark.parametrize("state", ActorState)
 @pytest.mark.parametrize("operation", FAILING_STATES)
-def test_operation_handles_every_actor_state(operation: Operation, state: ActorState) -> None:
-    scenario = Scenario(2)
+@pytest.mark.parametrize("driver", DRIVERS)
+def test_operation_handles_every_actor_state(
+    driver: type[MemoryDriver], operation: Operation, state: ActorState
+) -> None:
+    scenario = Scenario(2, driver)
     scenario.advance_to(operation)
     for name, actor in scenario.driver.actors.items():
         scenario.driver.actors[name] = replace(actor, state=state)
     error = _try_request(scenario, operation)
-    assert (error.reason if error else None) == FAILING_STATES[operation].get(state)
+    reason = FAILING_STATES[operation].get(state)
+    assert (error.reason if error else None) == (reason if driver is MemoryDriver else None)
     if error is None:
-        scenario.assert_consistent()
+        scenario.assert_consistent([name.name for name in scenario.driver.actors] if reason else [])
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Test share tokens, and that the model's enums match the protobuf API."""
+"""Test member tokens, and that the model's enums match the protobuf API."""
 
 from __future__ import annotations
 
@@ -10,12 +10,11 @@ from typing import Any
 import pytest
 
 from kagent_apply.api.v1alpha1 import agent_instances_pb2
-from kagent_apply.model.instance import Operation, Permission, State, new_share_token, share_digest
+from kagent_apply.model.instance import Operation, State, member_token_digest, new_member_token
 
 ENUMS: dict[str, type[IntEnum]] = {
     "AgentInstanceState": State,
     "AgentInstanceOperation": Operation,
-    "AgentInstanceSharePermission": Permission,
 }
 
 SEVENS = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc"
@@ -33,19 +32,19 @@ def test_enum_values_match_protobuf(name: str) -> None:
 
 
 def test_digest_hashes_encoded_token() -> None:
-    token = new_share_token(lambda length: b"\7" * length)
+    token = new_member_token(lambda length: b"\7" * length)
     assert token.text == SEVENS
     assert token.digest == hashlib.sha256(SEVENS.encode()).digest()
 
 
 def test_presented_token_matches_stored_digest() -> None:
-    token = new_share_token(secrets.token_bytes)
-    assert share_digest(token.text) == token.digest
-    assert new_share_token(secrets.token_bytes).digest != token.digest
+    token = new_member_token(secrets.token_bytes)
+    assert member_token_digest(token.text) == token.digest
+    assert new_member_token(secrets.token_bytes).digest != token.digest
 
 
 def test_repr_hides_token() -> None:
-    token = new_share_token(secrets.token_bytes)
+    token = new_member_token(secrets.token_bytes)
     assert token.text not in f"{token} {token!r}"
 
 
@@ -53,4 +52,4 @@ def test_repr_hides_token() -> None:
     "presented", ["", SEVENS[:-1], f"{SEVENS}a", f"{SEVENS}=", f"{SEVENS[:-1]}+", f"{SEVENS}\n", "é" * 43]
 )
 def test_malformed_token_has_no_digest(presented: str) -> None:
-    assert share_digest(presented) is None
+    assert member_token_digest(presented) is None

@@ -14,18 +14,15 @@ from hypothesis import strategies as st
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.model import requests
-from kagent_apply.model.instance import AgentName, InstanceName, Permission
+from kagent_apply.model.instance import AgentName, InstanceName
 from kagent_apply.model.requests import (
     CheckpointName,
     CreateCheckpointRequest,
     CreateRequest,
-    CreateShareRequest,
     ForkRequest,
     ListCheckpointsRequest,
     ListInstancesRequest,
-    ListSharesRequest,
     Page,
-    ShareName,
     canonical_uuid,
     decode_page_token,
     encode_page_token,
@@ -82,10 +79,6 @@ INVALID_FIELDS: list[tuple[str, dict[str, Any], str]] = [
     ("List", {"match_labels": {f"key-{number}": "" for number in range(33)}}, "match_labels"),
     ("List", {"match_labels": {"te am": "a"}}, "match_labels"),
     ("List", {"match_labels": {"team": "a b", "unit": "\n"}}, "match_labels"),
-    ("Share", {"permission": 0}, "permission"),
-    ("Share", {"permission": 3}, "permission"),
-    ("Share", {"permission": -1}, "permission"),
-    ("Revoke", {"share_id": "once"}, "share_id"),
     ("Checkpoint", {"checkpoint_id": "once"}, "checkpoint_id"),
     ("Fork", {"request_id": ""}, "request_id"),
 ]
@@ -93,8 +86,6 @@ _SHORT = {
     "Get": "GetAgentInstance",
     "Create": "CreateAgentInstance",
     "List": "ListAgentInstances",
-    "Share": "CreateAgentInstanceShare",
-    "Revoke": "RevokeAgentInstanceShare",
     "Checkpoint": "GetCheckpoint",
     "Fork": "ForkAgentInstance",
 }
@@ -113,21 +104,6 @@ CALLS: dict[str, tuple[Read, dict[str, Any], object]] = {
         requests.parse_list_instances,
         LIST,
         ListInstancesRequest("payments", {}, all_creators=False, page=Page(50, "")),
-    ),
-    "CreateAgentInstanceShare": (
-        requests.parse_create_share,
-        {**INSTANCE, "permission": 1},
-        CreateShareRequest(InstanceName("payments", ID), Permission.READ_ONLY),
-    ),
-    "ListAgentInstanceShares": (
-        requests.parse_list_shares,
-        {**INSTANCE, **PAGE},
-        ListSharesRequest(InstanceName("payments", ID), Page(50, "")),
-    ),
-    "RevokeAgentInstanceShare": (
-        requests.parse_share_name,
-        {"namespace": "payments", "share_id": ID},
-        ShareName("payments", ID),
     ),
     "CreateCheckpoint": (
         requests.parse_create_checkpoint,
@@ -171,7 +147,7 @@ def test_violation_messages(snapshot: SnapshotAssertion) -> None:
 @pytest.mark.parametrize("call", CALLS)
 def test_reports_all_violations(call: str) -> None:
     read, fields, _ = CALLS[call]
-    wrong: dict[str, Any] = {"limit": -1, "permission": 0, "match_labels": {"": ""}, "all_creators": True}
+    wrong: dict[str, Any] = {"limit": -1, "match_labels": {"": ""}, "all_creators": True}
     violations = read(**{name: wrong.get(name, "\0") for name in fields})
     named = {"limit": "page.limit", "token": "page.page_token"}
     assert [violation.field for violation in violations] == [
@@ -205,8 +181,8 @@ def test_page_token_is_base64url_of_id() -> None:
 
 @pytest.mark.parametrize(("limit", "items"), [(0, 50), (1, 1), (50, 50), (100, 100)])
 def test_page_size_defaults_to_50(limit: int, items: int) -> None:
-    shares = requests.parse_list_shares("payments", ID, limit=limit, token="")
-    assert shares == ListSharesRequest(InstanceName("payments", ID), Page(items, ""))
+    listed = requests.parse_list_checkpoints("payments", ID, limit=limit, token="")
+    assert listed == ListCheckpointsRequest(InstanceName("payments", ID), Page(items, ""))
 
 
 @pytest.mark.parametrize("request_id", ["r", "é" * 64, "a b", "a\nb", "\x1conce\x1c", "\u200bonce"])

@@ -17,10 +17,9 @@ from kagent_apply.model.instance import (
     LifecycleStatus,
     Member,
     PreparedRevision,
-    Share,
     State,
 )
-from kagent_apply.model.requests import CreateRequest, Page, ShareName
+from kagent_apply.model.requests import CreateRequest, Page
 from kagent_apply.revisions.status import NotServed, PairStatus
 from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.auth.limits import LimitExceededError
@@ -56,19 +55,11 @@ def instance(
     return replace(item, **changes)  # type: ignore[arg-type]
 
 
-def share(number: int = 1, of: int = 1, creator: str = "ann") -> Share:
-    """Build a share of the instance numbered `of`."""
-    from kagent_apply.model.instance import Permission
-
-    return Share(uuid(number), "payments", uuid(of), creator, Permission.READ_ONLY, NOW, bytes([number]) * 32)
-
-
 class MemoryStore:
     """The store methods that handlers use. Set `down` to make them raise."""
 
     def __init__(self, *instances: Instance) -> None:
         self.rows = {item.id: item for item in instances}
-        self.share_rows: dict[str, Share] = {}
         self.templates: dict[str, list[str]] = {}
         self.down: Exception | None = None
 
@@ -89,22 +80,6 @@ class MemoryStore:
             if match_labels.items() <= item.labels.items() and item.status.state is not State.DELETED
         ]
         return found[: page.limit + 1]
-
-    def add_share(self, share: Share) -> bool:
-        self.ping()
-        self.share_rows[share.id] = share
-        return share.instance in self.rows
-
-    def shares(self, instance: InstanceName, page: Page) -> Sequence[Share]:
-        found = [item for _, item in sorted(self.share_rows.items()) if item.id > page.after]
-        return [item for item in found if item.instance == instance.id][: page.limit + 1]
-
-    def revoke_share(self, name: ShareName, creator: str) -> bool:
-        found = self.share_rows.get(name.id)
-        if found is None or found.creator != creator or found.namespace != name.namespace:
-            return False
-        del self.share_rows[name.id]
-        return True
 
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
         self.ping()
@@ -138,9 +113,6 @@ class MemoryStore:
         raise NotImplementedError
 
     def revision(self, agent: AgentName, revision: str) -> PreparedRevision | None:
-        raise NotImplementedError
-
-    def share(self, digest: bytes) -> Share | None:
         raise NotImplementedError
 
     def close(self) -> None:
@@ -292,7 +264,6 @@ class Fakes:
             checkpoints=Mock(spec=[]),
             now=lambda: NOW,
             new_id=lambda: uuid(99),
-            random_bytes=lambda length: b"\7" * length,
             admit=self.limiter.admit,
         )
 

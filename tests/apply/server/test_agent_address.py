@@ -98,8 +98,7 @@ def test_first_message_is_idempotent_for_each_caller_and_agent(agent: Agent, bin
 def test_conversation_is_hidden_from_other_callers_and_agents(agent: Agent, binding: str) -> None:
     ann = agent.caller(binding)
     task = ann.call("SendMessage", message=message("secret"))["task"]
-    forged = agent.caller(binding, "bob", x_share_token="x" * 43)
-    for other in agent.caller(binding, "bob"), forged, at(ann, "incident-researcher"):
+    for other in agent.caller(binding, "bob"), at(ann, "incident-researcher"):
         for context_id in task["contextId"], str(uuid.uuid4()):
             assert (
                 other.reason("SendMessage", message=message("hi") | {"contextId": context_id})
@@ -110,11 +109,6 @@ def test_conversation_is_hidden_from_other_callers_and_agents(agent: Agent, bind
         for method in "GetTask", "CancelTask", "SubscribeToTask":
             assert other.reason(method, id=task["id"]) == "TASK_NOT_FOUND"
         assert task["id"] not in str(other.call("ListTasks"))
-    guest = agent.caller(
-        binding, "bob", x_share_token=agent.client.create_share(NAMESPACE, task["contextId"]).token
-    )
-    assert guest.call("GetTask", id=task["id"])["id"] == task["id"]
-    assert guest.reason("CancelTask", id=task["id"]) == "NOT_ALLOWED"
 
 
 def test_refused_message_creates_no_instance(agent: Agent, binding: str) -> None:
@@ -123,7 +117,6 @@ def test_refused_message_creates_no_instance(agent: Agent, binding: str) -> None
         (agent.caller(binding, "viewer"), "hi", "NOT_ALLOWED"),
         (agent.caller(binding, "outsider"), "hi", "NOT_ALLOWED"),
         (agent.caller(binding, "nobody"), "hi", "UNAUTHENTICATED"),
-        (agent.caller(binding, x_share_token="x" * 43), "hi", "INVALID_REQUEST"),
         (at(ann, "unknown"), "hi", "NO_REVISION_SERVES"),
         (ann, " ", "INVALID_REQUEST"),
     ):

@@ -13,7 +13,7 @@ from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import FailureReason, State
 from kagent_apply.server.errors import instance_not_found
 from kagent_apply.server.listener import INSTANCES
-from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, share, succeed, uuid
+from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, succeed, uuid
 from tests.apply.server.serving import CALLS, Client
 from tests.render.compiler.targets.wire import entry, number, text
 
@@ -31,9 +31,6 @@ VALID: dict[str, dict[str, Any]] = {
     "SuspendAgentInstance": NAME,
     "ResumeAgentInstance": NAME,
     "DeleteAgentInstance": NAME,
-    "CreateAgentInstanceShare": {**NAME, "permission": 1},
-    "ListAgentInstanceShares": NAME,
-    "RevokeAgentInstanceShare": {"namespace": "payments", "share_id": uuid(1)},
     "ListRevisions": {"namespace": "payments"},
     "ListNamespaces": {},
     "UpdateInstance": NAME,
@@ -54,10 +51,6 @@ INVALID: list[tuple[str, dict[str, Any], list[str]]] = [
     ("SuspendAgentInstance", {}, ["namespace", "agent_instance_id"]),
     ("ResumeAgentInstance", {}, ["namespace", "agent_instance_id"]),
     ("DeleteAgentInstance", {}, ["namespace", "agent_instance_id"]),
-    ("CreateAgentInstanceShare", NAME, ["permission"]),
-    ("CreateAgentInstanceShare", {**NAME, "permission": 3}, ["permission"]),
-    ("ListAgentInstanceShares", {**NAME, "page": {"limit": 500}}, ["page.limit"]),
-    ("RevokeAgentInstanceShare", {"namespace": "payments"}, ["share_id"]),
     ("ListRevisions", {"namespace": "a/b"}, ["namespace"]),
     ("ListRevisions", {"page": {"limit": 101}}, ["page.limit"]),
 ]
@@ -96,9 +89,6 @@ PERMISSIONS = {
     "SuspendAgentInstance": ("update", uuid(1)),
     "ResumeAgentInstance": ("update", uuid(1)),
     "DeleteAgentInstance": ("delete", uuid(1)),
-    "CreateAgentInstanceShare": ("share", f"{uuid(1)}/shares"),
-    "ListAgentInstanceShares": ("share", f"{uuid(1)}/shares"),
-    "RevokeAgentInstanceShare": ("share", f"shares/{uuid(1)}"),
     "UpdateInstance": ("update", uuid(1)),
     "ListRevisions": ("list", ""),
 }
@@ -134,35 +124,20 @@ def test_all_creators_requires_permission(fakes: Fakes, client: Client) -> None:
 
 
 OPERATIONS = [f"{verb}AgentInstance" for verb in ("Create", "Suspend", "Resume", "Delete")]
-SHARE_METHODS = [
-    name for name in CALLS if "agent_instance_id" in VALID[name] and "AgentInstanceShare" in name
-]
 
 
-@pytest.mark.parametrize("name", ["GetAgentInstance", *SHARE_METHODS])
 @pytest.mark.parametrize(
     "kept",
     [None, instance(creator="bob"), instance(state=State.DELETED)],
     ids=["missing", "unowned", "deleted"],
 )
-def test_missing_deleted_and_unowned_instances_look_alike(
-    fakes: Fakes, client: Client, name: str, kept: Any
-) -> None:
+def test_missing_deleted_and_unowned_instances_look_alike(fakes: Fakes, client: Client, kept: Any) -> None:
     fakes.store.rows = {kept.id: kept} if kept else {}
     fakes.policy.forbidden = {"all-creators"}
-    reply = client.call(name, **VALID[name])
+    reply = client.call("GetAgentInstance", **NAME)
     assert reply.code == "NOT_FOUND"
     assert reply.text == instance_not_found().failure.text
     assert reply.details["ErrorInfo"].reason == "INSTANCE_NOT_FOUND"
-    assert fakes.store.share_rows == {}
-
-
-def test_cannot_revoke_unowned_share(fakes: Fakes, client: Client) -> None:
-    fakes.store.share_rows = {uuid(1): share(creator="bob")}
-    reply = client.call("RevokeAgentInstanceShare", **VALID["RevokeAgentInstanceShare"])
-    assert reply.code == "NOT_FOUND"
-    assert reply.details["ErrorInfo"].reason == "SHARE_NOT_FOUND"
-    assert list(fakes.store.share_rows) == [uuid(1)]
 
 
 @pytest.mark.parametrize(
@@ -312,7 +287,6 @@ def test_error_wording(fakes: Fakes, client: Client, snapshot: SnapshotAssertion
         client.call("GetAgentInstance", **NAME),
         client.call("DeleteAgentInstance", **NAME),
         client.call("ListAgentInstances", namespace="payments", all_creators=True),
-        client.call("RevokeAgentInstanceShare", **VALID["RevokeAgentInstanceShare"]),
         client.send("ListAgentInstances", b"\xff"),
         client.send("ListAgentInstances", text(1, "payments") + text(5, "triage")),
     ]
@@ -321,4 +295,4 @@ def test_error_wording(fakes: Fakes, client: Client, snapshot: SnapshotAssertion
 
 def test_tables_cover_every_method() -> None:
     assert set(VALID) == {*PERMISSIONS, "ListNamespaces"} == set(CALLS)
-    assert len(INSTANCES.methods) == 9
+    assert len(INSTANCES.methods) == 6

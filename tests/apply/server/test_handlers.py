@@ -20,7 +20,7 @@ from kagent_apply.model.instance import (
 )
 from kagent_apply.model.requests import CreateRequest, encode_page_token
 from kagent_apply.revisions.status import PairStatus
-from tests.apply.server.fakes import AGENT, NOW, Fakes, instance, share, uuid
+from tests.apply.server.fakes import AGENT, NOW, Fakes, instance, uuid
 from tests.apply.server.serving import Client
 
 NAME: dict[str, Any] = {"namespace": "payments", "agent_instance_id": uuid(1)}
@@ -147,34 +147,6 @@ def test_list_filters_by_creator_and_labels(fakes: Fakes, client: Client) -> Non
     ):
         reply = client.call("ListAgentInstances", namespace="payments", **fields).message
         assert [item.id for item in reply.agent_instances] == [uuid(number) for number in expected]
-
-
-def test_share_token_is_not_stored_or_logged(fakes: Fakes, client: Client) -> None:
-    fakes.store.rows = make_instances(1)
-    reply = client.call("CreateAgentInstanceShare", permission=2, **NAME).message
-    assert to_dict(reply.share) == {
-        "id": uuid(99),
-        "namespace": "payments",
-        "agent_instance_id": uuid(1),
-        "creator": "ann",
-        "permission": "AGENT_INSTANCE_SHARE_PERMISSION_READ_WRITE",
-        "created_at": "2026-09-01T12:00:00Z",
-    }
-    (stored,) = fakes.store.share_rows.values()
-    assert len(reply.token) == 43
-    assert reply.token not in repr(stored)
-    assert reply.token not in repr(fakes.records.rows)
-
-
-def test_shares_are_listed_and_revoked(fakes: Fakes, client: Client) -> None:
-    fakes.store.rows = make_instances(1)
-    fakes.store.share_rows = {uuid(number): share(number) for number in (1, 2, 3)}
-    first = client.call("ListAgentInstanceShares", page={"limit": 2}, **NAME).message
-    assert [item.id for item in first.shares] == [uuid(1), uuid(2)]
-    assert first.page.next_page_token == encode_page_token(uuid(2))
-    assert client.call("RevokeAgentInstanceShare", namespace="payments", share_id=uuid(1)).code == "OK"
-    left = client.call("ListAgentInstanceShares", **NAME).message
-    assert [item.id for item in left.shares] == [uuid(2), uuid(3)]
 
 
 def pair(namespace: str, template: str, problem: str = "") -> PairStatus:

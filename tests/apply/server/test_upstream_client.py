@@ -30,5 +30,5 @@ def test_generated_client(tmp_path: Path) -> None:
     assert done.stderr == ""
     assert done.stdout.split() == [
         *("triage", "AGENT_INSTANCE_STATE_READY"),
-        *("1", "43", "AGENT_INSTANCE_STATE_DELETED"),
+        *("1", "AGENT_INSTANCE_STATE_DELETED"),
     ]

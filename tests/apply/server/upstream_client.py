@@ -12,7 +12,7 @@ import grpc
 
 
 def main(directory: str, address: str) -> None:
-    """Create, list, share and delete an instance."""
+    """Create, list and delete an instance."""
     sys.path.insert(0, directory)
     api = importlib.import_module("kagent.api.v1alpha1.agent_instances_pb2")
     stubs = importlib.import_module("kagent.api.v1alpha1.agent_instances_pb2_grpc")
@@ -26,15 +26,9 @@ def main(directory: str, address: str) -> None:
         ).agent_instance
         listed = stub.ListAgentInstances(api.ListAgentInstancesRequest(namespace="payments"), timeout=60)
         name = {"namespace": made.namespace, "agent_instance_id": made.id}
-        share = stub.CreateAgentInstanceShare(
-            api.CreateAgentInstanceShareRequest(
-                **name, permission=api.AGENT_INSTANCE_SHARE_PERMISSION_READ_ONLY
-            ),
-            timeout=60,
-        )
         gone = stub.DeleteAgentInstance(api.DeleteAgentInstanceRequest(**name), timeout=60).agent_instance
         print(made.agent_template.name, api.AgentInstanceState.Name(made.state))
-        print(len(listed.agent_instances), len(share.token), api.AgentInstanceState.Name(gone.state))
+        print(len(listed.agent_instances), api.AgentInstanceState.Name(gone.state))
 
 
 if __name__ == "__main__":

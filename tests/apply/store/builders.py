@@ -1,11 +1,11 @@
-"""Builders for instances, revisions and shares."""
+"""Builders for instances and revisions."""
 
 from __future__ import annotations
 
 import uuid
 from collections.abc import Mapping
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 from kagent_apply.model.instance import (
     AgentName,
@@ -13,10 +13,8 @@ from kagent_apply.model.instance import (
     InstanceName,
     LifecycleStatus,
     Operation,
-    Permission,
     PreparedMember,
     PreparedRevision,
-    Share,
     State,
     plan_members,
 )
@@ -79,11 +77,6 @@ def instance(
 
 def name(source: Instance) -> InstanceName:
     return InstanceName(source.agent.namespace, source.id)
-
-
-def share(source: Instance, digest: bytes, creator: str = "ann") -> Share:
-    namespace, read_only = source.agent.namespace, Permission.READ_ONLY
-    return Share(new_id(), namespace, source.id, creator, read_only, NOON + timedelta(microseconds=1), digest)
 
 
 def insert_creating(

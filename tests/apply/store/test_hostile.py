@@ -8,10 +8,10 @@ from dataclasses import replace
 import pytest
 
 from kagent_apply.model.instance import InstanceName
-from kagent_apply.model.requests import Page, ShareName
+from kagent_apply.model.requests import Page
 from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.sql import SqlStore
-from tests.apply.store.builders import FIRST_PAGE, LEASE, delete, instance, name, revision, share
+from tests.apply.store.builders import FIRST_PAGE, LEASE, delete, instance, name, revision
 
 STORABLE = {
     "quotes": """'; DROP TABLE instance; --"\\""",
@@ -38,10 +38,6 @@ def test_hostile_text_round_trips(store: SqlStore, text: str) -> None:
     assert store.find_by_request(text, "payments", text or "r") == found
     assert store.instances("payments", text, {text: text, "team": text}, FIRST_PAGE) == [found]
     assert store.instances("payments", text + " ", {}, FIRST_PAGE) == []
-    saved_share = share(found, b"1", creator=text)
-    assert store.add_share(saved_share)
-    assert store.share(b"1") == saved_share
-    assert store.revoke_share(ShareName("payments", saved_share.id), text)
     assert store.release(text) == 1
     assert delete(store, found) is not None
     assert store.instances("payments", text, {}, FIRST_PAGE) == []
@@ -69,8 +65,6 @@ def test_json_labels_accept_unstorable_text(store: SqlStore, text: str) -> None:
 QUERIES: list[Callable[[SqlStore, str], object]] = [
     lambda store, text: store.instance(InstanceName("payments", text)),
     lambda store, text: store.instances("payments", None, {}, Page(50, text)),
-    lambda store, text: store.shares(InstanceName("payments", text), FIRST_PAGE),
-    lambda store, text: store.revoke_share(ShareName("payments", text), text),
     lambda store, text: store.release(text),
 ]
 

@@ -36,7 +36,6 @@ from tests.apply.store.builders import (
     instance,
     name,
     revision,
-    share,
     with_state,
 )
 
@@ -177,18 +176,6 @@ def test_rejects_naive_timestamp(store: SqlStore) -> None:
     with pytest.raises((ValueError, StoreError)):
         store.reserve(instance(at=datetime(2026, 1, 1)), revision(), LEASE)
     assert not store.instances("payments", None, {}, FIRST_PAGE)
-
-
-def test_deletion_removes_shares(store: SqlStore) -> None:
-    found, other = insert_ready(store), insert_ready(store)
-    saved_share = share(other, b"2")
-    assert store.add_share(share(found, b"1"))
-    assert store.add_share(saved_share)
-    delete(store, found)
-    assert not store.shares(name(found), FIRST_PAGE)
-    assert store.share(b"1") is None
-    assert not store.add_share(share(found, b"3"))
-    assert store.shares(name(other), FIRST_PAGE) == [saved_share]
 
 
 def test_ping_succeeds(store: SqlStore) -> None:

@@ -93,6 +93,7 @@ def test_migrations_are_never_edited() -> None:
     assert {file.name: hashlib.sha256(file.read_bytes()).hexdigest()[:16] for file in files} == {
         "v0001_initial.py": "6ae93ddb0f7df7bf",
         "v0002_origin.py": "8e731bfe10f3aeaa",
+        "v0003_no_shares.py": "6676cb10d5fa5192",
     }
 
 
@@ -101,8 +102,8 @@ def test_migrations_are_never_edited() -> None:
     [
         ("ALTER TABLE instance DROP COLUMN blocked", "`instance` lacks `blocked`"),
         ("DROP INDEX ix_task_open", "`task` lacks `ix_task_open`"),
-        ("DROP TABLE share", "`share` is missing"),
-        ("ALTER TABLE share RENAME COLUMN creator TO owner", "unknown column `owner`"),
+        ("DROP TABLE listing", "`listing` is missing"),
+        ("ALTER TABLE instance RENAME COLUMN creator TO owner", "unknown column `owner`"),
     ],
 )
 def test_wrong_schema_is_named(url: str, tmp_path: Path, damage: str, problem: str) -> None:
@@ -129,8 +130,13 @@ def test_conversation_of_the_first_schema_continues_after_an_upgrade(url: str, t
             for table in METADATA.sorted_tables:
                 if table is not ORIGIN and (rows := source.execute(table.select()).mappings().all()):
                     target.execute(table.insert(), [dict(row) for row in rows])
+    with connected(url) as connection:
+        columns = "'guest', namespace, id, creator, 2, created_at, request_key"
+        assert connection.execute(text(f"INSERT INTO share SELECT {columns} FROM instance")).rowcount == 1
     with closing(open_store(url)) as store:
         (instance,) = store.instances(AGENT.namespace, None, {}, Page(limit=10, after=""))
+    with connected(url) as connection:
+        assert "share" not in inspect(connection).get_table_names()
 
     @with_harness
     async def approve(h: Harness) -> None:

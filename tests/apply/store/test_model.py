@@ -14,11 +14,11 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule, run_state_machine_as_test
 
-from kagent_apply.model.instance import Instance, Lease, LifecycleStatus, Operation, Share, State
-from kagent_apply.model.requests import Page, ShareName
+from kagent_apply.model.instance import Instance, Lease, LifecycleStatus, Operation, State
+from kagent_apply.model.requests import Page
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import open_store
-from tests.apply.store.builders import AGENT, FIRST, SECOND, instance, name, revision, share
+from tests.apply.store.builders import AGENT, FIRST, SECOND, instance, name, revision
 from tests.postgresql import PostgreSQL
 from tests.support import repeats
 
@@ -36,7 +36,7 @@ LABELS = st.sampled_from([{}, {"team": "a"}, {"team": "b"}, {"team": "a", "tier"
 
 
 class StoreMachine(RuleBasedStateMachine):
-    """Tracks the expected instances by ID and shares by digest."""
+    """Tracks the expected instances by ID."""
 
     fresh: ClassVar[Callable[[], str]]
     """Returns the URL of an empty database."""
@@ -46,7 +46,6 @@ class StoreMachine(RuleBasedStateMachine):
         self.store = open_store(type(self).fresh())
         self.instances: dict[str, Instance] = {}
         self.earlier: list[Instance] = []
-        self.shares: dict[bytes, Share] = {}
 
     def teardown(self) -> None:
         self.store.close()
@@ -99,12 +98,6 @@ class StoreMachine(RuleBasedStateMachine):
         assert stored == replace(after, version=before.version + 1, lease=lease)
         self.earlier.append(now)
         self.instances[before.id] = stored
-        if status.state is State.DELETED:
-            self.shares = {
-                key: saved_share
-                for key, saved_share in self.shares.items()
-                if saved_share.instance != before.id
-            }
 
     @precondition(lambda self: self.instances)
     @rule(data=st.data(), lease_request=LEASES)
@@ -129,25 +122,6 @@ class StoreMachine(RuleBasedStateMachine):
         for one in held:
             self.instances[one.id] = replace(one, lease=None)
 
-    @precondition(lambda self: self.instances)
-    @rule(data=st.data(), creator=CREATORS, digest=st.binary(min_size=2, max_size=2))
-    def add_share(self, data: st.DataObject, creator: str, digest: bytes) -> None:
-        found = self.some(data)
-        if digest not in self.shares:
-            new = share(found, digest, creator)
-            added = self.store.add_share(new)
-            assert added == (found.status.state is not State.DELETED)
-            self.shares |= {digest: new} if added else {}
-
-    @precondition(lambda self: self.shares)
-    @rule(data=st.data(), creator=CREATORS)
-    def revoke(self, data: st.DataObject, creator: str) -> None:
-        saved_share = data.draw(st.sampled_from(list(self.shares.values())))
-        own = saved_share.creator == creator
-        assert self.store.revoke_share(ShareName("payments", saved_share.id), creator) == own
-        if own:
-            del self.shares[saved_share.digest]
-
     @rule(creator=st.none() | CREATORS, labels=LABELS, limit=st.integers(1, 3), data=st.data())
     def list_page(self, creator: str | None, labels: dict[str, str], limit: int, data: st.DataObject) -> None:
         after = data.draw(st.sampled_from(["", *self.instances]))
@@ -162,11 +136,6 @@ class StoreMachine(RuleBasedStateMachine):
     def compare(self) -> None:
         for one in self.instances.values():
             assert self.store.instance(name(one)) == one
-            own = sorted(
-                (saved_share for saved_share in self.shares.values() if saved_share.instance == one.id),
-                key=lambda s: s.id,
-            )
-            assert self.store.shares(name(one), Page(100, "")) == own
         needed = {one.revision for one in self.live_instances()}
         assert {d for d in (FIRST, SECOND) if self.store.revision(AGENT, d)} == needed
         names = {member.actor_template for digest in needed for member in revision(digest).members}

@@ -27,7 +27,6 @@ from tests.apply.store.builders import (
     instance,
     name,
     revision,
-    share,
     with_state,
 )
 from tests.postgresql import PostgreSQL
@@ -89,11 +88,11 @@ def test_lost_commit_response_is_reported_as_unconfirmed(
         with pytest.raises(StoreError, match="did not confirm"):
             store.reserve(new, revision(), LEASE)
         with pytest.raises(StoreError, match="did not confirm"):
-            store.add_share(share(found, b"1"))
+            store.renew(found, LEASE)
         armed.clear()
         assert store.instance(name(new)) is not None
         assert not store.reserve(new, revision(), LEASE)
-        assert store.share(b"1") is not None
+        assert store.renew(found, LEASE) is None  # The first renewal changed the version.
 
 
 def test_reconnects_after_connections_are_terminated(postgresql_server: PostgreSQL) -> None:

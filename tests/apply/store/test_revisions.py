@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -21,7 +20,6 @@ from tests.apply.store.builders import (
     instance,
     name,
     revision,
-    share,
     with_state,
 )
 
@@ -105,23 +103,3 @@ def test_concurrent_deletion_never_removes_revision_in_use(
     assert not wrong
     assert store.revision(AGENT, FIRST) is None
     assert store.actor_templates() == {}
-
-
-def test_concurrent_deletion_leaves_no_share_behind(
-    store: SqlStore, open_peer: Callable[[], SqlStore]
-) -> None:
-    other = open_peer()
-    for number in range(20):
-        found, start = insert_ready(store), threading.Barrier(2)
-        saved_share = share(found, bytes([number]))
-
-        def add() -> bool:
-            start.wait()  # noqa: B023
-            return other.add_share(saved_share)  # noqa: B023
-
-        with ThreadPoolExecutor(1) as pool:
-            added = pool.submit(add)
-            start.wait()
-            delete(store, found)
-            added.result()
-        assert store.share(saved_share.digest) is None

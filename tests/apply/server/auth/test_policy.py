@@ -1,4 +1,4 @@
-"""Test policy parsing, rule matching and share permissions."""
+"""Test policy parsing and rule matching."""
 
 from __future__ import annotations
 
