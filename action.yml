@@ -76,4 +76,8 @@ runs:
       INPUT_COMMENT: ${{ inputs.comment }}
       INPUT_COMMENT_AUTHOR: ${{ inputs.comment-author }}
       INPUT_TOKEN: ${{ inputs.token }}
+      # The review links to the rules of this version of the action. A local action has no address.
+      KAGENT_RENDER_SOURCE_URL: >-
+        ${{ github.action_repository
+        && format('{0}/{1}/blob/{2}', github.server_url, github.action_repository, github.action_ref) || '' }}
     run: python3 -I "$GITHUB_ACTION_PATH/action/review.py"

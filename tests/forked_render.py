@@ -64,11 +64,13 @@ def _wait_for_call(listener: socket.socket) -> socket.socket:
 
 
 def _main() -> None:
-    from kagent_render.cli.main import main
+    import click
+
+    from kagent_render.cli.main import main, program
 
     import_module("networkx")
     for name in _COMMANDS:
-        import_module(f"kagent_render.cli.{name}")
+        program.get_command(click.Context(program), name)
     gc.freeze()  # A collection would visit, and so copy, all inherited objects.
     with _wait_for_call(socket.socket(fileno=int(sys.argv[1]))) as caller, caller.makefile("rb") as request:
         for number, stream in enumerate(socket.recv_fds(caller, 1, 3)[1]):

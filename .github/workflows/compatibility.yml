@@ -1,10 +1,7 @@
-# These jobs depend on other projects' systems, so a release does not wait for them. None has run on GitHub.
+# These jobs depend on other projects' systems, and none has run on GitHub. They run weekly and on request.
 name: compatibility
 
 on:
-  push:
-    branches: [main]
-  pull_request:
   schedule:
   - cron: "29 3 * * 1"
   workflow_dispatch:

@@ -46,6 +46,7 @@ jobs:
         name: dist
         path: dist
     - name: Attest provenance
+      if: ${{ !github.event.repository.private }} # A private repository needs GitHub Enterprise Cloud for this.
       uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
       with:
         subject-path: dist/*
@@ -128,6 +129,7 @@ jobs:
         printf 'name=%s\ndigest=%s\n' "$name" "$digest" >> "$GITHUB_OUTPUT"
         echo "$name:$GITHUB_REF_NAME@$digest" >> "$GITHUB_STEP_SUMMARY"
     - name: Attest provenance
+      if: ${{ !github.event.repository.private }} # A private repository needs GitHub Enterprise Cloud for this.
       uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
       with:
         subject-name: ${{ steps.image.outputs.name }}

@@ -1,1 +1,1 @@
-"""The drivers that run actors: on Substrate, or as local processes."""
+"""The drivers that run actors on Substrate. The one for local processes is in `kagent_local.backend`."""

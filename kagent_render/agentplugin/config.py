@@ -1,5 +1,6 @@
-"""Parse, merge and check the `spec.config` of plugins, following the kube-agents operator's rules.
+"""Parse and check the `spec.config` of plugins, and define how two configurations merge.
 
+The rules are those of the kube-agents operator. `configmap.py` does the real merge; the checks replay it.
 Diagnostics mention keys but never values, because a value may be a credential.
 """
 
@@ -275,12 +276,12 @@ def check_configs(
     for plugin, config in sorted(configured, key=lambda item: item[0].name):
         overlay = profiles.setdefault(plugin.profile, {})
         replaced = [
-            *merge_tracked(managed, _subtrees(config, MANAGED_SUBTREES), plugin.name),
-            *merge_tracked(overlay, _subtrees(config, OVERLAY_SUBTREES), plugin.name),
+            *merge_tracked(managed, select_subtrees(config, MANAGED_SUBTREES), plugin.name),
+            *merge_tracked(overlay, select_subtrees(config, OVERLAY_SUBTREES), plugin.name),
         ]
         yield from _check_config(plugin, config, base)
         yield from _check_replacements(
-            plugin, replaced, list(_find_nulls(_subtrees(config, OVERLAY_SUBTREES), ()))
+            plugin, replaced, list(_find_nulls(select_subtrees(config, OVERLAY_SUBTREES), ()))
         )
 
 
@@ -289,7 +290,7 @@ def _check_config(plugin: AgentPlugin, config: PluginConfig, base: Mapping[str, 
         yield _report_invalid(plugin, config)
     if config.dropped:
         yield _report_dropped(plugin, config.dropped)
-    overlaid = _subtrees(config, OVERLAY_SUBTREES)
+    overlaid = select_subtrees(config, OVERLAY_SUBTREES)
     if unreadable := list(_find_unreadable(config.values, ())):
         yield _report_unreadable(plugin, unreadable)
     if unmergeable := list(_find_nested_lists(overlaid, ())):
@@ -316,7 +317,8 @@ def _track_operator_values(value: Mapping[str, Any]) -> dict[str, TrackedValue]:
     return {key: track_value(entry, "") for key, entry in value.items()}
 
 
-def _subtrees(config: PluginConfig, names: Sequence[str]) -> dict[str, Any]:
+def select_subtrees(config: PluginConfig, names: Sequence[str]) -> dict[str, Any]:
+    """Return the named top-level keys of a plugin's configuration."""
     return {name: config.values[name] for name in names if name in config.values}
 
 

@@ -1,4 +1,4 @@
-"""Build the data of a PlatformAgent's ConfigMap as the kube-agents operator does.
+"""Merge the plugins' configuration into a PlatformAgent's ConfigMap, as the kube-agents operator does.
 
 A profile is one of several named agent configurations in the same pod. `managed-config.yaml`
 applies to all of them. Each profile can also have an overlay: a YAML file that the pod merges
@@ -12,7 +12,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from kagent_render.agentplugin.config import merge_configs
+from kagent_render.agentplugin.config import MANAGED_SUBTREES, merge_configs, select_subtrees
 from kagent_render.agentplugin.goyaml import marshal_yaml
 from kagent_render.agentplugin.model import (
     CLUSTER_CLASS_KEY,
@@ -51,7 +51,7 @@ _MAX_IN_PROGRESS: Final = 2
 
 
 def changed_entries(agent: PlatformAgent, plugins: Sequence[ConfiguredPlugin]) -> dict[str, str]:
-    """Return the ConfigMap entries that the plugins add or change, sorted by key.
+    """Merge the plugins into the ConfigMap, and return the entries that this adds or changes, by key.
 
     A patch replaces a whole entry, and newer operators keep more in theirs, such as the shell's sandbox.
     """
@@ -73,7 +73,7 @@ def config_hash(data: Mapping[str, str]) -> str:
 
 def managed_config(agent: PlatformAgent, configs: Iterable[PluginConfig]) -> dict[str, Any]:
     """Build `managed-config.yaml` from the operator's settings and each plugin config's `platforms` key."""
-    added = ({"platforms": config.values["platforms"]} for config in configs if "platforms" in config.values)
+    added = (select_subtrees(config, MANAGED_SUBTREES) for config in configs)
     return merge_configs(operator_config(agent), *added)
 
 

@@ -62,7 +62,7 @@ def container_command(bundle: Bundle) -> tuple[str, ...]:
 def compile_boundary(
     bundle: Bundle, record: CapabilityRecord, policy: Policy
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
-    """Build a sandbox's environment and check its capabilities, variables and credentials."""
+    """Have the runtime's adapter compile a bundle, and check its capabilities, variables and credentials."""
     adapter, target = get_adapter(bundle.harness.variant, stock=bundle.stock), get_target(policy.target)
     output = adapter.adapt(bundle, policy)
     harness_env = harness_variables(bundle.harness)

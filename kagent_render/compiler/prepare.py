@@ -4,7 +4,7 @@
 2. Resolve every prompt, plugin, tool, skill and other dependency.
 3. Derive the requirements of each sandbox (boundary).
 4. Compile sub-agents and MCP bindings into a runtime bundle.
-5. Create an ActorTemplate for each bundle.
+5. Build an ActorTemplate for each bundle. kagent-apply later creates it in Substrate (`ensure_template`).
 6. Record one prepared revision.
 
 The functions below follow that order. Steps 3 to 6 run on demand, so that an agent whose inputs are unchanged
@@ -213,18 +213,18 @@ def _compile_boundaries(
     diagnostics = list(substrate.check_names(graph.tree.root.owner, harness)) if substrate else []
     boundaries = []
     for head, *_ in graph.boundaries:
-        # Step 3: derive what this sandbox requires of its runtime, as `bundle.requirements`.
+        # Step 3: bundle this sandbox's agents and tools, and derive what they require of the runtime.
         binding = _find_binding(head, graph.tree)
         bundle = assemble_bundle(pair, head, harness, image, resolved, policy, record.runtime_name, binding)
 
-        # Step 4: check those requirements, and compile the Shared sub-agents and the MCP bindings of the
-        # Dedicated ones into the runtime's configuration.
+        # Step 4: check those requirements, and compile the bundle into the runtime's configuration. Shared
+        # sub-agents become native ones, and Dedicated sub-agents become MCP tools.
         compiled, boundary_diagnostics = compile_boundary(bundle, record, policy)
         diagnostics += boundary_diagnostics
         diagnostics += target.check_environment(compiled.env, compiled.adapter.documents)
         diagnostics += _check_secrets(compiled, context.digested.inventory)
 
-        # Step 5: create an immutable ActorTemplate, unless kagent's controller builds its own.
+        # Step 5: build an immutable ActorTemplate, unless kagent's controller builds its own.
         manifest = None
         if substrate is not None:
             actor = _build_actor_template(compiled, policy)
@@ -239,7 +239,10 @@ def _compile_boundaries(
 
 
 def record_revision(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> SealedLock:
-    """Step 6: record one prepared revision, as a lock that pins every input and every ActorTemplate."""
+    """Step 6: record one prepared revision, as a lock that pins every input and every ActorTemplate.
+
+    `TemplateAgent.files` in `pipeline/agents.py` calls this, unless the agent's files are cached.
+    """
     # These modules are slow to import, and are not needed when every agent is cached.
     from kagent_render.compiler.lock.io import seal_with_document
     from kagent_render.compiler.lock.pin import pin_pair

@@ -1,4 +1,4 @@
-"""The compiled form of a whole project, with all three kinds of agent."""
+"""The compiled form of a whole project, with all three kinds of agent. `compile.py` builds it."""
 
 from __future__ import annotations
 

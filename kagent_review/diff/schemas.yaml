@@ -79,6 +79,15 @@ show:
                 delegated: {type: boolean, description: "The agent has it, in some namespace, only through a sub-agent."}
                 summary: {type: string, description: For people. The wording may change.}
                 via: {<<: *strings, description: "Each path that grants it, with files and lines."}
+          revision: {type: [string, "null"], description: "Only for an agent that kagent-apply serves. Null if it does not compile."}
+          conditions:
+            type: array
+            description: With `revision`. Accepted, ResolvedRefs, Compatible and Prepared, which is false while the lock is stale.
+            items: {type: object, required: [type, status, reason, message]}
+          tree:
+            type: array
+            description: With `revision`. Each sub-agent, after its parent.
+            items: {type: object, required: [path, template, isolation]}
           harness: {type: string}
           target: {type: string}
           variant: {type: string}

@@ -25,7 +25,9 @@ def test_action_fails_on_risk_by_default() -> None:
 
 
 def test_each_input_reaches_the_scripts_under_its_own_name() -> None:
-    provided = {item for step in STEPS for item in step.get("env", {}).items()}
+    provided = {
+        item for step in STEPS for item in step.get("env", {}).items() if item[0].startswith("INPUT_")
+    }
     names = set(METADATA["inputs"]) - {"diff"}
     assert provided == {
         (f"INPUT_{name.upper().replace('-', '_')}", f"${{{{ inputs.{name} }}}}") for name in names

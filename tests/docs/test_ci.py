@@ -26,7 +26,7 @@ _WORKFLOWS = [
     for name in ("docs/reference/ci.md", "docs/guides/reviewing.md")
     for block in code_blocks(read_page(name), "yaml")
 ]
-_PINNED = re.compile(r"[\w-]+/[\w/-]+@[0-9a-f]{40}|OWNER/kagent-gitops@COMMIT")
+_PINNED = re.compile(r"[\w-]+/[\w/-]+@[0-9a-f]{40}|[\w-]+/kagent-gitops@COMMIT")
 
 
 def _text(path: str) -> str:

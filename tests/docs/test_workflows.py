@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -23,7 +24,7 @@ def _copy_workflows(directory: Path, action: str) -> None:
         for number, block in enumerate(code_blocks(page.read_text(), "yaml")):
             if "runs-on:" not in block.text:
                 continue
-            text = block.text.replace("uses: OWNER/kagent-gitops@COMMIT", f"uses: {action}")
+            text = re.sub(r"uses: [\w-]+/kagent-gitops@COMMIT", f"uses: {action}", block.text)
             if "jobs:" not in text:  # one job, which the reader adds to a workflow
                 text = f"on: pull_request\npermissions: {{}}\njobs:\n{text}"
             (workflows / f"guide-{page.stem}-{number}.yml").write_text(text)

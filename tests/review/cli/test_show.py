@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from tests.render.team import PAIR, edit
@@ -99,3 +100,34 @@ def test_long_prompt_is_shortened_and_escaped(tmp_path: Path) -> None:
     short, full = (show(root, "incident-researcher", *flags).out for flags in ([], ["-v"]))
     assert ("6 more lines" in short, "rule 8" in short, "rule 8" in full) == (True, False, True)
     assert "\x1b" not in full
+
+
+@pytest.mark.parametrize("flags", [[], ["-o", "markdown"]], ids=["text", "markdown"])
+def test_rendered_agents_have_revisions_and_no_controller(flags: list[str]) -> None:
+    output = show(EXAMPLE, *flags).out
+    (lock,) = EXAMPLE.glob("rendered/*/*/incident-coordinator/revision.lock.yaml")
+    assert yaml.safe_load(lock.read_text())["spec"]["revision"].removeprefix("sha256:")[:12] in output
+    assert "✓ Prepared" in output
+    assert "(Dedicated)" in output
+    assert "Login" not in output
+    assert "controller" not in output
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "statuses", "reason"),
+    [
+        ("name: aws", "name: aws", [True, True, True, True], "Prepared"),
+        ("You lead.", "You follow.", [True, True, True, False], "LockStale"),
+        ("name: aws", "name: none", [True, False, False, False], "Blocked"),
+    ],
+)
+def test_conditions_are_those_of_check(
+    team: Path, old: str, new: str, statuses: list[bool], reason: str
+) -> None:
+    edit(team / "lead.yaml", old, new)
+    (lead,) = agents(team, "lead")
+    assert [condition["type"] for condition in lead["conditions"]] == [
+        "Accepted", "ResolvedRefs", "Compatible", "Prepared",
+    ]  # fmt: skip
+    assert [condition["status"] for condition in lead["conditions"]] == statuses
+    assert lead["conditions"][-1]["reason"] == reason

@@ -73,7 +73,7 @@ def test_hostile_text_causes_no_requests_or_errors(chromium: Browser) -> None:
 
 def test_diff_collapses_by_keyboard(chromium: Browser, review_page: Path) -> None:
     with open_file(chromium, review_page, 1400) as visit:
-        visit.page.keyboard.press("Tab")
+        visit.page.locator("details", has_text="+Then write to everyone.").locator("summary").focus()
         visit.page.keyboard.press("Enter")
         assert not visit.page.get_by_text("+Then write to everyone.").is_visible()
 

@@ -15,6 +15,7 @@ from kagent_render.manifests.toolpins import Ability
 from kagent_review.access.checks import format_checks
 from kagent_review.access.entrances import NO_DEPLOYER
 from kagent_review.access.report import format_names
+from kagent_review.show.revisions import format_revisions_markdown, is_rendered
 
 _Json = dict[str, Any]
 
@@ -128,8 +129,14 @@ def _format_warning(agents: Sequence[_Json]) -> str:
     )
 
 
-def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[str]]:
+def needs_controller(agents: Sequence[_Json]) -> bool:
+    """Return whether kagent's controller may run any of these agents. That is unknown if there are none."""
+    return not agents or not all(map(is_rendered, agents))
+
+
+def summarize_installations(report: _Json) -> dict[str, list[str]]:
     """Return what to say under labels such as Login and Entrances. The text is untrusted."""
+    installations = report["installations"]
     logins: dict[str, list[str]] = {}
     entrances: dict[tuple[bool, bool, str], list[str]] = {}
     ignored: dict[str, list[str]] = {}
@@ -158,6 +165,9 @@ def summarize_installations(installations: Sequence[_Json]) -> dict[str, list[st
         if not (lacks_deployer and (False, is_guarded, way) in entrances)  # It is a spare copy.
     ]
     rows = {"Login": login, "Shell": [shell], "Entrances": ways or ["none found"]}
+    if not needs_controller(report["agents"]):
+        # kagent-apply authenticates its own callers, and its entrances are not searched for.
+        rows = {"Shell": [shell] if shells else [], "Entrances": ways}
     for path, values in ignored.items():
         rows.setdefault("Ignored", []).append(
             f"kagent's chart ignores {format_names(values)} ({path}); see `helm show values` for its switches"
@@ -195,6 +205,7 @@ def format_markdown(report: _Json, picture: str) -> Iterator[str]:
     """Yield the table, a `picture` in Markdown and the paths. Text from manifests is quoted as code."""
     agents, others = split_deployed(report["agents"])
     rows = _list_rows(agents)
+    yield from format_revisions_markdown(report["agents"])
     yield from ("## What agents can do", "")
     if warning := _format_warning(agents):
         yield from (f"**⚠ {warning}.**", "")
@@ -203,7 +214,7 @@ def format_markdown(report: _Json, picture: str) -> Iterator[str]:
         quoted = [f"**{code_span(cell)}**" if _is_unguarded(cell) else code_span(cell) for cell in cells]
         yield f"| {code_span(name)}{' **⚠**' if _can_leak_secrets(agent) else ''} | {' | '.join(quoted)} |"
     yield from ("", _format_legend(rows).replace("  ", "; "), "")
-    for label, values in summarize_installations(report["installations"]).items():
+    for label, values in summarize_installations(report).items():
         yield from [f"- {label}: {', '.join(map(code_span, values))}"] if values else ()
     if others:
         yield f"- No deployer found: {', '.join(dict.fromkeys(code_span(agent['id']) for agent in others))}"

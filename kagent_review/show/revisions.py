@@ -1,0 +1,128 @@
+"""Describe the agents that are rendered for Substrate: their revision, their tree and their conditions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.markdown import code_span
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.compiler.output.layout import Owner
+from kagent_render.compiler.prepare import PairOutcome
+from kagent_render.pipeline.cache import open_render_cache
+from kagent_render.pipeline.check import plan_and_compare
+from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.plan import render_agents
+from kagent_render.pipeline.preparation import Preparation
+from kagent_render.pipeline.roots import Root, open_output, translate_output_errors
+
+_Json = dict[str, Any]
+
+_SHORT_DIGEST: Final = 12
+
+
+def describe_revisions(root: Root, preparation: Preparation, options: RunOptions) -> dict[Owner, _Json]:
+    """Return the keys `revision`, `conditions` and `tree` of each agent that kagent-apply would serve.
+
+    The conditions are those of `check`, so `Prepared` is false while the committed lock is stale.
+
+    Raises:
+        RenderError: The output directory cannot be read.
+    """
+    config = root.config
+    if config is None or not config.target or config.locks_only or not preparation.pairs:
+        return {}
+    with open_render_cache(enabled=options.uses_render_cache) as cache:
+        results = render_agents(preparation, config, cache)
+    with translate_output_errors(root), open_output(root, config.output) as output:
+        drift = plan_and_compare(root, options, preparation, results, output).drift
+    described: dict[Owner, _Json] = {}
+    for result in results:
+        if not isinstance(result.outcome, PairOutcome):
+            continue
+        tree = result.outcome.graph.tree
+        conditions = result.with_diagnostics(drift.by_owner.get(result.owner, ())).conditions
+        described[result.owner] = {
+            "revision": result.revision,
+            "conditions": [
+                {"type": found.type, "status": found.status, "reason": found.reason, "message": found.message}
+                for found in conditions
+            ],
+            "tree": [
+                {"path": node.path, "template": node.template.name, "isolation": node.isolation.value}
+                for node in (tree.nodes if tree else ())
+                if node.path
+            ],
+        }
+    return described
+
+
+def is_rendered(agent: _Json) -> bool:
+    """Return whether an entry of `show`'s `agents` is served by kagent-apply, not by kagent's controller."""
+    return "conditions" in agent
+
+
+def format_tree(tree: Sequence[_Json], parent: str = "", indent: str = "") -> Iterator[str]:
+    """Yield one line for each sub-agent below `parent`, with branches. The text is untrusted."""
+    children = [node for node in tree if node["path"].rpartition("/")[0] == parent]
+    for child in children:
+        is_last = child is children[-1]
+        name = child["path"].rpartition("/")[2]
+        template = "" if name == child["template"] else f": {child['template']}"
+        yield f"{indent}{'└─' if is_last else '├─'} {name}{template} ({child['isolation']})"
+        yield from format_tree(tree, child["path"], indent + ("   " if is_last else "│  "))
+
+
+def format_conditions(agent: _Json) -> Iterator[str]:
+    """Yield one line for each of an agent's four conditions. The text is untrusted."""
+    for condition in agent["conditions"]:
+        if condition["status"]:
+            yield f"✓ {condition['type']}"
+        else:
+            yield f"✗ {condition['type']} ({condition['reason']}): {condition['message']}"
+
+
+def _summarize(agent: _Json) -> tuple[str, str]:
+    """Return an agent's short revision, and the reason of its first false condition or else `Prepared`."""
+    revision = (agent["revision"] or "none").removeprefix("sha256:")[:_SHORT_DIGEST]
+    for condition in agent["conditions"]:
+        if not condition["status"]:
+            return revision, f"✗ {condition['reason']}"
+    return revision, "✓ Prepared"
+
+
+def _list_rendered(agents: Sequence[_Json]) -> list[_Json]:
+    """Return each rendered agent once, although it may have an entry for each environment."""
+    return list({(agent["project"], agent["id"]): agent for agent in agents if is_rendered(agent)}.values())
+
+
+def _name(agent: _Json, agents: Sequence[_Json]) -> str:
+    is_one_project = agents[0]["project"] == agents[-1]["project"]
+    return str(agent["id"] if is_one_project else f"{agent['id']} in {agent['project']}")
+
+
+def format_revisions(agents: Sequence[_Json], style: Style) -> Iterator[str]:
+    """Yield a table of the rendered agents with their sub-agents, and a blank line, if there are any."""
+    if not (rendered := _list_rendered(agents)):
+        return
+    names = [printable(_name(agent, rendered)) for agent in rendered]
+    width = max(map(len, ["AGENT", *names]))
+    yield style.bold(f"  {'AGENT':<{width}}  {'REVISION':<{_SHORT_DIGEST}}  STATUS")
+    for name, agent in zip(names, rendered, strict=True):
+        revision, status = _summarize(agent)
+        paint = style.good if agent["conditions"][-1]["status"] else style.bad
+        yield f"  {name:<{width}}  {revision:<{_SHORT_DIGEST}}  {paint(status)}"
+        yield from (f"  {printable(line)}" for line in format_tree(agent["tree"]))
+    yield ""
+
+
+def format_revisions_markdown(agents: Sequence[_Json]) -> Iterator[str]:
+    """Yield the same table as a Markdown section. Text from manifests is quoted as code."""
+    if not (rendered := _list_rendered(agents)):
+        return
+    yield from ("## Revisions", "", "| agent | revision | status | sub-agents |", "|---|---|---|---|")
+    for agent in rendered:
+        revision, status = _summarize(agent)
+        tree = ", ".join(f"{code_span(node['path'])} ({node['isolation']})" for node in agent["tree"])
+        yield f"| {code_span(_name(agent, rendered))} | {code_span(revision)} | {status} | {tree} |"
+    yield ""

@@ -1,0 +1,52 @@
+"""The distributions are complete, and a package index would accept them."""
+
+import email
+import re
+import subprocess
+import sys
+import tarfile
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from tests.support import REPOSITORY
+
+pytestmark = pytest.mark.process
+
+
+@pytest.fixture(scope="module")
+def dist(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("dist")
+    command = [sys.executable, "-m", "hatchling", "build", "--directory", str(directory)]
+    subprocess.run(command, cwd=REPOSITORY, check=True, capture_output=True)
+    return directory
+
+
+def test_metadata_suits_the_publishing_action(dist: Path) -> None:
+    with zipfile.ZipFile(next(dist.glob("*.whl"))) as wheel:
+        (name,) = (name for name in wheel.namelist() if name.endswith(".dist-info/METADATA"))
+        texts = [wheel.read(name)]
+    with tarfile.open(next(dist.glob("*.tar.gz"))) as sdist:
+        (name,) = (name for name in sdist.getnames() if name.endswith("/PKG-INFO"))
+        file = sdist.extractfile(name)
+        assert file is not None
+        texts.append(file.read())
+    for text in texts:
+        assert email.message_from_bytes(text)["Metadata-Version"] == "2.4"  # the newest that Twine 6 accepts
+        assert not re.search(rb"\]\((?!https://)", text), "a relative link breaks on a package index"
+
+
+def test_source_distribution_has_the_manifests(dist: Path) -> None:
+    with tarfile.open(next(dist.glob("*.tar.gz"))) as sdist:
+        names = {name.partition("/")[2] for name in sdist.getnames()}
+    expected = {path.relative_to(REPOSITORY).as_posix() for path in REPOSITORY.glob("kustomize/**/*.yaml")}
+    assert expected
+    assert expected <= names
+
+
+def test_wheel_has_every_package_and_no_placeholder_link(dist: Path) -> None:
+    with zipfile.ZipFile(next(dist.glob("*.whl"))) as wheel:
+        packages = {name.partition("/")[0] for name in wheel.namelist() if name.endswith(".py")}
+        assert packages == {path.parent.name for path in REPOSITORY.glob("kagent_*/__init__.py")}
+        assert [name for name in wheel.namelist() if b"OWNER/kagent" in wheel.read(name)] == []
