@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+import yaml
 from click.testing import CliRunner
 
 from kagent_render.cli.main import program
@@ -93,6 +94,11 @@ def copy_example(target: Path, *, rendered: bool = True, example: Path = EXAMPLE
     ignored = None if rendered else shutil.ignore_patterns("rendered")
     shutil.copytree(example, target, ignore=ignored)
     return target
+
+
+def object_name(manifest: bytes) -> str:
+    """Return the name of the first object in a rendered file."""
+    return str(yaml.load(manifest.partition(b"\nspec:")[0], yaml.CSafeLoader)["metadata"]["name"])
 
 
 def tree(directory: Path) -> dict[str, bytes]:

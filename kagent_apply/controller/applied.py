@@ -26,7 +26,7 @@ from kagent_apply.revisions.reader import CommitSnapshot, PairEntry
 from kagent_apply.revisions.skills import RepositorySkills
 from kagent_apply.revisions.status import LOGGER
 from kagent_apply.revisions.tenants import SkillWithheldError
-from kagent_apply.revisions.verified import VerifiedRevision, prepare_revision
+from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sql import SqlStore
 from kagent_render import InvalidRevisionError, RenderError
@@ -244,7 +244,7 @@ def _verify_lock(lock: Lock, manifests: Mapping[str, bytes]) -> VerifiedRevision
     if document_revision(document["spec"]) != lock.revision:
         raise InvalidRevisionError("the lock's `spec` is not as this version of kagent-render writes it")
     loaded = verify_revision(lock, manifests.get, "/".join(pair))
-    return VerifiedRevision(prepare_revision(AgentName(*pair), loaded), dump_yaml(document).encode())
+    return VerifiedRevision.from_loaded(AgentName(*pair), loaded, dump_yaml(document).encode())
 
 
 def _restore_manifest(lock: Lock, boundary: LockedBoundary, value: Object) -> bytes:

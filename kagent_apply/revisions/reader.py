@@ -20,16 +20,13 @@ from kagent_apply.revisions.status import LOGGER
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_render import InvalidRevisionError, RenderError
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.compiler.targets.base import manifest_path
-from kagent_render.manifests.paths import LOCK
+from kagent_render.manifests.paths import ACTOR_TEMPLATES, LOCK
 from kagent_render.sources.git.errors import ObjectError, RefError
 from kagent_render.sources.git.local import LocalRepository
 from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH, Commit, Repository
 
 MAX_SNAPSHOT_BYTES: Final = 512 << 20
 """Maximum total size of a commit's locks and manifests, which are all held in memory."""
-
-_MANIFESTS: Final = "actortemplates"
 
 
 @dataclass(frozen=True, slots=True)
@@ -245,10 +242,7 @@ class CommitReader:
         known = self._previous[agent].candidate if agent in self._previous else None
         if known is None or known.lock != lock:
             return None
-        members = known.revision.members
-        same = all(
-            self._file(tree, manifest_path(member.actor_template)) == member.manifest for member in members
-        )
+        same = all(self._file(tree, path) == content for path, content in known.manifests.items())
         return known if same else None
 
     def _file(self, tree: str, path: str) -> bytes | None:
@@ -266,7 +260,7 @@ class CommitReader:
     def _files(self, tree: str) -> Iterator[str]:
         try:
             entries = [self._trees.entry(tree, LOCK)]
-            if manifests := self._trees.directory(tree, _MANIFESTS):
+            if manifests := self._trees.directory(tree, ACTOR_TEMPLATES):
                 entries += self._trees.entries(manifests).values()
         except ObjectError:
             return

@@ -20,7 +20,6 @@ from kagent_apply.model.instance import AgentName, Credential, PreparedMember, P
 from kagent_render import InvalidRevisionError, Revision, load_revision
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.compiler.lock.model import LockedSkill
-from kagent_render.compiler.targets.base import manifest_path
 from kagent_render.manifests.paths import LOCK, has_valid_path
 
 _CACHE_VERSION: Final = 1
@@ -31,10 +30,21 @@ _MAX_CACHE_FILE_BYTES: Final = 256 << 20
 
 @dataclass(frozen=True, slots=True)
 class VerifiedRevision:
-    """A verified revision and its lock file's content, which is kept so that it can be verified again."""
+    """A verified revision and its files, which are kept so that it can be verified again.
+
+    `manifests` has the content of each ActorTemplate's file, by its path relative to the lock.
+    """
 
     revision: PreparedRevision
     lock: bytes
+    manifests: Mapping[str, bytes]
+
+    @classmethod
+    def from_loaded(cls, agent: AgentName, loaded: Revision, lock: bytes) -> VerifiedRevision:
+        """Wrap the result of `load_revision`. `lock` is the content of the lock file."""
+        revision, boundaries = prepare_revision(agent, loaded), loaded.lock.boundaries
+        manifests = {boundary.manifest: loaded.manifests[boundary.actor_template] for boundary in boundaries}
+        return cls(revision, lock, manifests)
 
     @property
     def size(self) -> int:
@@ -54,7 +64,7 @@ def verify_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes |
         name = path.removeprefix(f"{pair}/")
         return lock if name == LOCK else manifest(name)
 
-    return VerifiedRevision(prepare_revision(agent, load_revision(read, pair)), lock)
+    return VerifiedRevision.from_loaded(agent, load_revision(read, pair), lock)
 
 
 def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
@@ -151,10 +161,7 @@ def _encode_entry(agent: AgentName, served: ServedRevision) -> bytes:
         "skills": {
             digest: base64.b64encode(data).decode() for digest, data in committed.revision.skills.items()
         },
-        "manifests": {
-            manifest_path(member.actor_template): member.manifest.decode()
-            for member in committed.revision.members
-        },
+        "manifests": {path: content.decode() for path, content in committed.manifests.items()},
     }
     return json.dumps(document, ensure_ascii=False).encode()
 

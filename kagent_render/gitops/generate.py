@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from pathlib import PurePosixPath
 from typing import Final
 
 from kagent_render.common.console import ExitCode
@@ -18,14 +18,14 @@ from kagent_render.common.diagnostics.model import Diagnostic, PairRef, SourcePo
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.yaml_reader import read_yaml
-from kagent_render.compiler.targets import ateapi_v1
-from kagent_render.manifests.paths import KUSTOMIZATION, LOCK, object_name
+from kagent_render.manifests.paths import KUSTOMIZATION
 from kagent_render.pipeline.check import check_root
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.results import Compilation, ProjectReport, exit_code_for
 from kagent_render.pipeline.roots import Root, open_roots, translate_output_errors
 
 _SEPARATOR: Final = b"---\n"
+_DOCUMENT_START: Final = re.compile(rb"^---\n", re.MULTILINE)
 _EMPTY_HINT: Final = "add an agent and the Harness that it runs on, or pass `--allow-empty`"
 _AGENTS_HINT: Final = "deploy AgentPlugins through the rendered kustomize Component, or pass `--allow-empty`"
 
@@ -104,16 +104,17 @@ def generate_objects(options: RunOptions) -> GenerateResult:
 
 
 def _committed_objects(compilation: Compilation) -> Iterator[CommittedObject]:
-    template_kind = ateapi_v1.KIND if compilation.config.target == ateapi_v1.TARGET else "ActorTemplate"
     for agent in () if compilation.config.locks_only else compilation.agents:
         pair = agent.owner
         if not isinstance(pair, PairRef) or agent.revision is None:
             continue
         for file in agent.files.keys() - {KUSTOMIZATION}:
-            name = object_name(pair) if file == LOCK else PurePosixPath(file).stem
-            kind = "PreparedRevision" if file == LOCK else template_kind
             path = f"{compilation.config.output}/{pair}/{file}"
-            yield CommittedObject(compilation.root, path, pair.namespace, name, kind, agent.files[file])
+            for text in _DOCUMENT_START.split(agent.files[file]):
+                # Parsing only the start of each object keeps large output fast.
+                header = read_yaml(text.partition(b"\nspec:")[0])[0].value
+                name, kind = header["metadata"]["name"], header["kind"]
+                yield CommittedObject(compilation.root, path, pair.namespace, name, kind, text)
 
 
 def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]:

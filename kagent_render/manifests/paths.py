@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 from typing import Final
 
 from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.fs import CONFIG_FILE
 
 KUSTOMIZATION: Final = "kustomization.yaml"
 LOCK: Final = "revision.lock.yaml"
+ACTOR_TEMPLATES: Final = "actortemplates"
 AGENT_PLUGINS: Final = "_agentplugins"
 """The output subdirectory for a namespace's PlatformAgents. Its `_` avoids a clash with Harness names."""
 
 NAMESPACE_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?")
 NAME_PATTERN: Final = re.compile(r"[a-z0-9](?:[-a-z0-9.]{0,251}[a-z0-9])?")
+_PLAIN_PATH: Final = re.compile(r"[a-z0-9][a-z0-9_/-]{0,99}")
 
 BRANCH_CONFIG: Final = ".kagent/rendered-from/config.yaml"
 """The path of the copy of `kagent-render.yaml` on a Git branch that holds only rendered output.
@@ -37,6 +41,26 @@ def has_valid_path(pair: PairRef) -> bool:
         and NAME_PATTERN.fullmatch(pair.template) is not None
         and pair.harness != KUSTOMIZATION
     )
+
+
+def manifest_path(boundary: str) -> str:
+    """Return the file of a sandbox's ActorTemplate, relative to the lock. It is the same in every revision.
+
+    `boundary` is the path of a Dedicated sub-agent, such as `reviewer/critic`, or empty for the top agent.
+    """
+    # A sub-agent's name starts with a letter, so none can take the top agent's file.
+    return f"{ACTOR_TEMPLATES}/{_file_name(boundary) if boundary else '_top.yaml'}"
+
+
+def _file_name(path: str) -> str:
+    """Turn names that are joined by `/` into a file name that is unique on every file system."""
+    name = f"{path.replace('/', '.')}.yaml"
+    # Other programs, and this one, would take a file with one of these names for something else.
+    if _PLAIN_PATH.fullmatch(path) and name not in (KUSTOMIZATION, LOCK, CONFIG_FILE):
+        return name
+    # The name may be too long, or differ from another only in case.
+    readable = re.sub("[^a-z0-9_-]+", ".", path.lower())[:60].strip(".")
+    return f"{readable}+{hashlib.sha256(path.encode()).hexdigest()[:12]}.yaml"
 
 
 MANIFEST_SUFFIXES: Final = (".yaml", ".yml", ".json")

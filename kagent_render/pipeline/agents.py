@@ -70,9 +70,9 @@ class TemplateAgent:
             lock, document = self._record()
             if errors := _check_keys(lock, document, pair, context.preparation):
                 return errors
-            manifests = {manifest.name: manifest.built.content for manifest in compiled.manifests}
+            manifests = {path: manifest.built.content for path, manifest in compiled.manifests.items()}
             revision = lock.revision
-            files = pair_files(pair, dump_yaml(document).encode(), manifests)
+            files = pair_files(dump_yaml(document).encode(), manifests)
             context.cache.put(key, encode_pair(revision, files))
         if not context.config.locks_only:
             problems = check_objects(pair, compiled.nodes[0].template.document, files, context.names)

@@ -17,7 +17,7 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import OutputReader
 from kagent_render.common.values import group_by
 from kagent_render.compiler.lock.inputs import CompiledPair
-from kagent_render.compiler.output.layout import Owner, classify_path, lock_path, manifest_path
+from kagent_render.compiler.output.layout import Owner, classify_path, lock_path
 from kagent_render.compiler.output.plan import OutputPlan
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.config import RenderConfig
@@ -194,8 +194,8 @@ class Drift:
     def _find_protection_changes(self, compiled: CompiledPair) -> Iterator[str]:
         """Yield the paths of ActorTemplates that differ only because `retention.protect` was changed."""
         target = get_substrate_target(compiled.target)
-        for manifest in compiled.manifests:
-            path = manifest_path(compiled.pair, manifest.name)
+        for name, manifest in compiled.manifests.items():
+            path = f"{compiled.pair}/{name}"
             if path in self.comparison.changed and (value := target.toggle_protection(manifest.built.value)):
                 content = dataclasses.replace(manifest.built, value=value).content
                 if self._output.read(path, len(content) + 1) == content:

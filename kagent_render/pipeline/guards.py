@@ -19,7 +19,6 @@ from kagent_render.compiler.output.layout import (
     Owner,
     classify_path,
     lock_path,
-    manifest_path,
     parent_directories,
 )
 from kagent_render.compiler.output.plan import OutputPlan
@@ -192,8 +191,7 @@ def index_objects(config: RenderConfig, preparation: Preparation) -> dict[str, l
         metadata = {"namespace": pair.namespace, "name": object_name(pair)}
         lock = {"apiVersion": CONFIG_API_VERSION, "kind": "PreparedRevision", "metadata": metadata}
         values = {
-            manifest_path(pair, manifest.name): manifest.built.value
-            for manifest in outcome.compiled.manifests
+            f"{pair}/{path}": manifest.built.value for path, manifest in outcome.compiled.manifests.items()
         }
         for path, value in {**values, lock_path(pair): lock}.items():
             for listed in ("", *parent_directories(path), path):

@@ -1,8 +1,9 @@
 """Compare the output directory with the files that it should contain, and update it to match.
 
 Files are replaced atomically and in dependency order: manifests, then locks, then kustomizations (the most
-deeply nested first). Deletions come last. If the process is killed, no lock refers to a missing manifest, and
-the next run finishes the work.
+deeply nested first). Deletions come last. If the process is killed, no lock refers to a missing file. A
+manifest may then be newer than its lock, which `check` and kagent-apply reject, and the next run finishes the
+work.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final, Protocol, runtime_checkable
 
-from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
+from kagent_render.common.diagnostics.model import Diagnostic, PairRef, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs import (
     OutputBlockedError,
@@ -27,6 +28,7 @@ from kagent_render.compiler.output.layout import (
     FileRole,
     Owner,
     classify_path,
+    is_rendered_object,
     owner_directory,
     parent_directories,
     temporary_path,
@@ -38,6 +40,9 @@ from kagent_render.manifests.paths import KUSTOMIZATION
 BLOCKING: Final = "blocks a path that kagent-render needs to write"
 
 MAX_LOCK_BYTES: Final = 64 * 1024 * 1024
+
+_HEADER_BYTES: Final = 1_024
+"""How much of a manifest to read for its name."""
 
 _WRITE_ORDER: Final = (FileRole.MANIFEST, FileRole.LOCK, FileRole.KUSTOMIZATION, FileRole.ATTRIBUTES)
 
@@ -174,13 +179,14 @@ def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]
     `orphaned` files were generated but are no longer needed, `leftovers` are temporary files from an
     interrupted run, and `unmanaged` files were not written by kagent-render.
     """
-    managed = _managed_owners(plan, paths) if paths else set()
     unplanned = _Unplanned([], [], [])
+    foreign = {path for path in paths if _is_foreign_manifest(plan, output, path)}
+    managed = _managed_owners(plan, set(paths) - foreign) if paths else set()
     for path in paths:
         info = classify_path(path)
         if temporary_target(path) is not None:
             unplanned.leftovers.append(path)
-        elif info is None:
+        elif info is None or path in foreign:
             unplanned.unmanaged.append(path)
         elif info.owner is None:
             shared = _has_content(output, path, HEADER.encode(), prefix_only=True)
@@ -188,6 +194,15 @@ def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]
         elif info.owner not in plan.kept:
             (unplanned.orphaned if info.owner in managed else unplanned.unmanaged).append(path)
     return unplanned
+
+
+def _is_foreign_manifest(plan: OutputPlan, output: OutputReader, path: str) -> bool:
+    info = classify_path(path)
+    if info is None or info.role is not FileRole.MANIFEST or not isinstance(info.owner, PairRef):
+        return False
+    if info.owner in plan.kept:  # An agent that failed keeps all of its files.
+        return False
+    return not is_rendered_object(info.owner, path, output.read(path, _HEADER_BYTES))
 
 
 def _managed_owners(plan: OutputPlan, paths: Iterable[str]) -> set[Owner]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -14,7 +13,7 @@ import yaml
 from tests.properties import manifests as make
 from tests.properties.repositories import check, pair_of, render, to_yaml
 from tests.render.sources.git_repositories import ENVIRONMENT, git, stage_files
-from tests.running import copy_example, tree
+from tests.running import copy_example, object_name, tree
 from tests.support import find_program
 
 if TYPE_CHECKING:
@@ -121,7 +120,7 @@ def kustomize(directory: Path) -> list[str]:
 
 def template_names(output: Mapping[str, bytes]) -> list[str]:
     """Return the names of the rendered ActorTemplates."""
-    return sorted(Path(path).stem for path in output if "/actortemplates/" in path)
+    return sorted(object_name(output[path]) for path in output if "/actortemplates/" in path)
 
 
 def test_kustomize_yields_the_actor_templates_of_existing_pairs(repository: Path) -> None:
@@ -152,11 +151,7 @@ def test_the_proposals_example_gives_three_roots_and_four_actor_templates(reposi
         "incident-researcher-python-runtime",
         "incident-reviewer-python-runtime",
     ]
-    (root,) = [
-        content
-        for path, content in output.items()
-        if re.fullmatch(r".*/incident-coordinator-python-runtime-[0-9a-f]{12}\.yaml", path)
-    ]
+    root = output["agent-team/python-runtime/incident-coordinator/actortemplates/_top.yaml"]
     configuration = json.loads(environment(root)["KAGENT_CONFIG_JSON"])
     assert [child["name"] for child in configuration["sub_agents"]] == ["researcher"]
     (reviewer,) = configuration["http_tools"]

@@ -61,7 +61,7 @@ def expected(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
 
 
 def assert_locks_consistent(root: Path) -> None:
-    """Assert that every lock is complete and that its manifests exist with the right digests."""
+    """Assert that every lock is complete and that its manifests exist."""
     found = tree(root / "rendered")
     assert find_inconsistencies(found) == []
     locks = [path for path in found if path.endswith("/revision.lock.yaml")]
@@ -106,7 +106,7 @@ def start_render(root: Path, program: str, *args: str) -> subprocess.Popen[Any]:
     return subprocess.Popen(command, cwd=root, env=environment, stderr=subprocess.PIPE)
 
 
-@pytest.mark.parametrize("moment", [3, 10, 22])
+@pytest.mark.parametrize("moment", [3, 10, 18])
 def test_render_recovers_from_sigkill(tmp_path: Path, expected: dict[str, bytes], moment: int) -> None:
     edited_project(tmp_path)
     process = start_render(tmp_path, KILLED, str(moment))

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from kagent_render.common.formats.yaml_reader import read_yaml
+from tests.running import object_name
 
 ZEROS = "0" * 64
 ONES = "1" * 64
@@ -192,7 +193,7 @@ def lock_spec(directory: Path, path: str = LOCK) -> Any:
 
 def actor_templates(directory: Path, pair: str = PAIR_DIRECTORY) -> set[str]:
     """Return the names of the ActorTemplates in a pair's directory."""
-    return {path.stem for path in (directory / pair / "actortemplates").glob("*.yaml")}
+    return {object_name(path.read_bytes()) for path in (directory / pair / "actortemplates").glob("*.yaml")}
 
 
 def add_warning(directory: Path) -> None:

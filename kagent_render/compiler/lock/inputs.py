@@ -22,6 +22,7 @@ from kagent_render.compiler.tree.tree import AgentNode
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import Harness, ManifestObject
 from kagent_render.manifests.index import ObjectIndex
+from kagent_render.manifests.paths import manifest_path
 
 Boundaries = tuple[tuple[CompiledBoundary, Manifest | None], ...]
 
@@ -98,9 +99,13 @@ class CompiledPair:
         return self._result[1]
 
     @property
-    def manifests(self) -> list[Manifest]:
-        """The agent's ActorTemplates, one per sandbox."""
-        return [manifest for _, manifest in self.boundaries if manifest is not None]
+    def manifests(self) -> dict[str, Manifest]:
+        """The ActorTemplate of each sandbox, by its file in the agent's directory."""
+        return {
+            manifest_path(boundary.bundle.path): manifest
+            for boundary, manifest in self.boundaries
+            if manifest is not None
+        }
 
 
 class SpecDigests:

@@ -49,10 +49,16 @@ from kagent_render.compiler.lock.model import (
     SortedMap,
     sorted_by,
 )
-from kagent_render.compiler.targets.base import delivery_annotations, manifest_path
+from kagent_render.compiler.targets.base import delivery_annotations
 from kagent_render.manifests.config import CONTROLLER_TARGET, LOCK_ONLY_TARGETS
 from kagent_render.manifests.objects import get_field
-from kagent_render.manifests.paths import CONFIG_API_VERSION, NAME_PATTERN, object_name
+from kagent_render.manifests.paths import (
+    ACTOR_TEMPLATES,
+    CONFIG_API_VERSION,
+    NAME_PATTERN,
+    manifest_path,
+    object_name,
+)
 
 KIND: Final = "PreparedRevision"
 _REVISION_FIELDS: Final = (
@@ -376,9 +382,6 @@ def to_document(lock: Lock) -> dict[str, Any]:
     """Convert an agent's lock to plain data with sorted lists."""
     spec = _PairSpec.encode(lock)
     spec["artifacts"].sort(key=lambda artifact: canonical_json(artifact["source"]))
-    for boundary in spec["boundaries"]:
-        if "actorTemplate" in boundary:
-            boundary["manifest"] = manifest_path(boundary["actorTemplate"])
     if lock.schema.version == 1:  # Its revision covers this default, and a cluster may still serve it.
         for entry in (*spec["inputs"], *spec.get("pins", ())):
             entry.setdefault("usedBy", [""])
@@ -430,21 +433,24 @@ def _decode_pair(header: LockHeader, raw_spec: Mapping[str, Any]) -> Lock:
         raise LockSchemaError(("spec", "templates"), "has no entry for the agent's own AgentTemplate")
     if spec.agent is not None:
         root = spec.agent.name
-    _check_manifest_names(spec, raw_spec)
+    _check_file_names(spec, header.lock_schema)
     if header.metadata.name != f"{root}-{spec.harness.name}":
         raise LockSchemaError(("metadata", "name"), "must be the agent's name, `-` and the Harness's name")
     pair = PairRef(header.metadata.namespace, spec.harness.name, root)
     return Lock(pair=pair, schema=header.lock_schema, revision=header.spec.revision, **dict(spec))
 
 
-def _check_manifest_names(spec: _PairSpec, raw_spec: Mapping[str, Any]) -> None:
+def _check_file_names(spec: _PairSpec, schema: LockSchema) -> None:
     for index, boundary in enumerate(spec.boundaries):
         path = ("spec", "boundaries", index)
         if spec.target == CONTROLLER_TARGET and not boundary.actor_template:
             continue
         check_object_name(boundary.actor_template, (*path, "actorTemplate"))
-        if raw_spec["boundaries"][index].get("manifest") != boundary.manifest:
-            raise LockSchemaError((*path, "manifest"), f"must be `{boundary.manifest}`")
+        expected = manifest_path(boundary.path)
+        if schema.version < 3:
+            expected = f"{ACTOR_TEMPLATES}/{boundary.actor_template}.yaml"
+        if boundary.manifest != expected:
+            raise LockSchemaError((*path, "manifest"), f"must be `{expected}`")
 
 
 _PAIR_CODEC: Final = LockCodec(

@@ -17,13 +17,13 @@ from pydantic import PlainSerializer, SerializerFunctionWrapHandler, StrictBool,
 
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.values import value_class
-from kagent_render.compiler.targets.base import manifest_path
 
-SCHEMA_VERSION: Final = 2
+SCHEMA_VERSION: Final = 3
 """Increased for incompatible format changes. Readers reject newer versions.
 
-Version 1 had no `agents`, and listed the `settings` among the `inputs`. It is still read, because such a lock
-may pin digests, be served or be the base of a review.
+Earlier versions are still read, because such a lock may pin digests, be served or be the base of a review.
+Version 2 named each manifest's file after its ActorTemplate. Version 1 also had no `agents`, and listed the
+`settings` among the `inputs`.
 """
 
 SCHEMA_REVISION: Final = 1
@@ -288,9 +288,10 @@ class LockedAdapter:
 
 @value_class
 class LockedBoundary:
-    """A lock's entry for one sandbox, with the name and spec digest of its ActorTemplate.
+    """A lock's entry for one sandbox, with the name, spec digest and file of its ActorTemplate.
 
-    For the target `kagent/v1`, both values are empty, and `builtin_tools` lists the runtime's own tools.
+    `manifest` is relative to the lock's directory. For the target `kagent/v1`, these three values are empty,
+    and `builtin_tools` lists the runtime's own tools.
     """
 
     path: str
@@ -299,11 +300,7 @@ class LockedBoundary:
     actor_template: str = ""
     spec_digest: str = ""
     builtin_tools: tuple[str, ...] = ()
-
-    @property
-    def manifest(self) -> str:
-        """The manifest's path, relative to the lock's directory."""
-        return manifest_path(self.actor_template)
+    manifest: str = ""
 
 
 @value_class

@@ -41,6 +41,7 @@ from kagent_render.manifests.config import SNAPSHOT_LOCATION_GATE
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import Agent, OciSource, S3Source, SecretKeyRef
 from kagent_render.manifests.packages.oci_reference import registry_host
+from kagent_render.manifests.paths import manifest_path
 from kagent_render.manifests.toolpins import ToolPin, digest_definitions
 
 _MAX_NAMED_TOOLS = 50
@@ -269,6 +270,5 @@ def _pin_boundary(boundary: CompiledBoundary, manifest: Manifest | None) -> Lock
         return LockedBoundary(
             boundary.bundle.path, adapter, requirements, builtin_tools=boundary.adapter.builtin_tools
         )
-    return LockedBoundary(
-        boundary.bundle.path, adapter, requirements, manifest.name, manifest.built.spec_digest
-    )
+    path, digest = boundary.bundle.path, manifest.built.spec_digest
+    return LockedBoundary(path, adapter, requirements, manifest.name, digest, manifest=manifest_path(path))

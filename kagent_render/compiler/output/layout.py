@@ -12,8 +12,8 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.common.values import value_class
-from kagent_render.compiler.targets import base as target
 from kagent_render.manifests.paths import (
+    ACTOR_TEMPLATES,
     AGENT_PLUGINS,
     KUSTOMIZATION,
     LOCK,
@@ -31,6 +31,8 @@ MAX_OUTPUT_DEPTH: Final = 5
 """The number of segments in the deepest output path, which is an ActorTemplate manifest."""
 _HASH: Final = re.compile(r"-[0-9a-f]{12}")
 _TEMPORARY: Final = re.compile(r"((?:.*/)?)\.([^/]+)\.kagent-render~")
+_OBJECT_FILE: Final = re.compile(rf"{ACTOR_TEMPLATES}/[a-z0-9_+][a-z0-9_+.-]*\.yaml")
+_OBJECT_NAME: Final = re.compile(r"^  name: (\S+)$", re.MULTILINE)
 _MAX_PREFIX_LENGTH: Final = 50
 
 
@@ -86,13 +88,6 @@ def lock_path(owner: Owner) -> str:
     return f"{owner_directory(owner)}/{LOCK}"
 
 
-def manifest_path(pair: PairRef, actor_template: str) -> str:
-    """Return the path of an ActorTemplate manifest, or raise ValueError if the name is invalid."""
-    if not NAME_PATTERN.fullmatch(actor_template):
-        raise ValueError(f"`{actor_template}` is not a valid object name")
-    return f"{pair_directory(pair)}/{target.manifest_path(actor_template)}"
-
-
 def parent_directories(path: str) -> list[str]:
     """List a path's ancestors, outermost first."""
     parts = path.split("/")
@@ -134,7 +129,7 @@ def classify_path(path: str) -> PathInfo | None:
     if parts[1] == AGENT_PLUGINS:
         return _classify_agent_file(PlatformAgentRef(parts[0], parts[2]), "/".join(parts[3:]))
     pair = PairRef(*parts[:3])
-    role = _role_in_pair(pair, "/".join(parts[3:])) if has_valid_path(pair) else None
+    role = _role_in_pair("/".join(parts[3:])) if has_valid_path(pair) else None
     return PathInfo(role, pair) if role else None
 
 
@@ -150,11 +145,21 @@ def _classify_agent_file(agent: PlatformAgentRef, name: str) -> PathInfo | None:
     return PathInfo(_AGENT_ROLES[name], agent) if valid and name in _AGENT_ROLES else None
 
 
-def _role_in_pair(pair: PairRef, path: str) -> FileRole | None:
+def _role_in_pair(path: str) -> FileRole | None:
     if path in (LOCK, KUSTOMIZATION):
         return FileRole.LOCK if path == LOCK else FileRole.KUSTOMIZATION
-    name = path.rpartition("/")[2].removesuffix(".yaml")
-    return FileRole.MANIFEST if path == target.manifest_path(name) and is_named_for(pair, name) else None
+    return FileRole.MANIFEST if _OBJECT_FILE.fullmatch(path) else None
+
+
+def is_rendered_object(pair: PairRef, path: str, start: bytes) -> bool:
+    """Return whether kagent-render wrote a manifest in an agent's directory, given the start of the file.
+
+    A user's own file can have the same kind of name, and must never be deleted. The object's name tells them
+    apart. Locks of version 2 also used that name for the file.
+    """
+    file_name = path.rpartition("/")[2].removesuffix(".yaml")
+    names = [file_name, *_OBJECT_NAME.findall(start.decode(errors="replace"))]
+    return any(is_named_for(pair, name) for name in names)
 
 
 def is_named_for(pair: PairRef, name: str) -> bool:

@@ -12,7 +12,6 @@ from kagent_render.common.values import value_class
 from kagent_render.compiler.output.layout import (
     ATTRIBUTES,
     Owner,
-    manifest_path,
     owner_directory,
     pair_directory,
 )
@@ -53,16 +52,12 @@ class OutputPlan:
     kept: frozenset[Owner] = frozenset()
 
 
-def pair_files(pair: PairRef, lock: bytes, manifests: Files) -> dict[str, bytes]:
+def pair_files(lock: bytes, manifests: Files) -> dict[str, bytes]:
     """Return the files in an agent's output directory: only the lock, if `manifests` is empty.
 
-    `manifests` is keyed by ActorTemplate name. A generated kustomization lists the manifests and the lock.
-
-    Raises:
-        ValueError: One of the names is not safe to use in a file path.
+    `manifests` is keyed by path in that directory. A generated kustomization lists them and the lock.
     """
-    paths = {manifest_path(pair, name).removeprefix(f"{pair}/"): text for name, text in manifests.items()}
-    files = {LOCK: lock, **paths}
+    files = {LOCK: lock, **manifests}
     if not manifests:
         return files
     return {**files, KUSTOMIZATION: kustomization_text(files).encode()}

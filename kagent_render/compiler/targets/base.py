@@ -124,11 +124,6 @@ class SubstrateTarget(Target, Protocol):
         ...
 
 
-def manifest_path(actor_template: str) -> str:
-    """Return the path of an ActorTemplate manifest, relative to the agent's directory."""
-    return f"actortemplates/{actor_template}.yaml"
-
-
 @value_class
 class ActorTemplate:
     """The content of a sandbox's ActorTemplate that is the same for every target."""

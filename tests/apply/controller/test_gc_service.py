@@ -16,13 +16,14 @@ from tests.apply.e2e import agents, composition
 from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file
 from tests.apply.revisions.harness import NAMESPACE, edition, read, revision
+from tests.running import object_name
 
 pytestmark = pytest.mark.process
 
 
 def template_names(number: int, agent: str = "") -> set[str]:
     paths = (path for path in edition(number) if f"{agent}/actortemplates/" in path)
-    return {Path(path).stem for path in paths}
+    return {object_name(edition(number)[path]) for path in paths}
 
 
 def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -> None:

@@ -135,7 +135,7 @@ def test_commit_fails_until_output_is_staged(hooks: Hooks, render_repo: Path) ->
     stage_edit(render_repo)
     passed, output = hooks.commit(render_repo)
     assert not passed
-    assert "4 files changed: git add them" in output
+    assert "2 files changed: git add them" in output
     assert f"  modified    {LOCK}" in output
     git(render_repo, "add", "rendered")
     assert hooks.commit(render_repo)[0]

@@ -154,7 +154,7 @@ def test_moved_root_with_same_output_directory_loses_no_files(tmp_path: Path) ->
     edit_and_commit(tmp_path, "You lead.", "You lead them.", "a/lead.yaml")
     commit_ok(tmp_path)
     paths = list_files(tmp_path)
-    assert {path for path in paths if path.startswith("a/rendered/")} - before
+    assert {path for path in paths if path.startswith("a/rendered/")} == before
     assert not [path for path in paths if not path.startswith("a/")]
 
 
@@ -316,5 +316,5 @@ def test_text_output_reports_new_tip(repository: Path) -> None:
     source = edit_and_commit(repository, "You lead.", "You lead them.")
     reported = run("commit", "--branch", BRANCH, cwd=repository).err
     tip = git(repository, "rev-parse", BRANCH)
-    assert f"`{BRANCH}` is at {tip[:12]}: rendered {source[:12]}, changed 4 files" in reported
+    assert f"`{BRANCH}` is at {tip[:12]}: rendered {source[:12]}, changed 2 files" in reported
     assert f"`{BRANCH}` is up to date at {tip[:12]}" in run("commit", "--branch", BRANCH, cwd=repository).err

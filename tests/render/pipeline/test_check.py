@@ -12,7 +12,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.compiler.adapters import python as python
 from kagent_render.compiler.capabilities.loader import load_catalog
-from tests.render.team import LOCK, ONES, PAIR_DIRECTORY, ZEROS, actor_templates, edit, lock_spec
+from tests.render.team import LOCK, ONES, PAIR_DIRECTORY, ZEROS, edit, lock_spec
 from tests.running import Run, run, tree
 
 CRITIC, HELPER, LEAD = "critic", "helper", "lead"
@@ -267,16 +267,8 @@ def test_reports_changed_default_worker_pool(incident: Path) -> None:
     ]
 
 
-def find_manifest(directory: Path, name: str = "lead-runtime-critic") -> str:
-    return next(
-        f"{PAIR_DIRECTORY}/actortemplates/{item}.yaml"
-        for item in actor_templates(directory)
-        if item.rpartition("-")[0] == name
-    )
-
-
 def test_edited_manifest_points_at_first_changed_line(team: Path) -> None:
-    path = find_manifest(team)
+    path = f"{PAIR_DIRECTORY}/actortemplates/critic.yaml"
     lines = (team / path).read_text().splitlines(keepends=True)
     number = next(n for n, line in enumerate(lines, 1) if "image:" in line)
     lines[number - 1] = lines[number - 1].replace(ZEROS, ONES)
@@ -300,7 +292,7 @@ def test_edited_manifest_points_at_first_changed_line(team: Path) -> None:
     ],
 )
 def test_drift_line_for_appended_truncated_and_crlf_files(team: Path, damage: Any, line: int) -> None:
-    path = find_manifest(team)
+    path = f"{PAIR_DIRECTORY}/actortemplates/critic.yaml"
     text = (team / path).read_text()
     (team / path).write_bytes(damage(text).encode())
     number = line if line > 0 else text.count("\n") + 2 + line
@@ -325,7 +317,7 @@ def test_missing_file_is_drift(team: Path, path: str) -> None:
 
 
 def test_missing_manifest_marks_its_pair_stale(team: Path) -> None:
-    path = find_manifest(team)
+    path = f"{PAIR_DIRECTORY}/actortemplates/critic.yaml"
     (team / path).unlink()
     result = check(team)
     assert stale(result) == [LEAD]
@@ -378,7 +370,7 @@ LOCK_DAMAGE: dict[str, tuple[Any, str, int]] = {
     "conflict": (lambda text: text.replace("  target:", "<<<<<<< ours\n  target:", 1), "LockConflict", 126),
     "CRLF": (lambda text: text.replace("\n", "\r\n"), "LockInvalid", 1),
     "newer schema": (
-        lambda text: text.replace("    version: 2\n", "    version: 3\n", 1),
+        lambda text: text.replace("    version: 3\n", "    version: 4\n", 1),
         "LockInvalid",
         249,
     ),

@@ -192,7 +192,7 @@ def test_strict_turns_warnings_into_errors(team: Path) -> None:
     assert tree(team) == before
 
 
-NEWER = ("    version: 2\n", "    version: 3\n")
+NEWER = ("    version: 3\n", "    version: 4\n")
 
 
 def test_does_not_overwrite_lock_from_newer_release(team: Path) -> None:

@@ -65,20 +65,15 @@ def test_lists_files_to_stage(committed: Path) -> None:
     stage_edit(committed)
     rewritten = run("render", "--staged", "--exit-code", cwd=committed).err.splitlines()
     assert f"  modified    {LOCK}" in rewritten
-    assert sorted(line[:12].strip() for line in rewritten[:-2]) == [
-        "deleted",
-        "modified",
-        "modified",
-        "new file",
-    ]
+    assert sorted(line[:12].strip() for line in rewritten[:-2]) == ["modified", "modified"]
     assert rewritten[-2:] == [
-        "✗ 3 agents prepared, 4 files changed: git add them",
+        "✗ 3 agents prepared, 2 files changed: git add them",
         "  hint: run `git add rendered`",
     ]
     git(committed, "add", LOCK)
     waiting = run("render", "--staged", "--exit-code", cwd=committed).err.splitlines()
-    assert f"  not staged  {PAIR_DIRECTORY}/kustomization.yaml" in waiting
-    assert "✗ 3 agents prepared, 3 files not staged: git add them" in waiting
+    assert f"  not staged  {PAIR_DIRECTORY}/actortemplates/_top.yaml" in waiting
+    assert "✗ 3 agents prepared, 1 file not staged: git add them" in waiting
 
 
 def test_git_add_hint_excludes_unrelated_files(committed: Path) -> None:
@@ -99,8 +94,8 @@ def test_long_file_list_is_truncated(committed: Path) -> None:
     git(committed, "add", ".")
     text = run("render", "--staged", cwd=committed).err
     assert sum(text.count(f"  {verb}  ") for verb in ("modified", "new file", "deleted")) == 20
-    assert "  and 10 more;" in text
-    assert run("render", "--staged", "-v", cwd=committed).err.count("  not staged  ") == 30
+    assert "  and 3 more;" in text
+    assert run("render", "--staged", "-v", cwd=committed).err.count("  not staged  ") == 23
 
 
 def test_split_index_error_has_hint(committed: Path) -> None:
@@ -244,7 +239,7 @@ def test_uses_temporary_index_of_partial_commit(committed: Path) -> None:
     git(committed, "add", "rendered")
     result = run("render", "--staged", "--exit-code", cwd=committed, env={"GIT_INDEX_FILE": str(partial)})
     assert result.status == 1
-    assert "4 files not staged" in result.err
+    assert "2 files not staged" in result.err
     assert "commit without paths" in result.err
     assert render(committed).status == 0
 

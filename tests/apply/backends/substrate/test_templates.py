@@ -29,6 +29,7 @@ from tests.apply.backends.substrate.harness import (
 )
 from tests.apply.backends.substrate.serving import serve
 from tests.render.compiler.targets.wire import inner, number, text
+from tests.running import object_name
 
 __all__ = ["v1"]
 
@@ -71,8 +72,8 @@ def test_created_template_matches_manifest(v1: DriverHarness) -> None:
 def test_prepares_example_templates(v1: DriverHarness) -> None:
     for path in sorted((EXAMPLE / "actortemplates").iterdir()):
         content = path.read_bytes()
-        one = member(actor_template=path.stem)
-        one = type(one)("", path.stem, "", content)
+        one = member(actor_template=object_name(content))
+        one = type(one)("", object_name(content), "", content)
         agent = revision(one)
         agent = type(agent)(type(agent.agent)("agent-team", "h", "t"), "", agent.target, {}, (one,))
         assert not v1.driver.prepare(agent, 1)

@@ -29,6 +29,7 @@ from kagent_render.compiler.lock.model import (
     LockedSkill,
     LockedTemplate,
 )
+from kagent_render.manifests.paths import manifest_path
 
 HARNESS_SPEC = {"python": {}, "env": [{"name": "A", "value": "1"}]}
 TEMPLATE_SPEC = {"modelConfig": {"name": "gpt"}, "systemPrompt": "You plan.\n"}
@@ -145,5 +146,10 @@ def template(
 
 def boundary(path: str, name: str) -> LockedBoundary:
     return LockedBoundary(
-        path, LockedAdapter("python", "adk/1"), ("skills", "mcpInjection"), name, json_digest(name)
+        path,
+        LockedAdapter("python", "adk/1"),
+        ("skills", "mcpInjection"),
+        name,
+        json_digest(name),
+        manifest=manifest_path(path),
     )

@@ -333,7 +333,7 @@ def test_schema_violation_has_line_number() -> None:
 
 
 def test_newer_schema_version_is_detected_before_validation() -> None:
-    found = read_problem(dump_yaml({"spec": {"schema": {"version": 3, "revision": 1}, "other": []}}))
+    found = read_problem(dump_yaml({"spec": {"schema": {"version": 4, "revision": 1}, "other": []}}))
     assert (found.kind, found.diagnostic.reason) == (LockProblemKind.NEWER_SCHEMA, Reason.LOCK_INVALID)
     assert "newer kagent-render" in found.diagnostic.message
 
@@ -346,7 +346,7 @@ def test_newer_schema_revision_may_add_fields() -> None:
 
     lock = read_lock(edit_and_reseal(extend).encode(), PATH)
     assert isinstance(lock, Lock)
-    assert lock.schema == LockSchema(2, 7)
+    assert lock.schema == LockSchema(3, 7)
 
 
 def test_unknown_field_in_current_schema_is_rejected() -> None:

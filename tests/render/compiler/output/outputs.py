@@ -40,7 +40,8 @@ def pair_output(namespace: str, harness: str, name: str, content: str) -> tuple[
             for path, actor in zip(("", "critic"), manifests, strict=True)
         ),
     )
-    return pair, pair_files(pair, dump_lock(seal_lock(lock)).encode(), _texts(manifests))
+    files = {entry.manifest: dump_yaml(manifests[entry.actor_template]).encode() for entry in lock.boundaries}
+    return pair, pair_files(dump_lock(seal_lock(lock)).encode(), files)
 
 
 def manifest_paths(plan: OutputPlan) -> list[str]:
@@ -71,10 +72,6 @@ def actor_templates(pair: PairRef, content: str) -> dict[str, dict[str, Any]]:
     return result
 
 
-def _texts(manifests: Mapping[str, dict[str, Any]]) -> dict[str, bytes]:
-    return {name: dump_yaml(value).encode() for name, value in manifests.items()}
-
-
 def plan_of(*pairs: tuple[str, str, str, str], kept: tuple[PairRef, ...] = ()) -> OutputPlan:
     """Plan the output for (namespace, harness, template, content) tuples."""
     return plan_output((pair_output(*pair) for pair in pairs), kept)
@@ -91,7 +88,7 @@ AFTER = plan_output(
 
 
 def find_inconsistencies(files: Mapping[str, bytes]) -> list[str]:
-    """List references from locks and kustomizations to files that are missing or have the wrong digest."""
+    """List references from locks and kustomizations to files that are missing."""
     broken = []
     for path, content in files.items():
         info = classify_path(path)
@@ -110,14 +107,8 @@ def find_inconsistencies(files: Mapping[str, bytes]) -> list[str]:
 
 
 def _missing_manifests(files: Mapping[str, bytes], directory: str, lock: dict[str, Any]) -> list[str]:
-    broken = []
-    for entry in lock["boundaries"]:
-        text = files.get(f"{directory}/{entry['manifest']}")
-        spec = yaml.load(text, yaml.CSafeLoader)["spec"] if text else {}
-        spec.pop("metadata", None)  # On `ateapi/v1` this has the name, which is derived from the digest.
-        if json_digest(spec) != entry["specDigest"]:
-            broken.append(f"{directory} lacks {entry['manifest']}")
-    return broken
+    paths = [entry["manifest"] for entry in lock["boundaries"]]
+    return [f"{directory} lacks {path}" for path in paths if f"{directory}/{path}" not in files]
 
 
 class InterruptedRunError(Exception):

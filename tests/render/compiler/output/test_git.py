@@ -12,6 +12,7 @@ from kagent_render.pipeline.disk import DiskOutput
 from kagent_render.pipeline.sync import write_plan
 from tests.render.compiler.output.outputs import manifest_paths, plan_of
 from tests.render.sources.git_repositories import git
+from tests.running import object_name
 from tests.support import find_program
 
 if TYPE_CHECKING:
@@ -78,5 +79,5 @@ def test_kustomize_builds_exactly_the_planned_manifests(tmp_path: Path) -> None:
     plan = plan_of(ONE, ("a", "py.x", "two", "v1"), ("github-com", "github.com", "org", "v1"))
     with DiskOutput(tmp_path, "rendered") as output:
         write_plan(plan, output)
-    names = [path.rpartition("/")[2].removesuffix(".yaml") for path in manifest_paths(plan)]
+    names = [object_name(plan.files[path]) for path in manifest_paths(plan)]
     assert kustomize(tmp_path / "rendered") == sorted([*names, "one-py", "org-github.com", "two-py.x"])

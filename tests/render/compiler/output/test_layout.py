@@ -11,13 +11,12 @@ from kagent_render.compiler.output.layout import (
     agent_directory,
     classify_path,
     lock_path,
-    manifest_path,
     owner_directory,
     pair_directory,
     temporary_path,
     temporary_target,
 )
-from kagent_render.manifests.paths import has_valid_path
+from kagent_render.manifests.paths import has_valid_path, manifest_path
 
 PAIR = PairRef("team", "py", "planner")
 AGENT = PlatformAgentRef("team", "ops.agent")
@@ -27,9 +26,8 @@ HASH = "0123456789ab"
 def test_pair_paths() -> None:
     assert pair_directory(PAIR) == "team/py/planner"
     assert lock_path(PAIR) == "team/py/planner/revision.lock.yaml"
-    assert (
-        manifest_path(PAIR, "planner-py-" + HASH) == f"team/py/planner/actortemplates/planner-py-{HASH}.yaml"
-    )
+    assert manifest_path("") == "actortemplates/_top.yaml"
+    assert manifest_path("reviewer/critic") == "actortemplates/reviewer.critic.yaml"
 
 
 @pytest.mark.parametrize(
@@ -59,10 +57,15 @@ def test_unsafe_pair_name_is_rejected(pair: PairRef) -> None:
         pair_directory(pair)
 
 
-@pytest.mark.parametrize("name", ["", "..", "a/b", "../../x", "A", "a\n"])
-def test_unsafe_manifest_name_is_rejected(name: str) -> None:
-    with pytest.raises(ValueError, match="valid object name"):
-        manifest_path(PAIR, name)
+def test_every_sandbox_gets_its_own_harmless_file() -> None:
+    boundaries = ["", "top", "a/b", "a-b", "a_b", "A/b", "a/B", "a.b", "../x", "a" * 300, "a" * 301]
+    boundaries += ["kustomization", "kagent-render", "revision/lock"]
+    names = {manifest_path(boundary).removeprefix("actortemplates/").lower() for boundary in boundaries}
+    assert len(names) == len(boundaries)
+    assert names.isdisjoint(["kustomization.yaml", "kagent-render.yaml", "revision.lock.yaml"])
+    for name in names:
+        assert len(name) < 128
+        assert classify_path(f"{PAIR}/actortemplates/{name}") == PathInfo(FileRole.MANIFEST, PAIR)
 
 
 @pytest.mark.parametrize(
@@ -74,14 +77,8 @@ def test_unsafe_manifest_name_is_rejected(name: str) -> None:
         ("team/py/planner/kustomization.yaml", PathInfo(FileRole.KUSTOMIZATION, PAIR)),
         ("team/py/planner/revision.lock.yaml", PathInfo(FileRole.LOCK, PAIR)),
         (f"team/py/planner/actortemplates/planner-py-{HASH}.yaml", PathInfo(FileRole.MANIFEST, PAIR)),
-        (f"team/py/planner/actortemplates/planner-py-critic-{HASH}.yaml", PathInfo(FileRole.MANIFEST, PAIR)),
-        (
-            f"team/{'h' * 30}/{'t' * 30}/actortemplates/{'t' * 30}-{'h' * 19}-{HASH}.yaml",
-            PathInfo(FileRole.MANIFEST, PairRef("team", "h" * 30, "t" * 30)),
-        ),
-        (f"team/py/planner/actortemplates/other-py-{HASH}.yaml", None),
-        ("team/py/planner/actortemplates/planner-py-0123456789AB.yaml", None),
-        ("team/py/planner/actortemplates/planner-py.yaml", None),
+        ("team/py/planner/actortemplates/_top.yaml", PathInfo(FileRole.MANIFEST, PAIR)),
+        ("team/py/planner/actortemplates/Notes.yaml", None),
         (f"team/py/planner/actortemplates/planner-py-{HASH}.json", None),
         (f"team/py/planner/other/planner-py-{HASH}.yaml", None),
         ("team/_agentplugins/ops.agent/revision.lock.yaml", PathInfo(FileRole.LOCK, AGENT)),

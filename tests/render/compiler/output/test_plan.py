@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from kagent_render.common.diagnostics.model import PairRef
-from kagent_render.compiler.output.plan import HEADER, pair_files, plan_output
+from kagent_render.compiler.output.plan import HEADER, plan_output
 from tests.render.compiler.output.outputs import (
     BEFORE,
     manifest_paths,
@@ -69,8 +69,5 @@ def test_pair_order_does_not_affect_plan() -> None:
 
 
 def test_unsafe_names_are_rejected() -> None:
-    for name in ("../x", "key=value", "a\nb", ""):
-        with pytest.raises(ValueError, match="valid object name"):
-            pair_files(PairRef("a", "py", "one"), b"", {name: b""})
     with pytest.raises(ValueError, match="directory path"):
         plan_output([(PairRef("a", "..", "one"), {})])

@@ -78,7 +78,7 @@ def test_missing_changed_and_unchanged_files() -> None:
 
 def test_files_of_deleted_pairs_are_orphaned() -> None:
     comparison = compare_output(AFTER, MemoryOutput(BEFORE.files))
-    gone = {path for path in BEFORE.files if path.startswith(("a/py/one/actortemplates/", "a/py/two/", "b/"))}
+    gone = {path for path in BEFORE.files if path.startswith(("a/py/two/", "b/"))}
     assert set(comparison.orphaned) == gone
     assert comparison.unmanaged == ()
 
@@ -87,6 +87,7 @@ def test_files_of_deleted_pairs_are_orphaned() -> None:
     ("plan", "path", "content"),
     [
         (ONE, OLD, b""),
+        (ONE, "a/py/one/actortemplates/gone.yaml", b"metadata:\n  name: one-py-gone-ffffffffffff\n"),
         (ONE, "b/py/gone/revision.lock.yaml", b"<<<<<<<"),
         (ONE, "b/py/gone/actortemplates/gone-py-ffffffffffff.yaml", b""),
         (ONE, "b/kustomization.yaml", HEADER.encode()),

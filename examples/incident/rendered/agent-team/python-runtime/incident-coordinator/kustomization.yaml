@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-coordinator-python-runtime-efb3ac366d57.yaml
-- actortemplates/incident-coordinator-python-runtime-reviewer-65c7f058e1dc.yaml
+- actortemplates/_top.yaml
+- actortemplates/reviewer.yaml
 - revision.lock.yaml

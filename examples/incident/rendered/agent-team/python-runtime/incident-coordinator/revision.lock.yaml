@@ -162,7 +162,7 @@ spec:
     - skills
     actorTemplate: incident-coordinator-python-runtime-efb3ac366d57
     specDigest: sha256:5ab29d4edc9fecea02d9aaa290741ceec2d591472c52cebdf333f47055ff060a
-    manifest: actortemplates/incident-coordinator-python-runtime-efb3ac366d57.yaml
+    manifest: actortemplates/_top.yaml
   - path: reviewer
     adapter:
       name: python
@@ -173,8 +173,8 @@ spec:
     - outputModalities=text
     actorTemplate: incident-coordinator-python-runtime-reviewer-65c7f058e1dc
     specDigest: sha256:11e03dd530d326e964cd1967705bb31877af873ca8c1cbccb0723db5e729953a
-    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-65c7f058e1dc.yaml
+    manifest: actortemplates/reviewer.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:23636121714e4e7f2fb99935122fb9eb1df06062cd33d4acf3b3b4960f932cde

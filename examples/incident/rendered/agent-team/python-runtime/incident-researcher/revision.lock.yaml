@@ -75,8 +75,8 @@ spec:
     - outputModalities=text
     actorTemplate: incident-researcher-python-runtime-8c711879a018
     specDigest: sha256:19d9fa0eace09f7889aace3b7a7c860b4b3678644fb57445f8271c1fcf07f014
-    manifest: actortemplates/incident-researcher-python-runtime-8c711879a018.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:50ea814ba029cfd823b4883a0ec279eae3c4205cdb0518e65dc95a9bb36f1f19

@@ -203,7 +203,7 @@ spec:
     - skills
     actorTemplate: assistant-python-runtime-62cc29e18fe4
     specDigest: sha256:306ea00d83a6e4aede4be7b8b5bea60f6aa31c8594a7fb0bb716def4df4bfd78
-    manifest: actortemplates/assistant-python-runtime-62cc29e18fe4.yaml
+    manifest: actortemplates/_top.yaml
   - path: writer
     adapter:
       name: python
@@ -214,8 +214,8 @@ spec:
     - outputModalities=text
     actorTemplate: assistant-python-runtime-writer-6d4b2d09352e
     specDigest: sha256:787cf90aa70619153380972d2f952f5a070ae56432bb3c110b7e6fc10f105689
-    manifest: actortemplates/assistant-python-runtime-writer-6d4b2d09352e.yaml
+    manifest: actortemplates/writer.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:7fabdadc730c213517e45d57805c478935552205feb7987f8e48da72cc80645d

@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-coordinator-python-runtime-e72fbfa415e5.yaml
-- actortemplates/incident-coordinator-python-runtime-reviewer-28f180c82975.yaml
+- actortemplates/_top.yaml
+- actortemplates/reviewer.yaml
 - revision.lock.yaml

@@ -202,7 +202,7 @@ spec:
     - skills
     actorTemplate: incident-coordinator-python-runtime-e72fbfa415e5
     specDigest: sha256:3a8622be6eca6837105560754a44d10dc90aa625428b98620f375fd2ff69a8f3
-    manifest: actortemplates/incident-coordinator-python-runtime-e72fbfa415e5.yaml
+    manifest: actortemplates/_top.yaml
   - path: reviewer
     adapter:
       name: python
@@ -213,8 +213,8 @@ spec:
     - outputModalities=text
     actorTemplate: incident-coordinator-python-runtime-reviewer-28f180c82975
     specDigest: sha256:c0d4b3bd5f7ab69b645e516e0e7e9be92de4d28300eee9a2a2ac0d5b3d810399
-    manifest: actortemplates/incident-coordinator-python-runtime-reviewer-28f180c82975.yaml
+    manifest: actortemplates/reviewer.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:428cc91c48e26ce0d478953b13e03c7c374c99d673ff242eb0f60db202e55d08

@@ -93,8 +93,8 @@ spec:
     - outputModalities=text
     actorTemplate: incident-researcher-python-runtime-3b9d5220a0e0
     specDigest: sha256:38b90e4015a772e1dc370a87bb73a56b8134840b005d0fcfe7bcd52f8fea4348
-    manifest: actortemplates/incident-researcher-python-runtime-3b9d5220a0e0.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:3cef599a6d01ffdd41011b065791b5b8ec871284c949e4b1b777b76625a36aee

@@ -93,8 +93,8 @@ spec:
     - outputModalities=text
     actorTemplate: incident-reviewer-python-runtime-c52006515134
     specDigest: sha256:6dae78f6795f3723fb54e36f9d5af455fee7b533572b553711efbefb019b5fa5
-    manifest: actortemplates/incident-reviewer-python-runtime-c52006515134.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:84f371ee51a8694f759fb46b83eb609ccd52b9e0474d9bc19d8d2b1c2e7711b5

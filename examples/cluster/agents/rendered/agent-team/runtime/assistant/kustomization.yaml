@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/assistant-runtime-813bda2acbad.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

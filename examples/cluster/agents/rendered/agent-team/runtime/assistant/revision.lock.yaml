@@ -98,8 +98,8 @@ spec:
     - outputModalities=text
     actorTemplate: assistant-runtime-813bda2acbad
     specDigest: sha256:6786b87a66b7d69a4c6658a40dc7218956b75bef3c0e78ce66a50c906892fea2
-    manifest: actortemplates/assistant-runtime-813bda2acbad.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:a2f13ec252048aad7828895bddab5a1c0412fbb281e29343e6d5414d68192950

@@ -102,8 +102,8 @@ spec:
     - outputModalities=text
     actorTemplate: clerk-runtime-288e6d57f3a9
     specDigest: sha256:ecbb2701a518663c38424b089eb88d83c3d8ad0c72d0a15adae87291b0957e7d
-    manifest: actortemplates/clerk-runtime-288e6d57f3a9.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:4d471791090a425a388cd9e1df49e011c37e24808a76e0db5d54108d25d5097c

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/clerk-runtime-2f059f2adf1d.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -102,8 +102,8 @@ spec:
     - outputModalities=text
     actorTemplate: clerk-runtime-2f059f2adf1d
     specDigest: sha256:bef5a2186097e29e0ed14414038a83c04497375c58b6b6120004cd7bd0bdc3ad
-    manifest: actortemplates/clerk-runtime-2f059f2adf1d.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:ff2c34eaa27775dffb978988349f73de3e284b41e518f6e3ac7f4e0c92c413f4

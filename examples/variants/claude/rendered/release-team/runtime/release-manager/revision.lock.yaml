@@ -254,7 +254,7 @@ spec:
     - privateDedicatedTools
     actorTemplate: release-manager-runtime-ffa662e88778
     specDigest: sha256:4a93ec6001a5ed7e473c14f6cd4987be688cbfbd84b5b34be2d275f2919d6ab3
-    manifest: actortemplates/release-manager-runtime-ffa662e88778.yaml
+    manifest: actortemplates/_top.yaml
   - path: reviewer
     adapter:
       name: claude
@@ -265,8 +265,8 @@ spec:
     - outputModalities=text
     actorTemplate: release-manager-runtime-reviewer-bf3103d694fb
     specDigest: sha256:cf87b2df509987602d2167b326b8f1002ddf8357cb733604f473d2fd03df2c0a
-    manifest: actortemplates/release-manager-runtime-reviewer-bf3103d694fb.yaml
+    manifest: actortemplates/reviewer.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:56e482a9e7f3fa82e2f9792d506f954d7be00ec35eed33ebe7dd04b35267b86e

@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/release-manager-runtime-daad3a092c49.yaml
-- actortemplates/release-manager-runtime-reviewer-a86268c0d466.yaml
+- actortemplates/_top.yaml
+- actortemplates/reviewer.yaml
 - revision.lock.yaml

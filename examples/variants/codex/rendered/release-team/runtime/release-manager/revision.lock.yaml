@@ -258,7 +258,7 @@ spec:
     - privateDedicatedTools
     actorTemplate: release-manager-runtime-daad3a092c49
     specDigest: sha256:d4d12f7891fece4b9d1670611916a8f8a36acaa7072c076871dd7a2257aafe93
-    manifest: actortemplates/release-manager-runtime-daad3a092c49.yaml
+    manifest: actortemplates/_top.yaml
   - path: reviewer
     adapter:
       name: codex
@@ -269,8 +269,8 @@ spec:
     - outputModalities=text
     actorTemplate: release-manager-runtime-reviewer-a86268c0d466
     specDigest: sha256:a7032ddd240754358256afb3eff7c096bd26a4804471bfdc73a67c495b417426
-    manifest: actortemplates/release-manager-runtime-reviewer-a86268c0d466.yaml
+    manifest: actortemplates/reviewer.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:4da0bf2543ef96696457f38ab31e1e378fa750ab9342d84aaae74377bc6c5c40

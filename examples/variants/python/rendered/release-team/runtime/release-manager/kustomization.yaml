@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/release-manager-runtime-a618a83bcb0f.yaml
-- actortemplates/release-manager-runtime-reviewer-bfd6edaac244.yaml
+- actortemplates/_top.yaml
+- actortemplates/reviewer.yaml
 - revision.lock.yaml

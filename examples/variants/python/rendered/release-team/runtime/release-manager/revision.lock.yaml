@@ -258,7 +258,7 @@ spec:
     - privateDedicatedTools
     actorTemplate: release-manager-runtime-a618a83bcb0f
     specDigest: sha256:eec6ed26c4ff297077cbf34fd0eb97b44d9f894e25e44dd835ba769b6703863c
-    manifest: actortemplates/release-manager-runtime-a618a83bcb0f.yaml
+    manifest: actortemplates/_top.yaml
   - path: reviewer
     adapter:
       name: python
@@ -269,8 +269,8 @@ spec:
     - outputModalities=text
     actorTemplate: release-manager-runtime-reviewer-bfd6edaac244
     specDigest: sha256:6104153c0ee7facedd9fdb2e47d75e1f208c184af63762f9bae1c46a5dc7e5c4
-    manifest: actortemplates/release-manager-runtime-reviewer-bfd6edaac244.yaml
+    manifest: actortemplates/reviewer.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:15014151845db2d4c56b5b1d6b35e03eced0e9224363e0aeb8e39ce2764cc50f

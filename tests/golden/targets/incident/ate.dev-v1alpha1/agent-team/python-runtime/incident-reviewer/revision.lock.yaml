@@ -75,8 +75,8 @@ spec:
     - outputModalities=text
     actorTemplate: incident-reviewer-python-runtime-aa51ed7f8004
     specDigest: sha256:e6e0333741de01d6083788690d40f60b55f8b12e111a26b87df18125460fed2e
-    manifest: actortemplates/incident-reviewer-python-runtime-aa51ed7f8004.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:697e9cb3a1ba2184daf48fd7d6480b3d54f5097a335556a2dabaa3cbe9689127

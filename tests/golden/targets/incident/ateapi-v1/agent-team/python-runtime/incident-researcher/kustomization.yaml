@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-researcher-python-runtime-3b9d5220a0e0.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

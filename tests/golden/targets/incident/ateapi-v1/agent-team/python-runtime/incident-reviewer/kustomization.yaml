@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-reviewer-python-runtime-c52006515134.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -126,7 +126,7 @@ spec:
     - outputModalities=text
     actorTemplate: aide-runtime-49ac99143540
     specDigest: sha256:d9b13ef1b3e5f2871143a429701b7e24cd041227a148ff60df61f7f87858da2f
-    manifest: actortemplates/aide-runtime-49ac99143540.yaml
+    manifest: actortemplates/_top.yaml
   - path: judge
     adapter:
       name: python
@@ -139,8 +139,8 @@ spec:
     - outputModalities=text
     actorTemplate: aide-runtime-judge-f8086331043c
     specDigest: sha256:da4151587e1843f1d920bc9d2858fb828b3a53be0a2c21953712a574122e4869
-    manifest: actortemplates/aide-runtime-judge-f8086331043c.yaml
+    manifest: actortemplates/judge.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:473a38e1cebb819950df3708a44c3fb0c6b1707db78e769bfebc376d0fc540a8

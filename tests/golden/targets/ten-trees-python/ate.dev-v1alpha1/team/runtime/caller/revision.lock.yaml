@@ -126,7 +126,7 @@ spec:
     - outputModalities=text
     actorTemplate: caller-runtime-94d629bc70d2
     specDigest: sha256:72b4bf5c12b227b7fd36736bcca3187305efd9a6cb8fd477db5caac3a0f60b59
-    manifest: actortemplates/caller-runtime-94d629bc70d2.yaml
+    manifest: actortemplates/_top.yaml
   - path: judge
     adapter:
       name: python
@@ -139,8 +139,8 @@ spec:
     - outputModalities=text
     actorTemplate: caller-runtime-judge-5f7bbab0f38b
     specDigest: sha256:5bd2fdd4f3c0f0673f9b323a4b7bfd70165e5c4384a590b758a942c74ca76969
-    manifest: actortemplates/caller-runtime-judge-5f7bbab0f38b.yaml
+    manifest: actortemplates/judge.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:3a4a7b5147708c889f5af5b942b37d94a5d5fc221a51b16a0198afc29d7b9079

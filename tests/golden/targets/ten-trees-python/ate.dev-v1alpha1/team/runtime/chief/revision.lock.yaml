@@ -218,7 +218,7 @@ spec:
     - privateDedicatedTools
     actorTemplate: chief-runtime-432da397e0bb
     specDigest: sha256:63d69d985b04fbdb8f6130f7c3ae43f7c411d539a0e66e9855d01df799d0beb6
-    manifest: actortemplates/chief-runtime-432da397e0bb.yaml
+    manifest: actortemplates/_top.yaml
   - path: aide/judge
     adapter:
       name: python
@@ -231,7 +231,7 @@ spec:
     - outputModalities=text
     actorTemplate: chief-runtime-aide-judge-c87ccb96cb2c
     specDigest: sha256:52f33a4e63f11168f85b1daefa3e93d1ce4e33c7cb3dae3bc52bd2ffda277b58
-    manifest: actortemplates/chief-runtime-aide-judge-c87ccb96cb2c.yaml
+    manifest: actortemplates/aide.judge.yaml
   - path: team
     adapter:
       name: python
@@ -247,8 +247,8 @@ spec:
     - outputModalities=text
     actorTemplate: chief-runtime-team-59c3c22a3bfb
     specDigest: sha256:7166d39e11d2792c7d2fb75ac0a00459cb73daf9f2d6d11e8581a72e67ec1586
-    manifest: actortemplates/chief-runtime-team-59c3c22a3bfb.yaml
+    manifest: actortemplates/team.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:13b676ca8adee7b312fda3abf0b8e0c7866b1e4df478e91c2cc841544947ef9e

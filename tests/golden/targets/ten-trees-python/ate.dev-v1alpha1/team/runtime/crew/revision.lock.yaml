@@ -118,8 +118,8 @@ spec:
     - outputModalities=text
     actorTemplate: crew-runtime-10ab9fba3b86
     specDigest: sha256:a939f76b3825ff8e77611063d06c8f824d18ec8848aa64a3a3e37e3ddb32fb0c
-    manifest: actortemplates/crew-runtime-10ab9fba3b86.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:ae96da4dad446d001aca0bf227d7da2e6e9b84fe99877a6f5ce3a82859899730

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/different-runtime-54983f4c280e.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

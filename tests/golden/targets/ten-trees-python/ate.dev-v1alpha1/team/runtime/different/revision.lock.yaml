@@ -178,8 +178,8 @@ spec:
     - outputModalities=text
     actorTemplate: different-runtime-54983f4c280e
     specDigest: sha256:39a60b7cb53068be7966f894011a3c24ecf1f1c090178e93a51b674a87df35ac
-    manifest: actortemplates/different-runtime-54983f4c280e.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:5b3237fad52160acc84ff2f4f7813f6731e48ac436eb2960fe37c1c1337fcc6c

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/headers-runtime-418e1b0ad33e.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -98,8 +98,8 @@ spec:
     - outputModalities=text
     actorTemplate: headers-runtime-418e1b0ad33e
     specDigest: sha256:c2a671f66c69698c28c82059d75745020ab3bc55444e2e6e3a43310576a09cfd
-    manifest: actortemplates/headers-runtime-418e1b0ad33e.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:8350a191996d140465ffd2d78a0bf8ab44db7f57dbbfec11f3019ea6a1fab657

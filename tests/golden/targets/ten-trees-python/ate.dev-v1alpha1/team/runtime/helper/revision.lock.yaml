@@ -76,8 +76,8 @@ spec:
     - outputModalities=text
     actorTemplate: helper-runtime-cadea5d33753
     specDigest: sha256:761098d470ef3dfb303cc666daaacbf97f30442b94ca4f9429464501ff5b540c
-    manifest: actortemplates/helper-runtime-cadea5d33753.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:c14bad02720129589deea2722d9f4c5792009594e1a3f400be45cffaeb89809a

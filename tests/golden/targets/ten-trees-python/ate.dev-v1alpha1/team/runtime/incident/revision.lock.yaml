@@ -221,7 +221,7 @@ spec:
     - privateDedicatedTools
     actorTemplate: incident-runtime-2ad2c6a0b851
     specDigest: sha256:8e63d801d688ba9ab649482dc5881a694b32b17725396e80c9c6aaa81cde0fc1
-    manifest: actortemplates/incident-runtime-2ad2c6a0b851.yaml
+    manifest: actortemplates/_top.yaml
   - path: reviewer
     adapter:
       name: python
@@ -234,8 +234,8 @@ spec:
     - outputModalities=text
     actorTemplate: incident-runtime-reviewer-8b05aa7e6c49
     specDigest: sha256:8701ef7dc60d5692cad1de3f784bff705b0c2e9a07de4c04d11b0df6600a088a
-    manifest: actortemplates/incident-runtime-reviewer-8b05aa7e6c49.yaml
+    manifest: actortemplates/reviewer.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:f7c47dab67180f45697cd6b068fb55a8588cd429264cd41be7bb49c7e692b2df

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/judge-runtime-af1ef12b57ae.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -88,8 +88,8 @@ spec:
     - outputModalities=text
     actorTemplate: judge-runtime-af1ef12b57ae
     specDigest: sha256:42b0070a450374a50355e084c5daa19e50d6e144008c077a28221398d9fdd6f9
-    manifest: actortemplates/judge-runtime-af1ef12b57ae.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:efdcdc16246a7907e6dea203e80a9f50cc8cbb42c316c3b0e2816e81b756e47f

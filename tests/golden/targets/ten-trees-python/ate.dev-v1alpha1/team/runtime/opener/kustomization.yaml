@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/opener-runtime-d73407d4b41c.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -99,8 +99,8 @@ spec:
     - outputModalities=text
     actorTemplate: opener-runtime-d73407d4b41c
     specDigest: sha256:20b5c5e2444f4d27a7abd4c66a3a1de1a6666e5694d861708dbc39a2b41c3f0b
-    manifest: actortemplates/opener-runtime-d73407d4b41c.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:a1c9385037d379423475cc09a895dc0d5f8186c6c378a08503c14218e272328d

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/pair-runtime-9c14c8d3d886.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -129,8 +129,8 @@ spec:
     - outputModalities=text
     actorTemplate: pair-runtime-9c14c8d3d886
     specDigest: sha256:710d231aaf7c02514701f6b7145d8659ca8df4a05459150111eacb32bbbaf4b2
-    manifest: actortemplates/pair-runtime-9c14c8d3d886.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:4a3a0018dc1163f916796c6d3229dce3143220bda0cb436e7e9f4bba6ffa345f

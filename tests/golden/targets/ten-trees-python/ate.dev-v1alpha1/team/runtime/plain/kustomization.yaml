@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/plain-runtime-578865b9bc21.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

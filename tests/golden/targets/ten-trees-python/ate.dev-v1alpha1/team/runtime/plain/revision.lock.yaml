@@ -76,8 +76,8 @@ spec:
     - outputModalities=text
     actorTemplate: plain-runtime-578865b9bc21
     specDigest: sha256:240ed8b09d246074b5e11dd94463a6f5cd34b1346c7744b3f81b2b87e3c14e65
-    manifest: actortemplates/plain-runtime-578865b9bc21.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:a74616c1e029a2336b04cf1cea7557341dd5c409d8cd4b04b081b61bd3896c1f

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/strange-runtime-792297b59ed8.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -79,8 +79,8 @@ spec:
     - outputModalities=text
     actorTemplate: strange-runtime-792297b59ed8
     specDigest: sha256:dd7e8fd5405316fef455ce0ecc3ab81139ad9adf571bbc832ae76725165a8824
-    manifest: actortemplates/strange-runtime-792297b59ed8.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:d99379c66d70679f5ccfc6fa0c3e6ec0f5f18458573221afb685678efbcffd80

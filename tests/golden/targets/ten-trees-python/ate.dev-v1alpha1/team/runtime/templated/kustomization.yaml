@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/templated-runtime-ec86a70159b5.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -95,8 +95,8 @@ spec:
     - outputModalities=text
     actorTemplate: templated-runtime-ec86a70159b5
     specDigest: sha256:f3afb0551866c8f8a7a94172d7b6c92c5240006de6b385fe37dfb7517a8f2fb2
-    manifest: actortemplates/templated-runtime-ec86a70159b5.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:f79af38d28bb577c8acc594ba76dbf2308afd6061dca5dd7cca57f8f0b4eb7ca

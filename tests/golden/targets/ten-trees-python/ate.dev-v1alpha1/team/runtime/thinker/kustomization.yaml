@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/thinker-runtime-5807d5ab0b60.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -77,8 +77,8 @@ spec:
     - outputModalities=text
     actorTemplate: thinker-runtime-5807d5ab0b60
     specDigest: sha256:c362b946bfcec488d197470624fa3fd8e4f13231d40d68884756c1797c2e3b62
-    manifest: actortemplates/thinker-runtime-5807d5ab0b60.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:16b57725df8268814041e420231c4f09629e68ca0daf5533c3ea4f89a55a1d5a

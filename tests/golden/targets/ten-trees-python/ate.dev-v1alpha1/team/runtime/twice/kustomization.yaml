@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/twice-runtime-895806a8c168.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

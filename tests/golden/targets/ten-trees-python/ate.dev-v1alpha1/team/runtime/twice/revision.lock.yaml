@@ -110,8 +110,8 @@ spec:
     - outputModalities=text
     actorTemplate: twice-runtime-895806a8c168
     specDigest: sha256:91e1db6753041c1d9b31eb72f9e4a008ff6ce6741ed68ca7b2b40b536947176e
-    manifest: actortemplates/twice-runtime-895806a8c168.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:e33c4c5952fbd8747616cdda8a6640f4de94c625a7913e3632071ad93b89ac8c

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/unusual-runtime-7351a4281fed.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -110,8 +110,8 @@ spec:
     - outputModalities=text
     actorTemplate: unusual-runtime-7351a4281fed
     specDigest: sha256:8e33db0afb7dd185f36f1f75f3b918d2ae6943b8edc86bb290cd8aec20639479
-    manifest: actortemplates/unusual-runtime-7351a4281fed.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:c1df7b4c5d6695a760329ae05246cefea14390ecdc8b353072de9bb05c627d81

@@ -172,7 +172,7 @@ spec:
     - outputModalities=text
     actorTemplate: aide-runtime-cfc0c69256d3
     specDigest: sha256:995b55bf8b86a2b7b75273f9e895762677013673b98b2ad28d60064c5186f7a8
-    manifest: actortemplates/aide-runtime-cfc0c69256d3.yaml
+    manifest: actortemplates/_top.yaml
   - path: judge
     adapter:
       name: python
@@ -185,8 +185,8 @@ spec:
     - outputModalities=text
     actorTemplate: aide-runtime-judge-36fe08e9dec0
     specDigest: sha256:b1c85e661ec6c88e39f29ec24182c9ed5dc33bf5def28caca15c82400f2484ed
-    manifest: actortemplates/aide-runtime-judge-36fe08e9dec0.yaml
+    manifest: actortemplates/judge.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:1a905931cfc073357bbb2a5df4e373fb9cfa796f9aabe3da5d5517c7075e0251

@@ -172,7 +172,7 @@ spec:
     - outputModalities=text
     actorTemplate: caller-runtime-71d762b281ec
     specDigest: sha256:e08c9000a98ca86bc46bf4138538e6e1c02e8132ac26f0205b46a356e948d6b5
-    manifest: actortemplates/caller-runtime-71d762b281ec.yaml
+    manifest: actortemplates/_top.yaml
   - path: judge
     adapter:
       name: python
@@ -185,8 +185,8 @@ spec:
     - outputModalities=text
     actorTemplate: caller-runtime-judge-079f43183fd1
     specDigest: sha256:604c9120912d8abe2b15bd5624139ebbf85ba915561d668c79670e21f7d83f09
-    manifest: actortemplates/caller-runtime-judge-079f43183fd1.yaml
+    manifest: actortemplates/judge.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:f8dc6d358f644878223bf444e61b980a4755d1fdd6df041485ce4dfcf7b18606

@@ -286,7 +286,7 @@ spec:
     - privateDedicatedTools
     actorTemplate: chief-runtime-312167c31724
     specDigest: sha256:fc44542800339e8a0f6b08a61ae018296a2d2bd2adf2b48f8d7c8210dc9ba462
-    manifest: actortemplates/chief-runtime-312167c31724.yaml
+    manifest: actortemplates/_top.yaml
   - path: aide/judge
     adapter:
       name: python
@@ -299,7 +299,7 @@ spec:
     - outputModalities=text
     actorTemplate: chief-runtime-aide-judge-331b8e81fa9f
     specDigest: sha256:b47e5e584644a016ab00c7d96aa8450299fffef52385f9bfe6d3a82238c115d4
-    manifest: actortemplates/chief-runtime-aide-judge-331b8e81fa9f.yaml
+    manifest: actortemplates/aide.judge.yaml
   - path: team
     adapter:
       name: python
@@ -315,8 +315,8 @@ spec:
     - outputModalities=text
     actorTemplate: chief-runtime-team-6526377d2ab7
     specDigest: sha256:e959ab1a3483ac51b0cf8037bd32a7913a51be91c077edb779139f2480107685
-    manifest: actortemplates/chief-runtime-team-6526377d2ab7.yaml
+    manifest: actortemplates/team.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:4ccf608c75e397b6ce9b2b5e88bc0522b784b014635299b43d8c65390188d6a7

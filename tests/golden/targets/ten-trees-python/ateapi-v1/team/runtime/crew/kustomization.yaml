@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/crew-runtime-dcce3b72bf24.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

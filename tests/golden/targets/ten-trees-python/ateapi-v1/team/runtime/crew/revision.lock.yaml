@@ -142,8 +142,8 @@ spec:
     - outputModalities=text
     actorTemplate: crew-runtime-dcce3b72bf24
     specDigest: sha256:2b9971926ec82cb2fcf430d0b060b4e7f3a7d03bd4e67fc656f5da9bcdb88f67
-    manifest: actortemplates/crew-runtime-dcce3b72bf24.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:0663825b6b7ae78bd2fea1e6e7e7883701dbc66ad6ee649820132b58f4275330

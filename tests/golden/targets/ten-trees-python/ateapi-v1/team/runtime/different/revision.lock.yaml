@@ -227,8 +227,8 @@ spec:
     - outputModalities=text
     actorTemplate: different-runtime-06979c61717c
     specDigest: sha256:83f8dff04a44ce1d8e98dd34f36d1ea50140a4151346552fd17172f5bd454884
-    manifest: actortemplates/different-runtime-06979c61717c.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:9fd6713b4193bfc6c87437f3a2c80228c0dffa3eaf5b2469711664c2f6e1fbb5

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/headers-runtime-b333a8f3ff5d.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -129,8 +129,8 @@ spec:
     - outputModalities=text
     actorTemplate: headers-runtime-b333a8f3ff5d
     specDigest: sha256:3b50b3cfbe293e5377efd5e31c75394bc8969b6a3a25e349e3b4e2a7a246f58d
-    manifest: actortemplates/headers-runtime-b333a8f3ff5d.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:a11536717527931fb59ac961cbf655d073ce0158a1903095b402485766d458da

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/helper-runtime-3020423ead12.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -94,8 +94,8 @@ spec:
     - outputModalities=text
     actorTemplate: helper-runtime-3020423ead12
     specDigest: sha256:db0147c81dc123d182561af1cd51ab84860dd581748d5a17252a96890197679b
-    manifest: actortemplates/helper-runtime-3020423ead12.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:9a629e9d2f3ea4ca18e658aa91ed9511d9b9e295788b5723dd7bea544df1ffe5

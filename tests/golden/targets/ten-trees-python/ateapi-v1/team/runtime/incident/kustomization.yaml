@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/incident-runtime-7efaff4f937a.yaml
-- actortemplates/incident-runtime-reviewer-135e4d01e726.yaml
+- actortemplates/_top.yaml
+- actortemplates/reviewer.yaml
 - revision.lock.yaml

@@ -298,7 +298,7 @@ spec:
     - privateDedicatedTools
     actorTemplate: incident-runtime-7efaff4f937a
     specDigest: sha256:eea5015f04804799c7c0660d2a502672fda41562bf1a2dfef7ffd0df14df8d3f
-    manifest: actortemplates/incident-runtime-7efaff4f937a.yaml
+    manifest: actortemplates/_top.yaml
   - path: reviewer
     adapter:
       name: python
@@ -311,8 +311,8 @@ spec:
     - outputModalities=text
     actorTemplate: incident-runtime-reviewer-135e4d01e726
     specDigest: sha256:7eed15d216aaeacd83ded2ccc583e73f61a9dcef153d0ff5a7496b70ed86c7ca
-    manifest: actortemplates/incident-runtime-reviewer-135e4d01e726.yaml
+    manifest: actortemplates/reviewer.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:e215d3c6d3deea357d1de8676e4c824802019b2f4ff97f9b5c8e8a8f3aedd2da

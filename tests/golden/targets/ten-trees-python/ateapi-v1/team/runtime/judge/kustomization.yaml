@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/judge-runtime-6a53d44c1213.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -112,8 +112,8 @@ spec:
     - outputModalities=text
     actorTemplate: judge-runtime-6a53d44c1213
     specDigest: sha256:36d8f96435f4e8547965b901112549d2b0e7cccb9e04eb1c6fe3585659c668df
-    manifest: actortemplates/judge-runtime-6a53d44c1213.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:7282d9d5574565879cb8c02ec3926980242cc00770a85c51fb2d96e2c279c8ee

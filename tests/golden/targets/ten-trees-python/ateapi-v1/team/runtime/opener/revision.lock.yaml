@@ -129,8 +129,8 @@ spec:
     - outputModalities=text
     actorTemplate: opener-runtime-532bddc43e72
     specDigest: sha256:c439d3a6cb3afdd5b5d684a973e17391c76757f1b4929a727b246b024402df06
-    manifest: actortemplates/opener-runtime-532bddc43e72.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:4363a537c523c8185be292793dd08e3772f4d0612b96c88f28e77122640ef138

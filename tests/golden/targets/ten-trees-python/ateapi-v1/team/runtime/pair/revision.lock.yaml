@@ -147,8 +147,8 @@ spec:
     - outputModalities=text
     actorTemplate: pair-runtime-3818f913431a
     specDigest: sha256:c28f1236b3d125a6d176baa38b8c3bb455e972e2036d6518b937b4f347368684
-    manifest: actortemplates/pair-runtime-3818f913431a.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:a4747782410901e26568d0844daf1d7813ba88a115238df3faf7c26070a0311a

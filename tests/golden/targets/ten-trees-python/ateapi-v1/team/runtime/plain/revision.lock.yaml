@@ -94,8 +94,8 @@ spec:
     - outputModalities=text
     actorTemplate: plain-runtime-3af89d87444c
     specDigest: sha256:cf79917115dea34cecb21e240de7cf2364ef9728cb506441889782e98f3bb29a
-    manifest: actortemplates/plain-runtime-3af89d87444c.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:0465e732a2fdd37f6d890fa2d1a3a723dd2297bcef9481f4ed040c62aef3c0b4

@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/strange-runtime-145cb4de7d60.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

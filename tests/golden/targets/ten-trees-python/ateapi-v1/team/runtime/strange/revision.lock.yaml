@@ -97,8 +97,8 @@ spec:
     - outputModalities=text
     actorTemplate: strange-runtime-145cb4de7d60
     specDigest: sha256:420196c06a6b6c06e005ff2a5de7361a7808c8cc552b9284793a59ba0af090ce
-    manifest: actortemplates/strange-runtime-145cb4de7d60.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:8f817c2329638a12946e202e69cb0f3a804261973178457a513ef652740b16f1

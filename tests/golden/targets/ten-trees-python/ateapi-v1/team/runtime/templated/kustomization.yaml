@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/templated-runtime-3efb73d4495d.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -119,8 +119,8 @@ spec:
     - outputModalities=text
     actorTemplate: templated-runtime-3efb73d4495d
     specDigest: sha256:683f131710c5c5d81d20dd85d1e3752f4877f29d1cf47ad8d498059127622f97
-    manifest: actortemplates/templated-runtime-3efb73d4495d.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:5682d8959f0b339b76440c62e8e78de532262e578c0e878c5d08d79e2aad2345

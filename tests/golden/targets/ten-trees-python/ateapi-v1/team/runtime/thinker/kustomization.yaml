@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/thinker-runtime-1b1a468edd78.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

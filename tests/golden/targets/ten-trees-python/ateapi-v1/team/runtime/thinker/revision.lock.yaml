@@ -99,8 +99,8 @@ spec:
     - outputModalities=text
     actorTemplate: thinker-runtime-1b1a468edd78
     specDigest: sha256:5fa9fd180d7b68563f26e079064b2ca58acfc07551a9ee534e2b0e192730a6fa
-    manifest: actortemplates/thinker-runtime-1b1a468edd78.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:a5ae0d8f6f82241a01c027878311fda241b34e27cad2ff7d0a1bb49ed0d26ea8

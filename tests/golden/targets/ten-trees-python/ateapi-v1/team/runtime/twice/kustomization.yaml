@@ -2,5 +2,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/twice-runtime-a66529044fe2.yaml
+- actortemplates/_top.yaml
 - revision.lock.yaml

@@ -147,8 +147,8 @@ spec:
     - outputModalities=text
     actorTemplate: twice-runtime-a66529044fe2
     specDigest: sha256:a5e56ccdaa25c0651eb74732b6912faf2d4275305d198eceecdc6e605072725c
-    manifest: actortemplates/twice-runtime-a66529044fe2.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:dbf544f8d44eb19841dd243647be4aee882203993d5251c46b89d1b543531f80

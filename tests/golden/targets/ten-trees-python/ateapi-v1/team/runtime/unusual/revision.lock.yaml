@@ -128,8 +128,8 @@ spec:
     - outputModalities=text
     actorTemplate: unusual-runtime-e4e28c89296f
     specDigest: sha256:89b02818827558f0ada57f9180c9b5265030febf63a6983274fc66a27ff6eba4
-    manifest: actortemplates/unusual-runtime-e4e28c89296f.yaml
+    manifest: actortemplates/_top.yaml
   schema:
-    version: 2
+    version: 3
     revision: 1
   revision: sha256:fee3f0cbe0e858f9fec6014636fb4fc41ef98c81b1e702fa122a55c6196d0f1b
