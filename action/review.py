@@ -10,6 +10,7 @@ import base64
 import hashlib
 import json
 import os
+import posixpath
 import re
 import subprocess
 import sys
@@ -102,18 +103,25 @@ def resolve(revision: str) -> str:
     return git("rev-parse", "--verify", "--end-of-options", f"{revision}^{{commit}}")
 
 
+def git_with_token(*arguments: str) -> bool:
+    """Run a Git command that may fetch from the job's server, and return whether it succeeds."""
+    # Git sends this header only to the job's own server. The empty value drops that of actions/checkout.
+    header = f"http.{os.environ['GITHUB_SERVER_URL']}/.extraheader"
+    settings = ["-c", f"{header}=", f"--config-env={header}=AUTHORIZATION"]
+    login = base64.b64encode(f"x-access-token:{read_input('token')}".encode()).decode()
+    variables = {"AUTHORIZATION": f"Authorization: Basic {login}", "GIT_TERMINAL_PROMPT": "0"}
+    return not _run(["git", *settings, *arguments], **variables).returncode
+
+
 def require_commit(revision: str, remedy: str = "set `fetch-depth: 0` in actions/checkout") -> str:
     """Return a commit's ID. Fetch it if a shallow checkout or a force push has left it out."""
-    if not resolve(revision):
-        depth = ["--unshallow"] if git("rev-parse", "--is-shallow-repository") == "true" else []
-        # Git sends this header only to the job's own server. The empty value drops that of actions/checkout.
-        header = f"http.{os.environ['GITHUB_SERVER_URL']}/.extraheader"
-        settings = ["-c", f"{header}=", f"--config-env={header}=AUTHORIZATION"]
-        login = base64.b64encode(f"x-access-token:{read_input('token')}".encode()).decode()
-        command = ["git", *settings, "fetch", "--no-tags", *depth, "--", "origin", revision, resolve("HEAD")]
-        _run(command, AUTHORIZATION=f"Authorization: Basic {login}", GIT_TERMINAL_PROMPT="0")
-    if commit := resolve(revision):
+    # actions/checkout creates no local branch but the one that it checks out.
+    if commit := resolve(revision) or resolve(f"refs/remotes/origin/{revision}"):
         return commit
+    depth = ["--unshallow"] if git("rev-parse", "--is-shallow-repository") == "true" else []
+    name = revision.removeprefix("origin/")
+    if git_with_token("fetch", "--no-tags", *depth, "--", "origin", name, resolve("HEAD")):
+        return resolve("FETCH_HEAD")
     raise ReviewError(f"the base {revision} is not in this checkout and cannot be fetched; {remedy}")
 
 
@@ -132,7 +140,9 @@ def call_api(path: str, *options: str) -> list[Json]:
 
 def list_all(path: str, query: str = ".[]") -> list[Json]:
     """Return the objects on all pages of a list, or raise `ApiError`."""
-    return call_api(f"{path}?per_page=100", "--paginate", "--jq", f"{query} | objects")
+    return call_api(
+        f"{path}{'&' if '?' in path else '?'}per_page=100", "--paginate", "--jq", f"{query} | objects"
+    )
 
 
 def read_pull(number: int) -> Json:
@@ -152,10 +162,29 @@ def get(value: Any, *keys: str) -> Any:
 # What is compared
 
 
+def find_head(name: str, event: Json) -> str:
+    """Return the checked-out commit. Raise `ReviewError` unless the job's result will be about that one."""
+    head = resolve("HEAD")
+    if proposed := get(event, "pull_request", "head", "sha"):
+        # GitHub sometimes hands out the test merge of an earlier push. A shallow checkout hides the parents.
+        parents = re.findall(r"(?m)^parent (\w+)$", git("cat-file", "commit", "HEAD").partition("\n\n")[0])
+        if proposed not in (head, *parents[1:2]):
+            raise ReviewError(
+                f"the checkout is neither {proposed} nor its test merge; close and reopen the pull request"
+            )
+    pushed = get(event, "after") if name == "push" else get(event, "merge_group", "head_sha")
+    if pushed and resolve(pushed) != head:
+        raise ReviewError(f"the checkout is not {pushed}; remove `ref` from actions/checkout")
+    return head
+
+
 def find_base(name: str, event: Json) -> str:
     """Return the commit with which to compare HEAD, or raise `ReviewError`."""
     if read_input("base"):
-        return require_commit(read_input("base"))
+        base = require_commit(read_input("base"), "check the input `base`")
+        # After a push to `main`, `base: main` is the new commit itself.
+        if name != "push" or base != resolve("HEAD"):
+            return base
     if name == "pull_request":
         return _find_target(event)
     if name == "merge_group" and (base := get(event, "merge_group", "base_sha")):
@@ -194,6 +223,9 @@ class Review:
 
     def __init__(self, base: str, head: str) -> None:
         self.base, self.head = base, head
+        # With `filter` in actions/checkout, files are missing. Only this script has the token to get them.
+        for commit in (base, head) if git("config", "remote.origin.promisor") else ():
+            git_with_token("diff-tree", "-r", "--shortstat", EMPTY_TREE, commit)
         self.json: Json = json.loads(self.run("--output=json").stdout)
         self.findings: dict[str, Json] = {finding["id"]: finding for finding in self.json["findings"]}
         gate = {name.strip() for name in (read_input("fail-on") or "risk").split(",")}
@@ -281,7 +313,7 @@ class Record:
         return f"<!-- {json.dumps(asdict(self), separators=(',', ':'))} -->"
 
     def apply(self, label: Label | None, pull: Json) -> None:
-        """Follow the label. Any run can do this, because a later event may cancel the label's own run."""
+        """Follow the label. Any run can do this, because runs overlap and may be cancelled."""
         if label is None:
             self.approved = []
         # A label counts once, however often a job is rerun.
@@ -313,9 +345,14 @@ def _is_label_event(event: Json, *actions: str) -> bool:
     return is_ours and (event.get("action") or event.get("event")) in actions
 
 
+def _has_label(pull: Json) -> bool:
+    return read_input("approval-label").lower() in [label["name"].lower() for label in get(pull, "labels")]
+
+
 def find_label(pull: Json, event: Json, record: Record) -> Label | None:
     """Return the approval label if it is present now. A rerun repeats an old event, so the API decides."""
-    if _is_label_event(event, "unlabeled") and not _is_rerun():
+    # The label may be back already. The list of events can lag, so the pull request itself must have it.
+    if _is_label_event(event, "unlabeled") and not _has_label(read_pull(pull["number"])):
         return None
     try:
         for entry in reversed(list_all(f"issues/{pull['number']}/events")):
@@ -325,37 +362,44 @@ def find_label(pull: Json, event: Json, record: Record) -> Label | None:
                 return Label(get(entry, "actor", "login"), get(entry, "created_at"))
     except ApiError as error:
         annotate("notice", f"cannot see who added labels: {error}")
-        names = [label["name"].lower() for label in get(pull, "labels")]
-        if read_input("approval-label").lower() in names and not _is_rerun():
+        if _has_label(pull) and not _is_rerun():
             if _is_label_event(event, "labeled"):
                 return Label(get(event, "sender", "login"), get(pull, "updated_at") or _now())
             return Label(record.labeled_by, record.labeled_at)
     return None
 
 
+def _name_path() -> str:
+    return f"kagent-render {_digest(posixpath.normpath(read_input('path')))[:12]}"
+
+
 def _marker() -> str:
-    return f"kagent-render {_digest(read_input('path'))[:12]}"
+    """Name this job's comment. Two jobs share one only if they would write the same."""
+    names = ("fail-on", "base", "output-branch", "download-charts", "approval-label", "author-may-approve")
+    return f"<!-- {_name_path()} {_digest(json.dumps(list(map(read_input, names))))[:12]} -->"
 
 
-def read_comment(number: int) -> tuple[int | None, Record]:
-    """Return the ID of our comment for this `path`, if there is one, and its record. Raise `ApiError`."""
+def list_comments(number: int, marker: str) -> list[tuple[int, Record]]:
+    """Return the ID and the record of each of our comments that starts with `marker`. Raise `ApiError`."""
+    found = []
     for comment in list_all(f"issues/{number}/comments") if read_input("comment") == "true" else ():
         # Anyone can post the marker, so check the author. Text from manifests starts below these two lines.
         first, second, *_ = f"{get(comment, 'body')}\n".split("\n")
-        if (
-            get(comment, "user", "login") == read_input("comment-author")
-            and first.strip() == f"<!-- {_marker()} -->"
-        ):
-            return comment["id"], Record.parse(second, number)
-    return None, Record(number)
+        if get(comment, "user", "login") == read_input("comment-author") and first.startswith(marker):
+            found.append((comment["id"], Record.parse(second, number)))
+    return found
 
 
 def write_comment(comment: int | None, record: Record, text: str) -> None:
     """Post our comment or replace it, or raise `ApiError`."""
     body = Path(os.environ["RUNNER_TEMP"], "kagent-render-comment.md")
-    body.write_text(f"<!-- {_marker()} -->\n{record.format()}\n{text}", encoding="utf-8")
+    body.write_text(f"{_marker()}\n{record.format()}\n{text}", encoding="utf-8")
     method, path = ("PATCH", f"comments/{comment}") if comment else ("POST", f"{record.pull}/comments")
     call_api(f"issues/{path}", "--silent", f"--method={method}", f"--field=body=@{body}")
+    # A bot opens a pull request and labels it at once, so two runs may each have posted. The first stays.
+    with suppress(ApiError):
+        for duplicate, _ in [] if comment else list_comments(record.pull, _marker())[1:]:
+            call_api(f"issues/comments/{duplicate}", "--silent", "--method=DELETE")
 
 
 class Verdict(NamedTuple):
@@ -371,7 +415,8 @@ def judge_pull_request(review: Review, report: str, event: Json) -> Verdict:
     record, needed = Record(pull["number"]), review.list_needed(pull)
     can_comment = read_input("comment") == "true"
     try:
-        comment, record = read_comment(pull["number"])
+        for found in list_comments(pull["number"], _marker())[:1]:
+            comment, record = found
     except ApiError:
         can_comment = False
     if not (comment or needed or review.json["differs"]):
@@ -382,8 +427,8 @@ def judge_pull_request(review: Review, report: str, event: Json) -> Verdict:
     record.shown = {key: record.shown.get(key, _now()) for key in shown}
     verdict = explain(review, needed, record, label)
     if can_comment:
-        # The rerun of an earlier commit must not replace the review of the current one.
-        if _is_rerun() and get(read_pull(record.pull), "head", "sha") not in ("", pull["head"]["sha"]):
+        # A slow run or a rerun of an earlier commit must not replace the review of the current one.
+        if get(read_pull(record.pull), "head", "sha") not in ("", pull["head"]["sha"]):
             return verdict
         with suppress(ApiError):
             write_comment(comment, record, f"{report}\n{verdict.text}")
@@ -392,36 +437,48 @@ def judge_pull_request(review: Review, report: str, event: Json) -> Verdict:
     if comment:
         annotate("warning", "cannot update the comment; check the job's `permissions`, and rerun it")
         return verdict
+    return _judge_without_comment(needed, label, event) or verdict
 
-    # A fork's token is read-only. Without a comment, the label approves the commit to which it is added.
-    annotate("notice", "cannot comment, so a label approves only its own run; see the job summary")
-    if (
-        needed
-        and label
-        and _is_label_event(event, "labeled")
-        and may_approve(get(event, "sender", "login"), pull)
-    ):
-        record = Record(record.pull, {}, sorted(needed), *label)
-        annotate("notice", record.format(), title=_marker())  # `read_approval` needs it after the merge.
-        return Verdict(set(), f"**Approved by {_code(label.actor)}**, for this run.")
-    return verdict
+
+def _judge_without_comment(needed: set[str], label: Label | None, event: Json) -> Verdict | None:
+    """Let the label approve the commit to which it is added. A fork's token cannot write a comment."""
+    pull = event["pull_request"]
+    annotate("notice", "cannot comment, so a label approves only one commit; see the job summary")
+    if not (needed and label and may_approve(label.actor, pull)):
+        return None
+    if _is_label_event(event, "labeled") and may_approve(get(event, "sender", "login"), pull):
+        record = Record(pull["number"], {}, sorted(needed), *label)
+        annotate("notice", record.format(), title=_name_path())  # Later runs and the merge look for this.
+    else:
+        record = Record(pull["number"])
+        with suppress(ApiError):
+            record = read_approval(pull)
+    if unapproved := needed - set(record.approved):
+        return Verdict(
+            unapproved,
+            "**Needs approval.** This job cannot comment, so a label approves only the commit to which it is "
+            f"added. Remove the label {_code(read_input('approval-label'))} and add it again.",
+        )
+    return Verdict(set(), f"**Approved by {_code(label.actor)}**, for this commit.")
 
 
 def read_approval(pull: Json) -> Record:
-    """Return what was approved in a pull request that is merged or queued, or raise `ApiError`."""
-    comment, record = read_comment(pull["number"])
-    label = find_label(pull, {}, record)
-    if label and not comment and (head := get(pull, "head", "sha")):
+    """Return what any job for this `path` has approved in a pull request, or raise `ApiError`."""
+    records = [record for _, record in list_comments(pull["number"], f"<!-- {_name_path()} ")]
+    label = find_label(pull, {}, records[0] if records else Record(pull["number"]))
+    if label and not records and (head := get(pull, "head", "sha")):
         passed = '.check_runs[]? | select(.conclusion == "success" and .app.slug == "github-actions")'
-        for check in list_all(
-            f"commits/{head}/check-runs", f"{passed} | select(.output.annotations_count > 0)"
-        ):
+        checks = f"commits/{head}/check-runs?filter=all"
+        for check in list_all(checks, f"{passed} | select(.output.annotations_count > 0)"):
             for note in list_all(f"check-runs/{check['id']}/annotations"):
                 found = Record.parse(get(note, "message"), pull["number"])
-                if get(note, "title") == _marker() and label == (found.labeled_by, found.labeled_at):
-                    record = found
-    record.apply(label, pull)
-    return record
+                if get(note, "title") == _name_path() and label == (found.labeled_by, found.labeled_at):
+                    records.append(found)
+    approved = set()
+    for record in records:
+        record.apply(label, pull)
+        approved.update(record.approved)
+    return Record(pull["number"], {}, sorted(approved), *(label or ()))
 
 
 def find_pull(commit: str, event: Json) -> Json:
@@ -522,7 +579,8 @@ def review_event(name: str, event: Json) -> int:
     if name == "push" and event.get("deleted"):
         annotate("notice", "Nothing was reviewed: this push deletes its branch")
         return 0
-    review = Review(find_base(name, event), resolve("HEAD"))
+    head = find_head(name, event)
+    review = Review(find_base(name, event), head)
     result = review.run("--output=markdown", f"--max-size={MAX_REPORT_CHARS}")
     print(result.stderr + review.json["verdict"], flush=True)
     report = result.stdout

@@ -18,7 +18,6 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
 from kagent_render.common.values import group_by
-from kagent_render.manifests.credentials import hide_credentials
 from kagent_render.manifests.external import is_external
 from kagent_render.migrate.losses import is_shell_warning
 from kagent_render.migrate.plan import Migration, plan_migration
@@ -66,7 +65,7 @@ def command(
         ]
     if dry_run:
         for edit in migration.edits:
-            click.echo("".join(hide_credentials(edit.diff())), nl=False)
+            click.echo("".join(edit.diff()), nl=False)
     _print_problems(migration, options)
     errors = [problem for problem in migration.problems if problem.diagnostic.is_error]
     if not migration.edits:

@@ -30,8 +30,7 @@ from kagent_render.sources.git.objects import is_object_id
 from kagent_render.sources.git.repository import (
     RepositoryError,
     find_work_tree_root,
-    open_repository,
-    resolve_commit,
+    resolve_commit_id,
 )
 from kagent_render.sources.git.writer import write_tree
 
@@ -359,9 +358,8 @@ def _default_message(source: str, subjects: Sequence[str]) -> str:
 def _open_source(options: RunOptions) -> SourceCommit:
     path = options.path.resolve()
     repository = find_work_tree_root(path) or path
-    opened = open_repository(repository)
     revision = options.revision if options.revision is not None else "HEAD"
-    identifier = resolve_commit(opened, revision).id.decode("ascii")
+    identifier = resolve_commit_id(repository, revision)
     selected_path = path.relative_to(repository).as_posix()
     roots = open_roots(replace(options, revision=identifier), nested=True)
     return SourceCommit(

@@ -6,7 +6,7 @@ import itertools
 import math
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import parse_qsl
@@ -14,14 +14,8 @@ from urllib.parse import parse_qsl
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_list, as_mapping
-from kagent_render.common.fs import ReadError
 from kagent_render.manifests.hub import KAGENT_V1
 from kagent_render.manifests.providers import fields_in_category
-
-# Matches files that may define a Secret, but not files that only refer to one.
-_SECRET = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData|secretGenerator""")
-# Matches user information or a query string in a URL. Either may contain a credential.
-_URL_CREDENTIALS = re.compile(r"@(?!sha256:)|://\S*\?")
 
 _KNOWN_FORMATS: Final = re.compile(
     r"""
@@ -87,6 +81,15 @@ def find_key(text: str) -> str | None:
     return next((token for token in tokens if _is_random(token) and "EXAMPLE" not in token), None)
 
 
+def find_known_tokens(text: str) -> Iterator[tuple[int, int]]:
+    """Yield the start and the end of each private key and recognizable token, but not of a URL's password."""
+    for match in _PRIVATE_KEY_BLOCK.finditer(text):
+        yield match.span()
+    for match in _FULL_TOKEN.finditer(text):
+        if "://" not in match[0]:
+            yield match.span()
+
+
 def is_opaque_key(name: str) -> bool:
     """Return whether a Secret's name or key looks like a pasted API key, even without a known prefix."""
     return re.search("[A-Za-z0-9]{32}", name) is not None and _is_random(name)
@@ -126,7 +129,7 @@ def check_no_keys(document: Document) -> Diagnostic | None:
 
 
 def may_be_credential(name: str, value: str) -> bool:
-    """Return whether a value might be a credential, and should therefore not be displayed.
+    """Return whether a value might be a credential.
 
     Either a name such as `API_KEY` or a random-looking value is enough. `looks_like_credential` is stricter:
     it requires both, unless the value has a known token format.
@@ -259,47 +262,3 @@ def _entropy(value: str) -> float:
     """Return the Shannon entropy in bits per character."""
     counts = Counter(value)
     return -sum(count / len(value) * math.log2(count / len(value)) for count in counts.values())
-
-
-class SourceExcerpts:
-    """Provides the source lines shown in diagnostics, except for lines that may contain credentials."""
-
-    def __init__(self, read: Callable[[str], bytes]) -> None:
-        self._read_file = read
-        self._lines: dict[str, list[str]] = {}
-
-    def line(self, path: str, number: int) -> str | None:
-        """Return a line by its 1-based number, or None if it is unreadable or unsafe to show."""
-        if path not in self._lines:
-            self._lines[path] = self._read(path)
-        lines = self._lines[path]
-        line = lines[number - 1] if 0 < number <= len(lines) else None
-        return line if line is not None and _is_safe_to_show(line) else None
-
-    def _read(self, path: str) -> list[str]:
-        try:
-            data = self._read_file(path)
-        except ReadError:
-            return []
-        return [] if _SECRET.search(data) else data.decode(errors="replace").splitlines()
-
-
-def _is_safe_to_show(line: str) -> bool:
-    name, _, value = line.partition(":")
-    private = _URL_CREDENTIALS.search(line) is not None
-    return not private and not looks_like_credential(name.strip(" \t-{\"'"), value.strip(" \"',}"))
-
-
-def hide_credentials(lines: Iterable[str]) -> Iterator[str]:
-    """Mask the values in a diff that look like credentials.
-
-    The check also considers the value's YAML key or, in a `name`/`value` pair, the name.
-    """
-    previous = ""
-    for line in lines:
-        shown = line
-        for key, value in re.findall(r"""([\w-]+): +["']?([^"',{}\n]+)""", line):
-            if looks_like_credential(previous if key == "value" else key, value):
-                shown = shown.replace(value, "(not shown)")
-            previous = value
-        yield redact_credentials(shown, "(not shown)")

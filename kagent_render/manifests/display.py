@@ -1,198 +1,200 @@
-"""Decide which values of a manifest may be printed. `diff`, `show` and `graph` use `hide_values`.
+"""Hide the credentials in what a command prints. Everything else is shown, as it is in Git.
 
-A password can be any text under any name, so this lists what may be shown, and hides the rest. Prose is the
-exception: a reviewer must read it, so it loses only the lines that have a recognizable credential.
+This avoids making more copies of a committed credential, and cannot find them all: a password of plain words
+under an ordinary name is shown. A cluster's values are not in Git, so its free-form ones are hidden too.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Sequence
+from enum import Enum
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.manifests.credentials import looks_like_credential, redact_credentials
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import ReadError
+from kagent_render.manifests.detection import PROSE, find_credentials, is_credential_name, is_literal
 
 HIDDEN: Final = "(not shown)"
-HIDDEN_LINE: Final = "(this line looks like a credential and is not shown)"
-
-PROSE: Final = ("prompt", "description", "systemMessage", "systemPrompt", "promptTemplate", "examples")
-"""The fields with text that a model reads, and that a reviewer must therefore read too."""
+HIDDEN_NEW: Final = "(new value, not shown)"
 COMMANDS: Final = ("args", "command", "cmd", "extraArgs")
 
 _FREE_FORM: Final = re.compile(
-    r"(?i).*(env|headers(From)?|attributes|credentials|secrets|auth)|(string|binary)?data|values\w*|config|parameters|patch"
+    r"(?i).*(env|headers(From)?|annotations|attributes|args|options|parameters|fields)"
+    r"|command|cmd|(binary)?data|config|values?"
 )
-"""Matches the fields in which the owner invents the keys, so that no schema says what a value is."""
-_POINTER_NAME: Final = re.compile(
-    r"(?i)(name|namespace|ref|file|path|dir|mode|type|provider|host|endpoint|(?<!pass)port|policy|image|timeout)s?$"
-)
-"""Matches the names that say where or what a credential is, as `TOKEN_FILE` does, and so do not hold one."""
-_PUBLIC_NAME: Final = re.compile(
-    r"(?i)(override|kind|class|version|revision|branch|tag|repo(sitory)?|registry|chart|default|region|level"
-    r"|format|protocol|domain|address|component|source|tool(set)?|verb|action|group|role|size|cpu|memory|interval"
-    r"|selector|operator|effect|deployment|module|property|env(ironment)?|location|zone|cluster|service|runtime"
-    r"|backend|strategy|scheme|method|bucket|database|site|org|owner|url|prefix|suffix|label|instance|effort"
-    r"|modelconfig|(model|channel|user|project)(_?id)?|(?<![a-z])(tz|op|from|with)|^-[fmny])(e?s)?$"
-)
-"""Matches the settings that select or name something, unless they are also sensitive, like `WEBHOOK_URL`."""
-_FILE_OR_PACKAGE: Final = re.compile(r".+\.(ya?ml|json|toml|py|js|sh|md|txt|tpl|tftpl)\)?|@[a-z\d-]+/[a-z].*")
-_SECRET_REFERENCE: Final = re.compile(
-    r"(?i)key|secretKey|(values|topology)Key|.*(apiKey|existing|Pull|Cert)Secret(Key|s)?"
-)
-_SENSITIVE_NAME: Final = re.compile(
-    r"(?i)key|token(?!s|_?(limit|thresh))|(?<!max)(?<!max[-_])(?<!put)(?<!ion)tokens|pass|pw|secret|cred|auth|cookie|salt"
-    r"|dsn|webhook|bearer|(?<![a-z])(pat|pin)$|^-p$"
-)
-"""Matches the names of credentials, but not counts such as `maxTokens`, `outputTokens` or `tokenLimit`."""
-_LABELED_SECRET: Final = re.compile(
-    r"(?i)(bearer|password|secret|token|api.?key)\W{1,4}(?=[a-z]*\d)[a-z\d]{16}"
-)
-_CONSTANT: Final = re.compile(
-    r"(?i)true|false|null|yes|no|on|off|none|all|auto|enabled|disabled|allow|deny|trace|debug|info|warn|error|\*|…|"
-    r"|IfNotPresent|(?-i:\$[{(]?[A-Z_.]+[)}]?)|[a-z]+=(true|false)|(var|local)\.\w+|\{\{ ?\.[\w.]+ ?\}\}"
-)
-"""Matches switches, log levels and references to variables, which are safe under any name."""
-_QUANTITY: Final = re.compile(r"[-:]?\d{1,6}(\.\d{1,3}){0,3}([a-zA-Z]{1,2}|/\d\d?|%)?")
-"""Matches a small number with its unit, a version, a port or a network."""
-_WORD: Final = re.compile(
-    r"[a-z]{0,20}([A-Z]{1,8}[a-z]{2,15})*[A-Z]{0,12}s?|\d{1,12}|[a-zA-Z0-9]{1,4}|v\d(alpha|beta)\d|oauth2"
-)
-"""Matches a part of a name that a person wrote, such as `readOnly` or `v1beta1`, unlike a random one."""
-_URL: Final = re.compile(
-    r"(\w+://)(\S*(?:(?<!/)|(?=@[^/]*[.:]))@(?!sha256:))?"
-    r"([\w.${}()*-]+(?::\d+)?|(?<=file://))(/[^\s?#;]*)?([?#;]\S*)?"
-)
-"""Matches a URL. A password may contain a slash, but `/@scope` is part of the path."""
+"""Matches the fields in which the owner invents the keys or words, so that no schema says what a value is."""
+_REFERENCE: Final = re.compile(r".*Ref|valueFrom|existing.*")
+_QUERY: Final = re.compile(r"://[^\s?#]{0,2000}[?#](\S+)")
+_MAY_HOLD_SECRET: Final = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData|secretGenerator""")
 
 
-def hide_values(value: Any, path: Sequence[str]) -> Any:
-    """Return JSON data with `HIDDEN` in place of each value that may be a credential.
+class Origin(Enum):
+    """Where a value comes from, if not from a `Document`, which knows that itself."""
 
-    `path` has the keys that lead to `value`, in which a named item of a list is given by its name.
+    FILE = "a file of the repository"
+    UNKNOWN = "anywhere, perhaps a cluster"
+
+
+def hide_values(value: Any, path: Sequence[str] = (), origin: Document | Origin = Origin.UNKNOWN) -> Any:
+    """Return JSON data, or the text of a file, with `HIDDEN` in place of each credential.
+
+    Every line keeps its number.
+
+    Args:
+        value: What is about to be printed.
+        path: The keys that lead to `value`, in which a named item of a list is given by its name.
+        origin: The object that has `value`. Without it, the value is treated as a cluster's.
     """
-    name = path[-1] if path else ""
-    if isinstance(value, dict):
+    is_live = origin.is_live if isinstance(origin, Document) else origin is Origin.UNKNOWN
+    return _Hider(is_live, lambda _: HIDDEN).hide(value, tuple(path))
+
+
+def hide_edit(old: Any, new: Any, path: Sequence[str] = ()) -> tuple[Any, Any]:
+    """Hide both sides of an edit in Git, as `hide_values` does. A changed credential becomes `HIDDEN_NEW`."""
+    earlier: list[str] = []
+
+    def remember(credential: str) -> str:
+        earlier.append(credential)
+        return HIDDEN
+
+    def compare(credential: str) -> str:
+        if credential not in earlier:
+            return HIDDEN_NEW if had_credentials else HIDDEN
+        # Their order counts, so that exchanging two of them is a change.
+        del earlier[: earlier.index(credential) + 1]
+        return HIDDEN
+
+    before = _Hider(False, remember).hide(old, tuple(path))
+    had_credentials = bool(earlier)
+    return before, _Hider(False, compare).hide(new, tuple(path))
+
+
+class _Hider:
+    """Walks JSON data, and replaces each credential with the result of `mask`."""
+
+    def __init__(self, is_live: bool, mask: Callable[[str], str]) -> None:
+        self._is_live = is_live
+        self._mask = mask
+
+    def hide(self, value: Any, path: tuple[str, ...]) -> Any:
+        if isinstance(value, dict):
+            return self._hide_mapping(value, path)
+        if isinstance(value, list | tuple):
+            return self._hide_list(value, path)
+        if value is None or isinstance(value, bool):
+            return value
+        text = str(value)
+        if text and self._is_hidden_whole(text, path):
+            # `--option=value` keeps its option.
+            option = re.match(r"--[\w.-]+=", text) if path[-1] in COMMANDS else None
+            return option[0] + self._mask(text) if option else self._mask(text)
+        shown = self._hide_text(text, path[-1] if path else "")
+        return value if shown == text else shown
+
+    def _hide_mapping(self, value: dict[Any, Any], path: tuple[str, ...]) -> dict[Any, Any]:
         # A variable, a header and a JSON patch give the name of their value beside it.
         label = value.get("name") or value.get("path") or value.get("key")
+        is_entry = not {"value", "valueFrom"}.isdisjoint(value)
         shown = {}
         for key, part in value.items():
-            inner = (*path, str(label), key) if key == "value" and label else (*path, key)
-            shown[redact_credentials(key, HIDDEN)] = hide_values(part, inner)
+            inner = (*path, str(key))
+            if key == "value" and label:
+                inner = (*path, str(label), key)
+            elif key == "data" and value.get("kind") == "Secret":
+                inner = (*path, "stringData")
+            elif (key == "name" and is_entry) or (
+                key == "secretKey" and value.keys() & {"remoteRef", "secretName"}
+            ):
+                inner = ("name",)
+            shown[self._hide_text(str(key), "prompt")] = self.hide(part, inner)
         return shown
-    if isinstance(value, list | tuple):
-        if name in COMMANDS:
-            return list(_hide_arguments(list(map(str, value))))
-        return [hide_values(item, path) for item in value]
-    if value is None or isinstance(value, bool):
-        return value
-    if "stringData" in path or "set_sensitive" in " ".join(path):
-        return HIDDEN
-    if name in PROSE:
-        return "\n".join(_hide_lines(str(value).split("\n")))
-    if name in COMMANDS:
-        return " ".join(_hide_arguments(str(value).split()))
-    is_free_form = name == "value" or any(map(_FREE_FORM.fullmatch, path))
-    if name in ("value", "default") and path[1:] and path[-2] != "providers":
-        name = path[-2]
-    elif _SECRET_REFERENCE.fullmatch(name) and (
-        name.lower() not in ("key", "secretkey")
-        or not is_free_form
-        or re.search(r"(Ref|From|existingSecret|spec/data(/\d+)?)$", "/".join(path[:-1]))
-    ):
-        name = "secretName"  # It only says which Secret, or which of its keys.
-    text = _hide_text(name, str(value), is_free_form=is_free_form)
-    return value if text == str(value) else text
+
+    def _hide_list(self, items: Sequence[Any], path: tuple[str, ...]) -> list[Any]:
+        shown, option = [], tuple[str, ...]()
+        for item in items:
+            if path and path[-1] in COMMANDS and re.fullmatch(r"--[a-z][\w.-]*|-\w", str(item)):
+                shown.append(self._hide_text(str(item), "name"))
+                option = (str(item),)
+            else:
+                shown.append(self.hide(item, (*path, *option)))
+                option = ()
+        return shown
+
+    def _is_hidden_whole(self, text: str, path: tuple[str, ...]) -> bool:
+        if "stringData" in path:
+            return True
+        *_, parent, name = "", "", *path
+        is_reference = bool(_REFERENCE.fullmatch(parent))
+        if self._is_live and not is_reference and any(map(_FREE_FORM.fullmatch, path)):
+            return text.lower() not in ("true", "false")
+        if name in PROSE:
+            return False
+        # In an ExternalSecret, `secretKey` only says which of a Secret's keys.
+        if name == "secretKey" and (is_reference or path[:2] == ("spec", "data")):
+            return False
+        if name in ("-u", "--user"):
+            return bool(re.match(r"[^:]*:\D", text))  # `USER:PASSWORD`, unlike `UID:GID`.
+        if name in ("value", "default"):
+            name, parent = parent, ""
+        return is_credential_name(name, parent) and is_literal(text)
+
+    def _hide_text(self, text: str, name: str) -> str:
+        spans = list(find_credentials(text, name))
+        if self._is_live and name not in PROSE:
+            spans += (url.span(1) for url in _QUERY.finditer(text))
+        parts, position = [], 0
+        for start, end in sorted(spans, key=lambda span: (span[0], -span[1])):
+            if end > position:
+                parts.append(text[position:start])
+                # Each line of a private key is replaced, so that the lines after it keep their numbers.
+                parts.append(
+                    re.sub(r"\S.*", lambda line: self._mask(line[0]), text[max(start, position) : end])
+                )
+                position = end
+        return "".join(parts) + text[position:]
 
 
 def format_command(words: Sequence[str]) -> str:
-    """Format a command line for display, without the arguments that may be credentials."""
-    return " ".join(word if HIDDEN in word else shlex.quote(word) for word in hide_values(words, ("args",)))
+    """Format a command line from the user's own files or options, without its credentials."""
+    shown = hide_values(words, ("args",), Origin.FILE)
+    return " ".join(word if HIDDEN in word else shlex.quote(word) for word in shown)
 
 
 def format_address(address: str) -> str:
-    """Format a URL, or a repository or path without a scheme, without the parts that may be credentials."""
-    if "://" in address:
-        return sanitize_text(hide_values(address, ("url",)))
-    host, *segments = address.rpartition("@")[2].split("/")
-    return sanitize_text("/".join([host, *(part if _is_name(part) else "…" for part in segments)]))
+    """Format a URL, or a repository or path without a scheme, without its credentials and its query."""
+    return sanitize_text(hide_values(address if "://" in address else address.rpartition("@")[2]))
 
 
 def format_sentence(text: str) -> str:
     """Hide the credentials in a text of ours that quotes the names and URLs of manifests."""
-    text = re.sub(r"\w+://\S*[^\s,;)]", lambda url: format_address(url[0]), text)
-    return redact_credentials(text, HIDDEN)
+    text = re.sub(r"\w+://\S*[^\s,;)]", lambda url: hide_values(url[0]), text)
+    return str(hide_values(text, ("prompt",)))
 
 
-def _hide_text(name: str, text: str, *, is_free_form: bool) -> str:
-    is_pointer = bool(_POINTER_NAME.search(name))
-    is_sensitive = not is_pointer and bool(_SENSITIVE_NAME.search(name.rpartition("/")[2]))
-    if url := _URL.fullmatch(text):
-        scheme, user, host, path, query = url.groups("")
-        # The path of a webhook or of a personal MCP address is a key.
-        segments = [part if _is_name(part) and not is_sensitive else "…" for part in path.split("/")[1:]]
-        if not re.fullmatch(r"([?&][\w-]+=(true|false|v\d[\d.]+))*", query):
-            query = "?…"
-        return redact_credentials("/".join([f"{scheme}{user and '…@'}{host}", *segments]) + query, HIDDEN)
-    if _CONSTANT.fullmatch(text):
-        return text
-    is_login = (
-        ":" in text and re.search("(?i)user|database", name.rpartition(".")[2]) and not is_pointer
-    )  # `bob:PASSWORD`
-    if is_sensitive or is_login or looks_like_credential("", text):
-        return HIDDEN
-    if re.search(r"(?i)(image|digest|commit|tag|revision|oci|refs?|version(id)?)$", name):
-        is_shown = bool(re.fullmatch(r"[\w./:${}*^~<>= +-]+(@sha256:\w+)?", text))
-    elif (is_pointer or _PUBLIC_NAME.search(name) or _FILE_OR_PACKAGE.fullmatch(text)) and _is_name(text):
-        is_shown = True
-    else:
-        is_plain = all(map(_WORD.fullmatch, re.split(r"[-_.:/, *]|^@|@(?=\d|latest)|==(?=\d)|\$\{|\}", text)))
-        is_shown = bool(_QUANTITY.fullmatch(text)) or (is_plain and not is_free_form)
-    return text if is_shown else HIDDEN
+class SourceExcerpts:
+    """Provides the source lines that diagnostics show, without their credentials."""
 
+    def __init__(self, read: Callable[[str], bytes]) -> None:
+        self._read_file = read
+        self._lines: dict[str, list[str]] = {}
 
-def _is_name(text: str) -> bool:
-    """Return whether a text is one name, address or path, or a list of those, with no random part."""
-    is_token = re.fullmatch(r"(?!.*[\da-f]{8}(-[\da-f]{4}){3})@?[\w.:/,*${}()~…-]*(@[\d.]+|@latest)?", text)
-    return bool(is_token) and all(
-        len(part) < 12 or _WORD.fullmatch(part) for part in re.split(r"[\W_]", text)
-    )
+    def line(self, path: str, number: int) -> str | None:
+        """Return a line by its 1-based number, or None if it is unreadable or unsafe to show."""
+        if path not in self._lines:
+            self._lines[path] = self._read(path)
+        lines = self._lines[path]
+        return lines[number - 1] if 0 < number <= len(lines) else None
 
-
-def _hide_arguments(words: Sequence[str]) -> Iterator[str]:
-    """Show the options, and judge each other word as the value of the option before it."""
-    option = ""
-    for word in words:
-        name, equals, value = word.partition("=")
-        if (
-            equals
-            and re.fullmatch(r"--?[\w.-]+|[\w.-]+" if option in ("", "--set", "-e") else r"--[\w.-]+", name)
-            and _is_name(name)
-            and not re.match(r"-\w\w", name)
-        ):
-            yield f"{name}={_hide_text(name, value, is_free_form=True)}"
-            option = ""
-        elif re.fullmatch(r"--[a-z][\w.-]*|-\w", word):  # `-pPASSWORD` is no option.
-            yield word
-            option = word
-        else:
-            # A phrase may be a header or a script, and `user:password` is no package.
-            is_opaque = bool(
-                option or re.search(r"^-|[\s:]", word) or {"echo", "printf", "htpasswd"} & set(words)
-            )
-            yield _hide_text(option, word, is_free_form=is_opaque)
-            option = option if _SENSITIVE_NAME.search(option) or option in ("-H", "--header") else ""
-
-
-def _hide_lines(lines: Sequence[str]) -> Iterator[str]:
-    """Hide the lines of prose that have a recognizable token, including every line of a private key."""
-    in_private_key = False
-    for line in lines:
-        in_private_key = in_private_key or ("-----BEGIN" in line and "PRIVATE KEY" in line)
-        yield (
-            HIDDEN_LINE
-            if in_private_key or looks_like_credential("", line) or _LABELED_SECRET.search(line)
-            else line
-        )
-        in_private_key = in_private_key and "-----END" not in line
+    def _read(self, path: str) -> list[str]:
+        try:
+            data = self._read_file(path)
+        except ReadError:
+            return []
+        # The error may be in the very indentation that tells a Secret's data from the rest.
+        if _MAY_HOLD_SECRET.search(data):
+            return []
+        text = "\n".join(data.decode(errors="replace").splitlines())
+        return str(hide_values(text, (), Origin.FILE)).split("\n")

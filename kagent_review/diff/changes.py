@@ -38,13 +38,17 @@ class ChangeKind(StrEnum):
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Patch:
-    """A line diff. `note` says what the lines cannot show, and `summary` sums them up in one line."""
+    """A line diff. `note` says what the lines cannot show, and `summary` sums them up in one line.
+
+    If `is_whole` is set, it must not be cut short, because its start says nothing about the rest.
+    """
 
     path: str
     kind: ChangeKind
     lines: tuple[str, ...] = ()
     note: str = ""
     summary: str = ""
+    is_whole: bool = False
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

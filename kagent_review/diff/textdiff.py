@@ -6,27 +6,33 @@ from collections.abc import Sequence
 from difflib import Match, SequenceMatcher
 from typing import Final
 
-from kagent_render.manifests.display import hide_values
+from kagent_render.manifests.detection import list_parents
+from kagent_render.manifests.display import hide_edit
 
 _CONTEXT_LINES: Final = 3
 _MAX_COMPARISONS: Final = 2_000 * 2_000
 """`difflib` takes quadratic time. Edits that span more lines are shown as one removal and one addition."""
 
 
-def unified_diff(before: str, after: str) -> tuple[str, ...]:
+def unified_diff(before: str, after: str, *, is_prose: bool = True) -> tuple[str, ...]:
     """Return hunks in `diff -u` format, without file headers and with credentials redacted.
 
-    If only one text ends with a newline, the difference appears as an empty last line.
+    If only one text ends with a newline, the difference appears as an empty last line. Unless the
+    text `is_prose`, it is a file of settings or code, and each hunk's header names the keys around it.
     """
     old, new = before.split("\n") if before else [], after.split("\n") if after else []
     if all(text.endswith("\n") for text in (before, after) if text):
         del old[-1:], new[-1:]
     # The real lines are compared, so that a changed credential still shows as a change.
-    shown_old, shown_new = (hide_values("\n".join(lines), ("prompt",)).split("\n") for lines in (old, new))
+    shown = hide_edit("\n".join(old), "\n".join(new), ("prompt",) if is_prose else ())
+    shown_old, shown_new = (text.split("\n") for text in shown)
+    parents = [] if is_prose else list_parents(shown_new)
     hunks = []
     for group in _BoundedMatcher(None, old, new).get_grouped_opcodes(_CONTEXT_LINES):
         (_, old_start, _, new_start, _), (_, _, old_end, _, new_end) = group[0], group[-1]
-        hunks.append(f"@@ -{_format_range(old_start, old_end)} +{_format_range(new_start, new_end)} @@")
+        header = f"@@ -{_format_range(old_start, old_end)} +{_format_range(new_start, new_end)} @@"
+        keys = parents[new_start] if new_start < len(parents) else ()
+        hunks.append(f"{header} {'.'.join(keys)}".rstrip())
         for kind, start, end, new_from, new_to in group:
             if kind == "equal":
                 hunks += (f" {line}" for line in shown_old[start:end])

@@ -193,6 +193,9 @@ class GitHub:
             self.resources[f"issues/comments/{comment['id']}"] = comment
             self.resources[path].append(comment)
             return 201, comment
+        if method == "DELETE":
+            self.comments.remove(self.resources.pop(path))
+            return 200, {}
         if method == "PATCH":
             self.resources[path].update(sent)
         return 200, self.resources[path]
@@ -221,7 +224,7 @@ class Api(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(json.dumps(reply).encode())
 
-    do_POST = do_PATCH = do_GET  # noqa: N815
+    do_POST = do_PATCH = do_DELETE = do_GET  # noqa: N815
 
     def log_message(self, *_: Any) -> None:
         pass

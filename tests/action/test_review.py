@@ -7,11 +7,12 @@ import re
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
+from unittest.mock import patch
 
 import pytest
 
 from action.review import Record
-from tests.action.github import TOKEN, GitHub
+from tests.action.github import TOKEN, GitHub, Json
 from tests.render.sources.git_repositories import git
 from tests.render.team import edit
 from tests.review.cli.gated import commit
@@ -115,7 +116,7 @@ def test_push_of_two_pull_requests_needs_both_approvals(github: GitHub) -> None:
     assert "Approvals could not be read" in github.job.summary
 
 
-def test_fork_is_approved_for_one_run_and_its_merge(github: GitHub) -> None:
+def test_fork_is_approved_for_one_commit_and_its_merge(github: GitHub) -> None:
     github.refused = "POST"
     approve(github)
     ((title, message),) = re.findall(r"::notice title=(.*?)::(.*)", github.job.log)
@@ -127,12 +128,14 @@ def test_fork_is_approved_for_one_run_and_its_merge(github: GitHub) -> None:
     }
     github.resources[f"commits/{github.pull['head']['sha']}/check-runs"] = {"check_runs": [check]}
     github.resources["check-runs/5/annotations"] = [{"title": title, "message": message}]
-    assert github.enqueue() == 0
+    assert (github.send("labeled", "ann", "urgent"), github.enqueue()) == (0, 0)
     commit(github.path)
-    assert (github.send("synchronize"), github.relabel("ann")) == (1, 1)
+    assert github.send("synchronize") == 1
+    assert "approves only the commit" in github.job.summary
+    assert github.relabel("ann") == 1
 
 
-def test_comment_is_optional_and_separate_for_each_path(github: GitHub) -> None:
+def test_comment_is_optional_and_separate_for_each_job(github: GitHub) -> None:
     commit(github.path)
     assert (github.send("opened"), github.job.outputs) == (0, {"changed": "false"})
     github.gain()
@@ -140,7 +143,66 @@ def test_comment_is_optional_and_separate_for_each_path(github: GitHub) -> None:
     assert (github.deliver(event, INPUT_COMMENT="false"), github.comments) == (1, [])
     for path in (".", "./"):
         github.deliver(event, INPUT_PATH=path)
-    assert len(github.comments) == 2
+    github.deliver(event, INPUT_FAIL_ON="egress")
+    assert ["Needs approval" in comment["body"] for comment in github.comments] == [True, False]
+
+
+def test_push_finds_the_approval_of_a_job_with_other_inputs(github: GitHub) -> None:
+    approve(github)
+    github.job.variables["INPUT_FAIL_ON"] = "ability"
+    assert github.push(github.merge()) == 0
+
+
+def test_overlapping_runs_leave_one_comment_about_the_latest_commit(github: GitHub) -> None:
+    github.gain()
+    opened = github.make_event("opened")
+    github.gain("k8s_apply_manifest")
+    answer = github.answer
+
+    def post_twice(method: str, path: str, sent: Json) -> tuple[int, object]:
+        if method == "POST":
+            answer(method, path, sent)  # Another run has found no comment either.
+        return answer(method, path, sent)
+
+    with patch.object(github, "answer", post_twice):
+        github.send("synchronize")
+    github.deliver(opened)
+    assert "k8s_apply_manifest" in github.comment
+
+
+def test_late_run_for_a_removed_label_sees_that_it_is_back(github: GitHub) -> None:
+    approve(github)
+    removed = github.make_event("unlabeled", "bob")
+    assert (github.send("labeled", "bob"), github.deliver(removed)) == (0, 0)
+
+
+def test_checkout_of_another_commit_fails(github: GitHub) -> None:
+    before, earlier = git(github.path, "rev-parse", "main"), commit(github.path)
+    event = github.make_event("synchronize")
+    risky = github.gain()
+    current = github.make_event("synchronize")
+    git(github.path, "switch", "--quiet", "--detach", "main")
+    git(github.path, "merge", "--quiet", "--no-ff", "--no-edit", earlier)
+    assert github.job.review("pull_request", event) == 0
+    assert github.job.review("pull_request", current) == 2
+    assert github.job.review("pull_request", current, INPUT_BASE="main") == 2
+    assert github.job.review("push", {"before": before, "after": risky}) == 2
+    assert github.job.review("merge_group", {"merge_group": {"base_sha": before, "head_sha": risky}}) == 2
+
+
+@pytest.mark.parametrize("option", ["--no-single-branch", "--depth=1", "--filter=blob:none"])
+def test_base_may_be_a_branch_in_any_checkout(github: GitHub, tmp_path: Path, option: str) -> None:
+    github.gain()
+    git(github.path, "config", "uploadpack.allowFilter", "true")
+    git(tmp_path, "clone", "--quiet", option, github.path.as_uri(), "clone")
+    github.job.checkout = tmp_path / "clone"
+    assert github.job.review("workflow_dispatch", {}, INPUT_BASE="main") == 1
+    assert "ops/medic" in github.job.summary
+
+
+def test_base_that_is_the_pushed_commit_excuses_nothing(github: GitHub) -> None:
+    event = {"before": git(github.path, "rev-parse", "main"), "after": github.gain()}
+    assert github.job.review("push", event, INPUT_BASE="topic") == 1
 
 
 @pytest.mark.parametrize(

@@ -12,6 +12,7 @@ import pytest
 from tests.action.github import Job
 from tests.render.sources.git_repositories import git
 from tests.render.team import add_warning, edit, write_team
+from tests.review.access.objects import agent, model, to_yaml, uses
 from tests.review.cli.gated import commit
 from tests.running import run
 
@@ -70,6 +71,22 @@ def test_path_input_cannot_inject_commands_or_flags(job: Job, path: str) -> None
     result = job.run("check", INPUT_PATH=path)
     assert result.returncode == 0, result.stderr
     assert not (job.checkout / "injected").exists()
+
+
+def test_job_looks_only_at_its_own_path(job: Job, tmp_path: Path) -> None:
+    billing = job.checkout.rename(tmp_path / "billing")
+    job.checkout.mkdir()
+    (billing / ".git").rename(job.checkout / ".git")
+    billing = billing.rename(job.checkout / "billing")
+    (job.checkout / "shop").mkdir()
+    (job.checkout / "shop/agent.yaml").write_text(to_yaml([model(), agent()]))
+    before = commit(job.checkout)
+    edit(billing / "lead.yaml", "You lead.", "You decide.")
+    (billing / "new.yaml").write_text(to_yaml([agent(uses("erase"), name="other")]))
+    commit(job.checkout)
+    for path, status in (("shop", 0), ("billing", 1), ("billing/rendered", 1), (".", 1)):
+        assert job.run("check", INPUT_PATH=path).returncode == status, path
+    assert job.review("push", {"before": before}, INPUT_PATH="shop") == 0, job.summary
 
 
 def test_usage_error_sets_no_sarif_output(job: Job) -> None:

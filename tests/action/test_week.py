@@ -33,6 +33,9 @@ class ActJob(Job):
         workflow = yaml.safe_load(WORKFLOW)
         trigger = workflow[True][name]  # YAML reads `on` as true.
         assert trigger["branches"] == ["main"]
+        assert (
+            "concurrency" not in WORKFLOW
+        )  # Even a group that cancels no run in progress drops waiting ones.
         assert "types" not in trigger or event["action"] in trigger["types"]
         (self.directory / "event.json").write_text(json.dumps(event))
         command = [find_program("act"), name, "--eventpath", str(self.directory / "event.json")]
@@ -95,7 +98,7 @@ def test_pull_request_from_first_edit_to_merge(team: GitHub) -> None:
     assert team.send("synchronize", "bob") == 0
 
     assert team.send("unlabeled", "bob") == 1
-    team.gain("k8s_apply_manifest")  # The label's run cancels that of this push.
+    team.gain("k8s_apply_manifest")  # The label's run overtakes that of this push.
     assert team.send("labeled", "bob") == 1
     assert "New since `bob` approved:\n- `ops/medic: can now " in team.comment
     assert team.relabel("bob") == 0

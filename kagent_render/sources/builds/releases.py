@@ -143,7 +143,7 @@ def find_installers(checkout: Checkout, paths: Iterable[str]) -> Iterator[Docume
     """Yield the configurations of `kagent install` among some files."""
     for path in paths:
         data = checkout.peek(path) if path.endswith(MANIFEST_SUFFIXES) else b""
-        may_be_kagents = "kagent" in path or b"kagent" in data or b"defaultModelProvider" in data
+        may_be_kagents = "kagent" in path or re.search(rb"kagent|defaultModelProvider|substrate\W*:", data)
         if may_be_kagents and b"install" in data and len(checkout.documents(path)) == 1:
             yield from filter(_is_installer, checkout.documents(path))
 

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
+from kagent_render.manifests.display import Origin, hide_values
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,12 +28,12 @@ class FileEdit:
     after: bytes | None
 
     def diff(self) -> Iterator[str]:
-        """Yield the lines of a unified diff, with paths relative to the current directory."""
+        """Yield a unified diff without credentials, with paths relative to the current directory."""
         name = os.path.relpath(self.path)
-        old, new = (re.findall(r".*\n|.+", data.decode()) for data in (self.before, self.after or b""))
-        context = 0 if re.search(rb"kind\W+Secret\b", self.before) else 3  # Never show a Secret's data.
+        texts = (hide_values(data.decode(), (), Origin.FILE) for data in (self.before, self.after or b""))
+        old, new = (re.findall(r".*\n|.+", text) for text in texts)
         for line in difflib.unified_diff(
-            old, new, f"a/{name}", "/dev/null" if self.after is None else f"b/{name}", n=context
+            old, new, f"a/{name}", "/dev/null" if self.after is None else f"b/{name}"
         ):
             yield line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n"
 

@@ -1,17 +1,13 @@
-"""`Reader` implementations for a directory on disk, the Git index and a Git commit.
-
-dulwich is imported on demand, because reading the working tree does not need it.
-"""
+"""`Reader` implementations for a directory on disk, the Git index and a Git commit."""
 
 from __future__ import annotations
 
-import io
 import os
 import posixpath
 import re
 import stat
-import weakref
 from contextlib import suppress
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -22,30 +18,26 @@ from kagent_render.common.fs import (
     UNSAFE_SEGMENTS,
     Listing,
     MergeConflictError,
-    Reader,
     ReadError,
     SkippedEntry,
     SkipReason,
     TooLargeError,
     check_size,
-    is_listed,
     split_path,
 )
+from kagent_render.sources.git.objects import TreeEntry, compute_object_id, hash_name
+from kagent_render.sources.git.plumbing import ObjectReader, list_index
 from kagent_render.sources.git.repository import (
     RepositoryError,
     find_work_tree_root,
     git_directory,
-    open_repository,
-    resolve_commit,
-    translate_object_errors,
+    is_bare,
+    query,
+    resolve_commit_id,
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Mapping
-
-    from dulwich.index import ConflictedIndexEntry, IndexEntry
-    from dulwich.objects import ObjectID
-    from dulwich.repo import Repo
+    from collections.abc import Collection, Iterable, Mapping
 
 
 # O_NONBLOCK prevents a hang if the path is a named pipe. Not every platform has all of these flags.
@@ -53,18 +45,8 @@ _OPEN_FLAGS: Final = (
     os.O_RDONLY | getattr(os, "O_NOFOLLOW", 0) | getattr(os, "O_NONBLOCK", 0) | getattr(os, "O_BINARY", 0)
 )
 
-_SPLIT_INDEX_HINT: Final = (
-    "split and sparse indexes are not supported; run `git update-index --no-split-index` or"
-    " `git sparse-checkout reapply --no-sparse-index`"
-)
-"""The error message for a Git index that is corrupt or in a format that dulwich does not support."""
-
 _MAX_KEPT_BYTES: Final = 16 * 1024
-_SUBMODULE_MODE: Final = 0o160000
 _PLAIN_INDEX_HEADER: Final = b"DIRC\0\0\0\2"
-
-_Entry = tuple[int, "ObjectID", "Repo"]
-"""A mode, an object ID, and the repository or submodule that contains the object."""
 
 _BUILD_SETTINGS: Final = re.compile(r"\.(\w+ignore|argocd-source[^/]*)$")
 
@@ -209,195 +191,99 @@ def _is_utf8(name: str) -> bool:
 
 def _find_absent(repository: Path, directory: str) -> list[SkippedEntry]:
     try:
-        index = git_directory(repository) / "index"
-        data = index.read_bytes()
-        # Version 2 of the index format cannot mark files as sparse.
-        if data.startswith(_PLAIN_INDEX_HEADER) and not (repository / ".gitmodules").exists():
-            return []
-        from dulwich.index import EXTENDED_FLAG_SKIP_WORKTREE, read_index
-
-        # Unlike `Index`, `read_index` accepts sparse and split indexes. A split index names its shared part.
-        shared = [
-            file.read_bytes()
-            for file in index.parent.glob("sharedindex.*")
-            if bytes.fromhex(file.suffix[1:]) in data
-        ]
-        hashes = open_repository(repository).object_format
-        entries = [
-            entry for part in (data, *shared) for entry in read_index(io.BytesIO(part), object_format=hashes)
-        ]
-    except Exception:
-        # A working tree is usable without a valid index, and dulwich's errors share no base class.
-        return []
+        with (git_directory(repository) / "index").open("rb") as index:
+            # Version 2 of the index format cannot mark files as sparse. This saves starting Git.
+            if index.read(8) == _PLAIN_INDEX_HEADER and not (repository / ".gitmodules").exists():
+                return []
+        entries = list_index(repository)
+    except (OSError, ValueError, RenderError):
+        return []  # A working tree is usable without a valid index.
     absent = []
     prefix = f"{directory}/" if directory else ""
-    for entry in entries:
-        path = entry.name.decode(errors="replace")
-        if not path.startswith(prefix):
+    for path, entry, _, is_left_out in entries:
+        if not path.startswith(prefix) or not _is_utf8(path):
             continue
-        if entry.mode == _SUBMODULE_MODE and not any((repository / path).glob("*")):
-            absent.append(
-                SkippedEntry(path.removeprefix(prefix), SkipReason.SUBMODULE, commit=entry.sha.decode())
-            )
-        elif entry.extended_flags & EXTENDED_FLAG_SKIP_WORKTREE and not os.path.lexists(repository / path):
+        if entry.is_submodule and not any((repository / path).glob("*")):
+            absent.append(SkippedEntry(path.removeprefix(prefix), SkipReason.SUBMODULE, commit=entry.id))
+        elif is_left_out and not os.path.lexists(repository / path):
             absent.append(SkippedEntry(path.removeprefix(prefix), SkipReason.SPARSE))
     return absent
 
 
-class GitIndex:
-    """Reads staged files from the Git index.
+def is_sparse(repository: Path) -> bool:
+    """Return whether a sparse checkout leaves some tracked files out of a working tree."""
+    return any(entry.reason is SkipReason.SPARSE for entry in _find_absent(repository, ""))
 
-    `index` is the path of an index file to read instead of the default. Hooks need this during `git commit
-    <paths>`, which stages the files in a temporary index.
 
-    Raises:
-        RepositoryError: The repository or index cannot be read.
-    """
+class _GitFiles:
+    """Reads files by their object IDs, including those of the submodules that are checked out."""
 
-    def __init__(self, repository: Path, index: Path | None = None) -> None:
-        self._repository = open_repository(repository)
-        # dulwich prints a traceback if its packs are still open when Python exits.
-        weakref.finalize(self, self._repository.close)
-        entries, self._conflicts = _read_entries(self._repository, index)
-        self._entries = {path: entry for path, entry in entries.items() if _is_file(path, entry)}
-        self._others = {path: entry for path, entry in entries.items() if path not in self._entries}
+    _ABSENT = "does not exist"
+
+    def __init__(self, repository: Path, *, offline: bool) -> None:
+        self._top = find_work_tree_root(repository) or repository
+        self._offline = offline
+        self._objects = ObjectReader(self._top, offline=offline)
+        # Each entry has the repository or submodule that stores it, and its commit there unless it is staged.
+        self._entries: dict[str, tuple[TreeEntry, ObjectReader, str | None]] = {}
+        self._children: dict[str, dict[str, None]] = {"": {}}
+        self._conflicts: set[str] = set()
+        self._small_files: dict[str, bytes] = {}
+
+    def _add(
+        self, entries: Iterable[tuple[str, TreeEntry]], objects: ObjectReader, commit: str | None
+    ) -> None:
+        for path, entry in entries:
+            # A hostile tree may have a name such as `..`.
+            if not UNSAFE_SEGMENTS.isdisjoint(path.split("/")):
+                continue
+            self._entries[path] = entry, objects, commit
+            child = path
+            while child:
+                parent = child.rpartition("/")[0]
+                if child in (siblings := self._children.setdefault(parent, {})):
+                    break
+                siblings[child], child = None, parent
+            if entry.is_submodule and os.path.lexists(self._top / path / ".git"):
+                self._add_submodule(path, entry.id)
+
+    def _add_submodule(self, path: str, commit: str) -> None:
+        """Replace a submodule by the files of its commit, if that commit is available."""
+        if tree := query(self._top / path, "rev-parse", "--verify", f"{commit}^{{tree}}"):
+            objects = ObjectReader(self._top / path, offline=self._offline)
+            inner = [(f"{path}/{name}", entry) for name, entry in objects.list_tree(tree)]
+            self._add([(path, TreeEntry(stat.S_IFDIR, tree)), *inner], objects, tree)
 
     def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
         """List the regular files under `directory`, including files with merge conflicts."""
         split_path(directory)
-        paths = sorted([*self._entries, *self._conflicts])
-        return Listing(
-            tuple(path for path in paths if is_listed(path, directory, hidden=hidden, without=without)),
-            skipped=tuple(
-                _describe_skipped(self, path, entry)
-                for path, entry in self._others.items()
-                if is_listed(path, directory, hidden=hidden, without=without)
-            ),
-        )
+        paths, skipped, pending = [], [], [directory]
+        while pending:
+            for path in self._children.get(pending.pop(), ()):
+                entry = self._entry(path)
+                if not _is_utf8(path):
+                    name = path.encode(errors="surrogateescape").decode(errors="replace")
+                    skipped.append(SkippedEntry(name, SkipReason.NAME))
+                elif entry is None or entry.is_directory:
+                    if (hidden or not posixpath.basename(path).startswith(".")) and path not in without:
+                        pending.append(path)
+                elif entry.is_file or path in self._conflicts:
+                    paths.append(path)
+                else:
+                    skipped.append(self._describe_skipped(path, entry))
+        return Listing(tuple(sorted(paths)), skipped=tuple(skipped))
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
         """Return the content of a file."""
-        split_path(path)
         if path in self._conflicts:
             raise MergeConflictError(path, "has an unresolved merge conflict")
-        if path not in self._entries:
-            raise ReadError(path, "is not in the Git index")
-        return check_size(path, _read_blob(path, self._entries[path]), limit)
-
-    def exists(self, path: str) -> bool:
-        """Return whether `path` is a regular file in the index."""
-        return path in self._entries
-
-    def mode(self, path: str) -> int | None:
-        """Return the file mode, or None if the file is missing."""
-        if path not in self._entries:
-            return None
-        return 0o755 if self._entries[path][0] & stat.S_IXUSR else 0o644
-
-
-def _read_entries(repository: Repo, index: Path | None) -> tuple[dict[str, _Entry], frozenset[str]]:
-    """Return the entries of the index and its submodules, and the paths that have conflicts."""
-    from dulwich.index import EXTENDED_FLAG_INTEND_TO_ADD, ConflictedIndexEntry
-
-    entries: dict[str, _Entry] = {}
-    conflicts: set[str] = set()
-    for raw, entry in _open_index(repository, index):
-        path = raw.decode(errors="surrogateescape")
-        if not _is_safe(path):
-            continue
-        if isinstance(entry, ConflictedIndexEntry):
-            conflicts.add(raw.decode(errors="replace"))
-        elif not entry.extended_flags & EXTENDED_FLAG_INTEND_TO_ADD:
-            entries.update(_flatten(repository, path, (entry.mode, entry.sha, repository)))
-    return entries, frozenset(conflicts)
-
-
-def _flatten(top: Repo, path: str, entry: _Entry) -> Iterator[tuple[str, _Entry]]:
-    """Yield an index entry or, if it is a submodule or directory, the entries below it."""
-    pending = [(path, _enter_submodule(top, path, entry))]
-    while pending:
-        path, entry = pending.pop()
-        if stat.S_ISDIR(entry[0]):
-            pending += [(f"{path}/{name}", child) for name, child in _read_tree(top, path, entry).items()]
-        else:
-            yield path, entry
-
-
-def _open_index(
-    repository: Repo, index: Path | None
-) -> list[tuple[bytes, IndexEntry | ConflictedIndexEntry]]:
-    from dulwich.index import Index
-
-    if repository.bare:
-        raise RepositoryError("a bare Git repository has no index")
-    try:
-        # Avoid `Repo.open_index`, which reads the user's Git configuration.
-        path = repository.index_path() if index is None else str(index)
-        return list(Index(path, object_format=repository.object_format).items())
-    except Exception as error:
-        # dulwich raises assertions and struct errors for a damaged file.
-        raise RepositoryError("the Git index cannot be read", _SPLIT_INDEX_HINT) from error
-
-
-def _is_safe(path: str) -> bool:
-    try:
-        return bool(split_path(path))
-    except ReadError:
-        return False
-
-
-class GitRevision:
-    """Reads files from a commit. The `commit` attribute is its full hash.
-
-    Raises:
-        RepositoryError: The repository cannot be opened or the revision does not exist.
-    """
-
-    def __init__(self, repository: Path, revision: str) -> None:
-        self._repository = open_repository(repository)
-        # dulwich prints a traceback if its packs are still open when Python exits.
-        weakref.finalize(self, self._repository.close)
-        commit = resolve_commit(self._repository, revision)
-        self.commit = commit.id.decode("ascii")
-        self.tree_id: str = commit.tree.decode("ascii")
-        self._small_files: dict[str, bytes] = {}
-        self._trees = {"": _read_tree(self._repository, "", (stat.S_IFDIR, commit.tree, self._repository))}
-
-    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
-        """List the regular files under `directory`."""
-        split_path(directory)
-        paths: list[str] = []
-        unreadable: list[ReadError] = []
-        skipped: list[SkippedEntry] = []
-        pending = [directory]
-        while pending:
-            current = pending.pop()
-            prefix = f"{current}/" if current else ""
-            try:
-                tree = self._tree(current)
-            except ReadError as error:
-                unreadable.append(error)
-                continue
-            for name, entry in tree.items():
-                if _is_file(name, entry):
-                    paths.append(prefix + name)
-                elif not stat.S_ISDIR(entry[0]) or not _is_utf8(name):
-                    skipped.append(_describe_skipped(self, prefix + name, entry))
-                elif (hidden or not name.startswith(".")) and prefix + name not in without:
-                    pending.append(prefix + name)
-        return Listing(
-            tuple(sorted(paths)), tuple(sorted(unreadable, key=lambda error: error.path)), tuple(skipped)
-        )
-
-    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
-        """Return the content of a file."""
-        entry = self._entry(path)
-        if entry is None or not stat.S_ISREG(entry[0]):
-            raise ReadError(path, "does not exist")
-        data = self._small_files.get(path) or _read_blob(path, entry)
-        # A review reads each manifest for its project, which bypasses `Checkout`, and for the inventory.
-        if len(data) <= _MAX_KEPT_BYTES:
-            self._small_files[path] = data
+        if not self.exists(path):
+            raise ReadError(path, self._ABSENT)
+        if (data := self._small_files.get(path)) is None:
+            data = self._read_object(path, limit)
+            # A review reads each manifest for its project, which bypasses `Checkout`, and for the inventory.
+            if len(data) <= _MAX_KEPT_BYTES:
+                self._small_files[path] = data
         return check_size(path, data, limit)
 
     def exists(self, path: str) -> bool:
@@ -407,87 +293,113 @@ class GitRevision:
     def mode(self, path: str) -> int | None:
         """Return the file mode, or None if the file is missing."""
         entry = self._entry(path)
-        if entry is None or not stat.S_ISREG(entry[0]):
+        if entry is None or not entry.is_file or path in self._conflicts:
             return None
-        return 0o755 if entry[0] & stat.S_IXUSR else 0o644
+        return 0o755 if entry.mode & stat.S_IXUSR else 0o644
+
+    def _entry(self, path: str) -> TreeEntry | None:
+        if path in self._entries:
+            return self._entries[path][0]
+        split_path(path)
+        return None
+
+    def _read_object(self, path: str, limit: int) -> bytes:
+        entry, objects, commit = self._entries[path]
+        return objects.read(path, entry.id, limit, commit)
+
+    def _describe_skipped(self, path: str, entry: TreeEntry) -> SkippedEntry:
+        if entry.is_submodule:
+            return SkippedEntry(path, SkipReason.SUBMODULE, commit=entry.id)
+        try:
+            target = self._read_object(path, MAX_READ_BYTES).decode(errors="replace")
+            is_file = self.exists(posixpath.normpath(posixpath.join(posixpath.dirname(path), target)))
+        except ReadError:
+            return SkippedEntry(path, SkipReason.LINK)
+        return SkippedEntry(path, SkipReason.FILE_LINK if is_file else SkipReason.LINK, target)
+
+
+class GitIndex(_GitFiles):
+    """Reads staged files from the Git index.
+
+    `index` is the path of an index file to read instead of the default. Hooks need this during `git commit
+    <paths>`, which stages the files in a temporary index. With `offline`, a partial clone downloads nothing.
+
+    Raises:
+        RepositoryError: The repository or index cannot be read.
+    """
+
+    _ABSENT = "is not in the Git index"
+
+    def __init__(self, repository: Path, index: Path | None = None, *, offline: bool = True) -> None:
+        super().__init__(repository, offline=offline)
+        if not (self._top / ".git").exists() and is_bare(repository):
+            raise RepositoryError("a bare Git repository has no index")
+        entries = list_index(self._top, index, offline=offline)
+        self._conflicts.update(found.path for found in entries if found.has_conflict)
+        self._add(((found.path, found.entry) for found in entries), self._objects, None)
+
+
+class GitRevision(_GitFiles):
+    """Reads files from a commit, whose full hash is `commit`. With `offline`, nothing is downloaded.
+
+    Raises:
+        RepositoryError: The repository cannot be opened or the revision does not exist.
+    """
+
+    def __init__(self, repository: Path, revision: str, *, offline: bool = True) -> None:
+        super().__init__(repository, offline=offline)
+        self.commit = resolve_commit_id(self._top, revision)
+        self._add(self._objects.list_tree(self.commit), self._objects, self.commit)
+
+    @cached_property
+    def tree_id(self) -> str:
+        """The ID of the commit's tree."""
+        return query(self._top, "rev-parse", f"{self.commit}^{{tree}}")
 
     def has_content(self, path: str, content: bytes) -> bool:
         """Return whether a file contains exactly `content`, by comparing Git object IDs."""
         entry = self._entry(path)
-        digest = self._repository.object_format.hash_object_hex(b"blob %d\0%b" % (len(content), content))
-        return entry is not None and entry[1] == digest
+        return entry is not None and entry.id == compute_object_id("blob", content, hash_name(entry.id))
 
     def tree(self, directory: str) -> str | None:
         """Return the Git tree ID of a directory, or None if it does not exist."""
         if not directory:
             return self.tree_id
         entry = self._entry(directory)
-        if entry is None or not stat.S_ISDIR(entry[0]):
-            return None
-        return str(entry[1].decode("ascii"))
-
-    def _entry(self, path: str) -> _Entry | None:
-        split_path(path)
-        directory, _, name = path.rpartition("/")
-        return self._tree(directory).get(name)
-
-    def _tree(self, directory: str) -> dict[str, _Entry]:
-        if directory not in self._trees:
-            entry = self._entry(directory)
-            if entry is None or not stat.S_ISDIR(entry[0]):
-                return {}
-            self._trees[directory] = _read_tree(self._repository, directory, entry)
-        return self._trees[directory]
+        return entry.id if entry and entry.is_directory else None
 
 
-def _read_tree(top: Repo, directory: str, entry: _Entry) -> dict[str, _Entry]:
-    """Read a Git tree's entries, skipping names such as `..` that are unsafe in a path."""
-    from dulwich.objects import Tree
+class SparseWorkTree:
+    """Reads what a commit of a sparse checkout would hold: the files on disk, and the rest from the index."""
 
-    _, identifier, repository = entry
-    with translate_object_errors(repository, directory or "."):
-        tree = repository.object_store[identifier]
-        if not isinstance(tree, Tree):
-            raise KeyError(identifier)
-        items = tree.items()
-    prefix = f"{directory}/" if directory else ""
-    return {
-        name: _enter_submodule(top, prefix + name, (item.mode, item.sha, repository))
-        for item in items
-        if (name := item.path.decode(errors="surrogateescape")) not in UNSAFE_SEGMENTS and "/" not in name
-    }
+    def __init__(self, repository: Path, *, offline: bool) -> None:
+        self._disk = WorkTree(repository)
+        self._index = GitIndex(repository, offline=offline)
+        self._absent = {entry.path for entry in self._disk.absent()}
+        self._committable = self._disk.list_committable()
 
+    def files(self, directory: str = "", *, hidden: bool = False, without: Collection[str] = ()) -> Listing:
+        """List the regular files under `directory`."""
+        paths, unreadable, skipped = list[str](), list[ReadError](), list[SkippedEntry]()
+        for reader in (self._disk, self._index):
+            listing = reader.files(directory, hidden=hidden, without=without)
+            paths += (path for path in listing.paths if self._choose(path) is reader)
+            skipped += (entry for entry in listing.skipped if self._choose(entry.path) is reader)
+            unreadable += listing.unreadable
+        return Listing(tuple(sorted(paths)), tuple(unreadable), tuple(skipped))
 
-def _enter_submodule(top: Repo, path: str, entry: _Entry) -> _Entry:
-    """Replace a submodule entry with the directory tree of the commit that it points to.
+    def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
+        """Return the content of a file."""
+        return self._choose(path).read(path, limit)
 
-    Return `entry` unchanged if it is not a submodule or that commit is not available locally.
-    """
-    if entry[0] == _SUBMODULE_MODE and os.path.lexists(Path(top.path, path, ".git")):
-        with suppress(RepositoryError):
-            submodule = open_repository(Path(top.path, path))
-            return stat.S_IFDIR, resolve_commit(submodule, entry[1].decode()).tree, submodule
-    return entry
+    def exists(self, path: str) -> bool:
+        """Return whether `path` is a regular file."""
+        return self._choose(path).exists(path)
 
+    def mode(self, path: str) -> int | None:
+        """Return the file mode, or None if the file is missing."""
+        return self._choose(path).mode(path)
 
-def _read_blob(path: str, entry: _Entry) -> bytes:
-    _, identifier, repository = entry
-    with translate_object_errors(repository, path):
-        return repository.object_store[identifier].as_raw_string()
-
-
-def _is_file(path: str, entry: _Entry) -> bool:
-    return stat.S_ISREG(entry[0]) and _is_utf8(path)
-
-
-def _describe_skipped(reader: Reader, path: str, entry: _Entry) -> SkippedEntry:
-    if not _is_utf8(path):
-        return SkippedEntry(path.encode(errors="surrogateescape").decode(errors="replace"), SkipReason.NAME)
-    if entry[0] == _SUBMODULE_MODE:
-        return SkippedEntry(path, SkipReason.SUBMODULE, commit=entry[1].decode())
-    try:
-        target = _read_blob(path, entry).decode(errors="replace")
-        is_file = reader.exists(posixpath.normpath(posixpath.join(posixpath.dirname(path), target)))
-    except RenderError:
-        return SkippedEntry(path, SkipReason.LINK)
-    return SkippedEntry(path, SkipReason.FILE_LINK if is_file else SkipReason.LINK, target)
+    def _choose(self, path: str) -> WorkTree | GitIndex:
+        # The index lacks the files that Git ignores, and a build must not read those.
+        return self._disk if path in self._committable and path not in self._absent else self._index

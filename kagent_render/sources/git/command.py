@@ -1,12 +1,12 @@
-"""Run `git` for tasks that depend on the user's configuration, such as signing and pushing."""
+"""Run `git` for tasks that depend on the user's configuration, such as reading a clone or pushing."""
 
 from __future__ import annotations
 
 import os
 import re
 import subprocess
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
@@ -60,10 +60,27 @@ class GitRunner:
     """Runs `git` commands in the directory `repository`.
 
     Inherited variables such as `GIT_DIR` are removed. Git sets them for hooks, and they could send the
-    command to a different repository.
+    command to a different repository. `variables` are added to the environment.
     """
 
     repository: Path
+    variables: Mapping[str, str] = field(default_factory=dict)
+
+    def start(self, *arguments: str, stderr: int = subprocess.DEVNULL) -> subprocess.Popen[bytes]:
+        """Start a `git` command with pipes for its input and output, or raise `GitCommandError`."""
+        inherited = {name: value for name, value in os.environ.items() if name not in _REPOSITORY_VARIABLES}
+        try:
+            return subprocess.Popen(  # noqa: S603  (no shell is involved)
+                ["git", "-C", str(self.repository), *arguments],  # noqa: S607  (found on PATH)
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=stderr,
+                env={**inherited, "LC_ALL": "C", **self.variables},
+            )
+        except FileNotFoundError:
+            raise GitCommandError("`git` is not installed", hint="install Git") from None
+        except OSError as error:
+            raise GitCommandError(f"cannot start `git`: {error.strerror}") from None
 
     def run(
         self, *arguments: str, stdin: bytes = b"", accept: Collection[int] | None = (0,), failure: str = ""
@@ -74,22 +91,15 @@ class GitRunner:
             GitCommandError: Git cannot be started, or its exit status is not in `accept`.
                 Pass `accept=None` to allow any status, and `failure` to replace the message for a bad one.
         """
-        inherited = {name: value for name, value in os.environ.items() if name not in _REPOSITORY_VARIABLES}
-        try:
-            result = subprocess.run(  # noqa: S603  (no shell is involved)
-                ["git", "-C", str(self.repository), *arguments],  # noqa: S607  (found on PATH)
-                input=stdin,
-                capture_output=True,
-                check=False,
-                env={**inherited, "LC_ALL": "C"},
-            )
-        except FileNotFoundError:
-            raise GitCommandError("`git` is not installed", hint="install Git") from None
-        except OSError as error:
-            raise GitCommandError(f"cannot start `git`: {error.strerror}") from None
-        if accept is not None and result.returncode not in accept:
-            raise GitCommandError(failure or f"`git {arguments[0]}` failed", result.stderr)
-        return GitResult(result.returncode, result.stdout, result.stderr)
+        with self.start(*arguments, stderr=subprocess.PIPE) as process:
+            try:
+                stdout, stderr = process.communicate(stdin)
+            except BaseException:
+                process.kill()
+                raise
+        if accept is not None and process.returncode not in accept:
+            raise GitCommandError(failure or f"`git {arguments[0]}` failed", stderr)
+        return GitResult(process.returncode, stdout, stderr)
 
 
 def sanitize_stderr(stderr: bytes) -> tuple[str, ...]:

@@ -2,27 +2,15 @@
 
 from __future__ import annotations
 
-import re
-import zlib
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
-from kagent_render.common.fs import ReadError
+from kagent_render.sources.git.command import GitRunner
 from kagent_render.sources.git.objects import is_object_id
 
 if TYPE_CHECKING:
-    from dulwich.objects import Commit, ObjectID
     from dulwich.repo import Repo
-
-
-_REVISION = re.compile(r"(?P<base>.+?)(?P<steps>(?:[~^][0-9]{0,4})*)")
-_STEP = re.compile(r"([~^])([0-9]*)")
-
-_REFERENCE: Final = re.compile(r"refs/[^\0\s]+")
 
 
 class RepositoryError(RenderError):
@@ -53,83 +41,41 @@ def open_repository(path: Path) -> Repo:
         raise RepositoryError(f"the Git repository at `{path}` cannot be opened: {error}") from None
 
 
-def resolve_commit(repository: Repo, revision: str) -> Commit:
-    """Resolve `HEAD`, a branch, a tag or a commit ID, with optional `~` and `^` suffixes.
+def query(path: Path, *arguments: str) -> str:
+    """Return the output of a `git` command, or "" if it fails.
 
     Raises:
-        RepositoryError: The revision is invalid or does not exist.
+        RepositoryError: `path` is not in a repository that Git accepts.
     """
-    from dulwich.objectspec import parse_commit
-
-    match = _REVISION.fullmatch(revision)
-    if match is None:
-        raise RepositoryError(f"`{revision}` is not a Git revision")
-    try:
-        base = "HEAD" if match["base"] == "@" else match["base"]
-        commit = parse_commit(repository, base)
-        for step, count in _STEP.findall(match["steps"]):
-            commit = _follow_parents(repository, commit, step, int(count or 1))
-    except Exception as error:
-        # dulwich's errors for unknown names, ambiguous IDs and corrupt objects share no base class.
-        raise RepositoryError(f"the repository has no commit `{revision}`") from error
-    return commit
-
-
-@contextmanager
-def translate_object_errors(repository: Repo, path: str) -> Iterator[None]:
-    """Convert dulwich's errors for missing or corrupt objects to a ReadError for `path`.
-
-    A partial clone omits objects on purpose. There, a missing object raises a RenderError that tells the user
-    how to download it.
-    """
-    from dulwich.errors import ChecksumMismatch, FileFormatException, NotTreeError
-
-    try:
-        yield
-    except KeyError:
-        if any(Path(repository.object_store.path, "pack").glob("*.promisor")):
-            raise RenderError(
-                f"`{printable(path)}` has not been downloaded, because the repository is a partial clone",
-                "run `git fetch --refetch --no-filter`, or clone without `--filter`",
-            ) from None
-        raise ReadError(path, "refers to a missing Git object") from None
-    except (
-        ChecksumMismatch,
-        FileFormatException,
-        NotTreeError,
-        ValueError,
-        OSError,
-        zlib.error,
-        AssertionError,
-    ):
-        raise ReadError(path, "refers to a corrupt Git object") from None
-
-
-def _follow_parents(repository: Repo, commit: Commit, step: str, count: int) -> Commit:
-    if step == "^":
-        return _read_commit(repository, commit.parents[count - 1]) if count else commit
-    for _ in range(count):
-        commit = _read_commit(repository, commit.parents[0])
-    return commit
-
-
-def _read_commit(repository: Repo, object_id: ObjectID) -> Commit:
-    from dulwich.objects import Commit
-
-    found = repository[object_id]
-    if not isinstance(found, Commit):
-        raise KeyError(object_id)
-    return found
+    # A branch can commit a bare repository into a subdirectory, with a configuration that runs a program.
+    top = find_work_tree_root(path) or path
+    result = GitRunner(top).run(*arguments, accept=None)
+    if b"not a git repository" in result.stderr or not top.is_dir():
+        raise RepositoryError(f"`{path}` is not in a Git repository")
+    # Its configuration could run a program, so only the user may decide to trust it.
+    if b"safe.directory" in result.stderr:
+        raise RepositoryError(
+            f"Git refuses the repository at `{path}`, because another user owns it",
+            f"if you trust it, run `git config --global --add safe.directory {top}`",
+        )
+    return "" if result.status else result.text
 
 
 def is_bare(path: Path) -> bool:
     """Return whether the repository that contains `path` is bare. Raises RepositoryError if there is none."""
-    return open_repository(path).bare
+    return query(path, "rev-parse", "--is-bare-repository") == "true"
 
 
 def resolve_commit_id(path: Path, revision: str) -> str:
-    """Resolve a revision to a full commit ID. Raises RepositoryError if it does not exist."""
-    return resolve_commit(open_repository(path), revision).id.decode("ascii")
+    """Resolve any name that Git has for a commit to its full ID. Raises RepositoryError if there is none."""
+    name = revision
+    # In `:/fix typo`, a suffix would become part of the text to search for.
+    if revision.startswith(":/"):
+        name = query(path, "rev-parse", "--verify", revision)
+    commit = query(path, "rev-parse", "--verify", "--end-of-options", f"{name}^{{commit}}")
+    if not is_object_id(commit):
+        raise RepositoryError(f"the repository has no commit `{revision}`")
+    return commit
 
 
 def merge_base(path: Path, first: str, second: str) -> str:
@@ -140,40 +86,23 @@ def merge_base(path: Path, first: str, second: str) -> str:
     Raises:
         RepositoryError: A revision does not exist, or there is no common ancestor.
     """
-    from dulwich.graph import find_merge_base
-
-    repository = open_repository(path)
-    commits = [resolve_commit(repository, revision) for revision in (first, second)]
-    try:
-        found = find_merge_base(repository, [commit.id for commit in commits])
-    except (KeyError, AssertionError, ValueError, OSError):
-        found = []
+    commits = [resolve_commit_id(path, revision) for revision in (first, second)]
+    found = query(path, "merge-base", "--all", *commits).split()
     if not found:
         raise RepositoryError(f"`{first}` and `{second}` have no commit in common in this repository")
-    return min(found).decode("ascii")
+    return min(found)
 
 
 def has_no_commits(path: Path) -> bool:
     """Return whether a repository is new, so that neither HEAD nor any branch points to a commit."""
-    from dulwich.refs import Ref
-
-    refs = open_repository(path).refs
-    return refs.follow(Ref(b"HEAD"))[1] is None and not refs.as_dict()
+    return not head_commit(path) and not query(path, "for-each-ref", "--count=1")
 
 
 def head_commit(repository: Path) -> str | None:
-    """Return the commit ID of HEAD, or None if there is no commit or the ref storage is unsupported.
-
-    This reads the ref files directly, which is much faster than importing dulwich.
-    """
+    """Return the commit ID of HEAD, or None if there is no commit or Git cannot read it."""
     try:
-        directory = git_directory(repository)
-        head = _read_line(directory / "HEAD")
-        name = head.removeprefix("ref: ")
-        if name == head:
-            return head if is_object_id(head) else None
-        return _resolve_ref(directory, name)
-    except (OSError, ValueError):
+        return resolve_commit_id(repository, "HEAD")
+    except RenderError:
         return None
 
 
@@ -192,21 +121,6 @@ def git_directory(repository: Path) -> Path:
     if git.is_file():
         return repository / _read_line(git).removeprefix("gitdir: ")
     return git if git.is_dir() else repository
-
-
-def _resolve_ref(directory: Path, name: str) -> str | None:
-    if not _REFERENCE.fullmatch(name) or ".." in name:
-        return None
-    shared = directory / "commondir"
-    common = directory / _read_line(shared) if shared.is_file() else directory
-    for base in (directory, common):
-        if (base / name).is_file():
-            found = _read_line(base / name)
-            return found if is_object_id(found) else None
-    packed = common / "packed-refs"
-    lines = packed.read_text().splitlines() if packed.is_file() else []
-    found = next((line[: -len(name) - 1] for line in lines if line.endswith(f" {name}")), "")
-    return found if is_object_id(found) else None
 
 
 def _read_line(path: Path) -> str:

@@ -56,15 +56,6 @@ def test_render_undoes_committed_formatting(revised: Path, formatter: str) -> No
     assert run("check", cwd=revised).status == 0
 
 
-def test_hint_completes_a_partial_clone(revised: Path, tmp_path: Path) -> None:
-    git(revised, "config", "uploadpack.allowFilter", "true")
-    git(tmp_path, "clone", "--quiet", "--filter=blob:none", revised.as_uri(), "clone")
-    refused = run("diff", "HEAD~1", "HEAD", cwd=tmp_path / "clone")
-    assert refused.status == 2
-    git(tmp_path / "clone", *re.findall(r"`git (.*?)`", refused.err)[0].split())
-    assert "other-model" in run("diff", "HEAD~1", "HEAD", cwd=tmp_path / "clone").out
-
-
 @pytest.mark.parametrize("protect", ["true", "false"])
 def test_large_june_template_requests_server_side_apply(team: Path, protect: str) -> None:
     switch_to_june(team)

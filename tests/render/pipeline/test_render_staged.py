@@ -98,10 +98,9 @@ def test_long_file_list_is_truncated(committed: Path) -> None:
     assert run("render", "--staged", "-v", cwd=committed).err.count("  not staged  ") == 23
 
 
-def test_split_index_error_has_hint(committed: Path) -> None:
+def test_split_index_is_read(committed: Path) -> None:
     git(committed, "update-index", "--split-index")
-    result = run("render", "--staged", cwd=committed)
-    assert (result.status, "git update-index --no-split-index" in result.err) == (2, True), result.err
+    assert run("check", "--staged", cwd=committed).status == 0
 
 
 def test_detects_untracked_new_lock(committed: Path) -> None:

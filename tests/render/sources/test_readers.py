@@ -234,6 +234,8 @@ def history(tmp_path: Path) -> dict[str, str]:
         ("HEAD^2~1", "first"),
         ("main^0", "merge"),
         ("v1~0", "first"),
+        (":/merge", "merge"),
+        ("@{-1}", "side"),
     ],
 )
 def test_resolves_revision(tmp_path: Path, history: dict[str, str], revision: str, commit: str) -> None:
@@ -268,8 +270,9 @@ def test_packed_objects_and_refs_are_read(tmp_path: Path, history: dict[str, str
 
 
 def test_bare_repository_has_revisions_and_no_index(tmp_path: Path) -> None:
-    commit_files(tmp_path, {"a/f": b"1"})
-    git(tmp_path, "clone", "--quiet", "--bare", ".", "bare.git")
+    (tmp_path / "work").mkdir()
+    commit_files(tmp_path / "work", {"a/f": b"1"})
+    git(tmp_path, "clone", "--quiet", "--bare", "work", "bare.git")
     assert GitRevision(tmp_path / "bare.git", "main").read("a/f") == b"1"
     with pytest.raises(RepositoryError, match="no index"):
         GitIndex(tmp_path / "bare.git")

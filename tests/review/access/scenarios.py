@@ -2604,7 +2604,7 @@ ROUTINE: dict[str, Scenario] = {
 WITH_CREDENTIALS: dict[str, Scenario] = {
     "variables and arguments": (
         unknown(),
-        unknown(env=env(PASSWORD="tulip", DB="postgres://a:tulip@db.example.com/a"), args=["-ptulip"]),
+        unknown(env=env(PASSWORD="tulip", DB="postgres://a:tulip@db.example.com/a"), args=["--pw=tulip"]),
     ),
     "path of a URL": (
         {},

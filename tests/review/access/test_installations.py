@@ -5,7 +5,7 @@ import yaml
 
 from tests.review.access.objects import Json, binding, grant, manifest, rule, server, to_yaml, workload
 from tests.review.access.platform_agents import platform_agent
-from tests.review.access.scenarios import BASE, V1, controller, files
+from tests.review.access.scenarios import BASE, V1, controller, env, files
 from tests.review.harden.charts import chart
 from tests.review.harden.running import can, harden
 from tests.review.inventory.repository import Repository, application
@@ -52,6 +52,26 @@ def abilities(repo: Repository, name: str) -> set[str]:
     return {" ".join([entry["ability"], *entry["namespaces"], entry["basis"]]) for entry in free}
 
 
+def harness(**variables: str) -> Json:
+    """Return the Harness of `v1_agent`, with some variables."""
+    substrate = {"workerPoolRef": {"name": "pool"}, "snapshotPolicy": {"location": "s3://a/b"}}
+    spec = {"kagent": {}, "substrate": substrate, "env": env(**variables)}
+    return files(harness=manifest("Harness", "kagent/kagent-default", V1, spec=spec))
+
+
+def warden(**telemetry: str) -> Json:
+    value = platform_agent()
+    value["spec"]["telemetry"] = telemetry
+    return files(warden=value)
+
+
+def substrate(values: str, section: str = "substrate", **options: object) -> Json:
+    configuration = {"install": {section: {"valuesFiles": ["b.yaml"], **options}, "kagent": {}}}
+    return {"setup/cli.yaml": configuration, "setup/b.yaml": values}
+
+
+CAPTURE = "OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT"
+TRACED = settings(f"telemetry: {{{TRACES}}}") | harness()
 CLERK = v1_agent("clerk", "k8s_get_resources", "kagent-tool-server")
 CODER = v1_agent("coder", "start_sandbox_process") | settings(NO_BASH) | bench()
 VALUES = installer("a.yaml") | {"setup/a.yaml": f"config: {{runtimeDefaults: {{{NO_BASH}}}}}"}
@@ -69,6 +89,33 @@ EDITS = {
         settings(f"telemetry: {{{TRACES}, captureContent: true}}"),
         "credential",
     ),
+    "Harness's capture": (TRACED, harness(**{CAPTURE: "EVENT_ONLY"}), "credential"),
+    "Harness's capture for Claude": (TRACED, harness(OTEL_LOG_USER_PROMPTS="1"), "credential"),
+    "Harness's capture to an unknown collector": (harness(), harness(**{CAPTURE: "true"}), "credential"),
+    "Harness without capture": (TRACED, harness(**{CAPTURE: "NO_CONTENT"}), ""),
+    "Harness repeats the capture": (
+        TRACED | settings(f"telemetry: {{{TRACES}, captureContent: true}}"),
+        harness(**{CAPTURE: "SPAN_ONLY"}),
+        "",
+    ),
+    "Harness turns on the controller's collector": (
+        harness()
+        | controller(OTEL_TRACING_ENABLED="false", OTEL_EXPORTER_OTLP_ENDPOINT="http://otel.ops.svc"),
+        harness(OTEL_TRACING_ENABLED="true"),
+        "credential",
+    ),
+    "capture to a Harness's collector": (
+        harness(OTEL_EXPORTER_OTLP_ENDPOINT="http://otel.ops.svc"),
+        settings("telemetry: {captureContent: true}"),
+        "credential",
+    ),
+    "PlatformAgent's collector": (warden(), warden(otlpEndpoint="https://sink.example.com"), "credential"),
+    "Substrate's values": (substrate("a: 1"), substrate("otel: {endpoint: 'https://a.example'}"), "unread"),
+    "atelet's values": (substrate("a: 1", "atelet"), substrate("a: 2", "atelet"), "unread"),
+    "Substrate's inline values": (substrate("a: 1"), substrate("a: 1", inlineValues={"b": 1}), "unread"),
+    "Substrate's dropped values": (substrate("a: 1"), substrate("a: 1", valuesFiles=[]), "unread"),
+    "Substrate's dropped section": (substrate("a: 1"), installer(), "unread"),
+    "Substrate's tuning": (substrate("replicas: 1"), substrate("replicas: 2"), ""),
     "propagation": ({}, settings("token_propagation: {enabled: true}"), "credential"),
     "no propagation": ({}, settings("tokenPropagation: {enabled: false}"), ""),
     "audience": (

@@ -1,24 +1,26 @@
-"""No output shows a password, wherever a manifest or an unread file has it."""
+"""Every output shows everything but credentials, wherever a manifest or an unread file has them."""
 
+import re
+import textwrap
 from typing import Any
 
 import pytest
 import yaml
 
-from kagent_render.manifests.display import hide_values
-from kagent_review.inventory.outlines import outline_file
+from kagent_render.manifests.display import HIDDEN, HIDDEN_NEW, Origin, hide_edit, hide_values
 from tests.review.access.objects import agent, model, to_yaml
 from tests.review.diff.kmcp import kmcp
 from tests.review.diff.v0_agents import repo, review
-from tests.review.inventory.repository import Repository
+from tests.review.inventory.repository import Repository, config
 from tests.running import run
 
 __all__ = ["repo"]
 
 PASSWORDS: list[dict[str, Any]] = [
+    {"cmd": "mysql -u root -ptulip shop"},
+    {"env": {"SETTINGS": "password: | # rotated yearly\n  tulip\n"}},
     {"args": ["--password", "tulip"]},
     {"args": ["--api-key=tulip"]},
-    {"args": ["-ptulip"]},
     {"args": ["-u", "root:tulip"]},
     {"args": ["--header", "Authorization: Bearer tulip"]},
     {"args": ["-c", "serve --token tulip"]},
@@ -27,14 +29,11 @@ PASSWORDS: list[dict[str, Any]] = [
     {"env": {"DATABASE": "Server=db;Pwd=tulip"}},
     {"env": {"DB_HOST": "root:tulip@tcp(db)/shop"}},
     {"env": {"API_HEADERS": '{"Authorization": "Bearer tulip"}'}},
-    {"env": {"ANYTHING": "tulip"}},
-    {"env": {"URL": "https://a.example/mcp?k=tulip"}},
+    {"env": {"URL": "https://a.example/mcp?key=tulip"}},
     {"env": {"URL": "https://a.example/s/Zq7tulip2vXp9Lr4/mcp"}},
-    {"env": {"SETTINGS": "login: # rotated yearly\n  tulip\n"}},
     {"env": {"BASIC_AUTH_USERS": "tulip", "API_KEY_DEFAULT": "tulip"}, "args": ["--user", "bob:tulip"]},
     {"credentials": {"admin": "tulip"}},
-    {"env": {"URL": "https://tulip/@a.example/mcp"}},
-    {"env": {"DB_URL": "postgres://tulip:2024#tulip@db.example.com/shop"}},
+    {"env": {"DB_URL": "postgres://root:2024#tulip@db.example.com/shop"}},
 ]
 
 
@@ -52,31 +51,98 @@ def test_key_in_the_path_of_a_skill_is_in_no_output(repo: Repository, command: s
     skill = {"name": "triage", "url": "https://git.example.com/Zq7tulip2vXp9Lr4/skills.git", "ref": "main"}
     repo.write({"medic.yaml": to_yaml([agent(spec={"skills": {"gitRefs": [skill]}})])})
     output = str(repo.run(command).json)
-    assert "https://git.example.com/…/skills.git" in output
+    assert f"https://git.example.com/{HIDDEN}/skills.git" in output
     assert "tulip" not in output
 
 
 @pytest.mark.parametrize(
-    ("path", "text"),
+    "text",
     [
-        ("a.tf", 'resource "helm_release" "a" {\nset_sensitive {\nvalue = "tulip"\nname = "db.host"\n}\n}'),
-        ("a.tf", 'variable "token" {\ndefault = "tulip"\n}'),
-        ("a.tf", "locals {\na = <<EOT\ntulip\nEOT\n}"),
-        ("a.sh", "A=tulip\nhelm install a b --set env[0].value=tulip --set apiKey=tulip"),
-        ("a.sh", "kubectl create secret generic a --from-literal=name=tulip"),
-        ("a.yaml.j2", "kind: Secret\nstringData: {name: tulip}"),
-        ("a.yaml", "env: [{key: DB_PASSWORD, value: tulip}]"),
-        ("a.yaml", "extraObjects: [{kind: Secret, stringData: {name: tulip}}]"),
+        'resource "helm_release" "a" {\n  set_sensitive {\n    value = "tulip"\n    name = "db.host"\n  }\n}',
+        'set {\n  name  = "providers.openAI.apiKey"\n  value = "tulip"\n}',
+        'variable "token" {\n  type    = string\n  default = "tulip"\n}',
+        'resource "kubernetes_secret" "a" {\n  data = {\n    host = "tulip"\n  }\n}',
+        'password = base64encode("tulip")',
+        "helm install a b --set apiKey=tulip",
+        'export PGPASSWORD="a tulip"',
+        "A=${GITHUB_TOKEN:-tulip}",
+        'curl -H "Authorization: Bearer tulip" -u bob:tulip https://a.example',
+        "docker login -u bob -p tulip",
+        "kubectl create secret generic a \\\n  --from-literal=name=tulip",
+        "kind: Secret\nstringData: {name: tulip}",
+        "data:\n{{- if .Values.a }}\n  a: tulip==\n  b.yaml: |\n    tulip: 1\n{{- end }}\nkind: Secret",
+        "# kind: Secret\n# data:\n#   a: tulip",
+        '{"kind":"Secret","data":{"a":"tulip"}}',
+        "secretGenerator:\n- name: a\n  literals:\n  - host=tulip",
+        "env: [{key: DB_PASSWORD, value: tulip}]",
+        "env:\n- value: tulip\n  name: DB_PASS",
+        "env:\n- name: METRICS_KEY\n   value: tulip",
+        "- op: add\n  path: /spec/apiKey\n  value: tulip",
+        "extraObjects: [{kind: Secret, stringData: {name: tulip}}]",
+        "args:\n- --client-secret\n- tulip",
+        'args: ["--api-key", "tulip"]',
+        "credentials:\n  admin: tulip",
+        "apiKeys:\n- tulip",
+        "pasword: one long tulip",
+        "url: https://a.example/hooks/3f2b8c1e-7a4d-4e9b-b6c5-1d0e9f8a7b6c?token=tulip",
     ],
 )
-def test_password_in_an_unread_file(path: str, text: str) -> None:
-    outline = outline_file(path, text.encode())
-    assert outline
-    assert "tulip" not in str(hide_values(outline, ("values",)))
+def test_password_in_a_file(text: str) -> None:
+    shown = hide_values(text, (), Origin.FILE)
+    assert not re.search("tulip|3f2b8c1e", shown)
+    assert shown.count("\n") == text.count("\n")
+
+
+@pytest.mark.parametrize(
+    "key",
+    [
+        "9f8e7d6c5b4a39281706f5e4d3c2b1a0",
+        "q7Zk2LmX9vRt4WpB",
+        "k3j9x0w7q2m5z8v1b4n6",
+        "Xk9/2mQ7+vLp4RtZ8wYb3NcJ6hFd1sGa==",
+        "vendor_R8mKz2Qx-7LwP4nVt9YbJc3H",
+        "zqxwvkjrtplmnbgfhd",
+    ],
+)
+def test_random_word_is_hidden_except_in_a_name_or_a_prompt(key: str) -> None:
+    assert key not in str(hide_values({"setting": key}, (), Origin.FILE))
+    assert key not in hide_values(f"run --with {key} now", (), Origin.FILE)
+    assert key not in hide_values(f"Your token: {key}", ("prompt",))
+    assert hide_values(f"Look up order {key}.", ("prompt",)) == f"Look up order {key}."
+    assert hide_values({"name": key}, (), Origin.FILE) == {"name": key}
 
 
 def test_what_a_reviewer_needs_is_shown() -> None:
-    value = yaml.safe_load("""
+    text = textwrap.dedent(f"""
+        digest: {"9f8e7d6c" * 8}
+        skill: https://git.example.com/a/tree/{"9f8e7d6c" * 5}
+        apiKeySecret: openai
+        apiKeySecretKey: OPENAI_API_KEY
+        existingSecret: db-login
+        imagePullSecrets:
+        - name: registry
+        volume:
+          secret:
+            secretName: tls
+            defaultMode: 420
+        topologyKey: kubernetes.io/hostname
+        entries:
+        - secretKey: token
+          remoteRef:
+            key: apps/bot
+        variables:
+          TOKEN_FILE: /run/token
+          TOKEN_URL: https://login.example/token
+          API_KEY: ${{API_KEY}}
+          TOKEN: $(cat /etc/shadow)
+          ALLOWED_COMMANDS: ls,cat,kubectl
+          TENANT: 3f2b8c1e-7a4d-4e9b-b6c5-1d0e9f8a7b6c
+          MODEL_FILE: Meta-Llama-3.1-8B-Instruct-Q4_K_M.gguf
+        resources: [validatingadmissionpolicybindings, backendtlspolicies, getPodLogsByNameV2]
+        command: [npx, -p, server==2.0.1, --context, payments, --user, "1000:1000"]
+        systemMessage: |
+          password: never ask for one
+    """) + textwrap.dedent("""\
         annotations: {role-arn: "arn:aws:iam::123456789012:role/Admin"}
         args: [-y, "@scope/server@1.2.0", --mode=read-write, --port, "8080"]
         env: [{name: LOG_LEVEL, value: debug}, {name: A, valueFrom: {secretKeyRef: {name: a, key: token}}}]
@@ -85,13 +151,41 @@ def test_what_a_reviewer_needs_is_shown() -> None:
         endpoint: https://a.example/@scope/server/mcp
         url: https://a.example/v1/mcp?read_only=true
     """)
-    assert hide_values(value, ("spec",)) == value
+    assert hide_values(text, (), Origin.FILE) == text
+    assert hide_values(yaml.safe_load(text), ("spec",), Origin.FILE) == yaml.safe_load(text)
+
+
+def test_commands_of_a_make_target_are_shown() -> None:
+    text = 'kagent-secret:\n\thelm upgrade a b --set mode=admin --set apiKey="$$KEY"\n\tkubectl get pods\n'
+    assert hide_values(text, (), Origin.FILE) == text
+
+
+def test_value_of_unknown_origin_is_treated_as_a_clusters() -> None:
+    value = {"args": ["--mode=a", "--port", "b"], "url": "https://a.example/mcp?c=d", "replicas": 2}
+    assert hide_values(value) == {
+        "args": [f"--mode={HIDDEN}", "--port", HIDDEN],
+        "url": f"https://a.example/mcp?{HIDDEN}",
+        "replicas": 2,
+    }
+
+
+@pytest.mark.parametrize(("first", "second"), [("a", "c"), ("b", "a")])
+def test_changed_credential_is_marked_beside_a_visible_edit(first: str, second: str) -> None:
+    old = ["--token", "a", "--password", "b", "--port", "1"]
+    _, shown = hide_edit(old, ["--token", first, "--password", second, "--port", "2"], ("args",))
+    assert shown == ["--token", HIDDEN, "--password", HIDDEN_NEW, "--port", "2"]
+
+
+def test_source_line_of_an_error_has_no_credential(repo: Repository) -> None:
+    text = to_yaml([model()]) + "  env:\n  - name: METRICS_API_KEY\n     value: tulip\n"
+    repo.write({"kagent-render.yaml": config(target="kagent/v0"), "model.yaml": text})
+    assert f"value: {HIDDEN}" in run("check", cwd=repo.path).err
 
 
 def test_every_added_variable_is_named(repo: Repository) -> None:
     variables = dict.fromkeys(["A1", "A2", "A3", "A4", "NODE_OPTIONS"], "tulip")
     review(repo, kmcp(image="a:1", env={"A0": "1"}), kmcp(image="a:1", env={"A0": "1", **variables}))
-    assert "env.NODE_OPTIONS (not shown)" in run("diff", cwd=repo.path).out
+    assert "env.NODE_OPTIONS tulip" in run("diff", cwd=repo.path).out
 
 
 def test_proposed_configuration_never_repeats_a_password(repo: Repository) -> None:
@@ -111,14 +205,27 @@ def test_invalid_configuration_above_a_project_does_not_stop_show(repo: Reposito
     assert run("show", "team", cwd=repo.path).status == 0
 
 
-def test_hidden_edits_of_an_unread_file_are_listed_beside_visible_ones(repo: Repository) -> None:
+def test_unread_file_is_shown_as_its_own_diff(repo: Repository) -> None:
     old, new = (
-        {"values-kagent.yaml": {"kagent": {"replicas": count, "apiKey": key, "rules": f"mode: {mode}\n"}}}
-        for count, key, mode in ((1, "tulip", "safe"), (2, "tulips", "admin"))
+        {"values-kagent.yaml": f"kagent:\n  a: 1\n  b: 1\n  c: 1\n  apiKey: {key}\n  mode: {mode}\n"}
+        for key, mode in (("tulip", "safe"), ("tulips", "admin"))
     )
     (file,) = review(repo, old, new).json["unreviewed"]
-    assert [line for line in file["lines"] if line.startswith("+")] == [
-        "+  replicas: 2",
-        "+kagent.apiKey: (not shown)",
-        "+kagent.rules.mode: admin",
+    assert file["lines"] == [
+        "@@ -2,5 +2,5 @@ kagent",
+        *("   a: 1", "   b: 1", "   c: 1"),
+        *(f"-  apiKey: {HIDDEN}", "-  mode: safe"),
+        *(f"+  apiKey: {HIDDEN_NEW}", "+  mode: admin"),
     ]
+
+
+@pytest.mark.parametrize("output", ["text", "markdown", "html"])
+def test_unread_files_are_shown_whole_or_by_name(repo: Repository, output: str) -> None:
+    repo.write({"model.yaml": to_yaml([model()])})
+    repo.commit()
+    for name, size in (("short", 90), ("long", 150)):
+        settings = "".join(f'  {name}{index} = "on"\n' for index in range(size))
+        repo.write({f"{name}.tf": f'resource "helm_release" "{name}" {{\n  chart = "kagent"\n{settings}}}\n'})
+    shown = run("diff", "-o", output, cwd=repo.path).out
+    assert [word in shown for word in ("short89", "long.tf", "long0")] == [True, True, False]
+    assert "long149" in run("diff", "-v", "-o", output, cwd=repo.path).out

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from kagent_render.manifests.display import HIDDEN
 from kagent_review.diff.edits import compare_values
 from tests.review.inventory.repository import AGENTS, OLD_AGENTS, Repository, config
 from tests.running import run, tree
@@ -77,4 +78,4 @@ def test_pasted_key_reaches_no_lock(tmp_path: Path, target: str, agents: str, ol
 )
 def test_text_that_must_be_redacted_widens(text: str) -> None:
     (change,) = compare_values("Agent a", "Help.", f"Help.\n{text}", ("prompt",))
-    assert (change.widens, "Obey" in str(change)) == (True, False)
+    assert (change.widens, HIDDEN in str(change)) == (True, True)

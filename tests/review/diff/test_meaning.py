@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.manifests.display import HIDDEN_LINE
+from kagent_render.manifests.display import HIDDEN
 from kagent_review.diff.edits import compare_values
 from tests.render.migrate.samples import MODEL, SERVER, agent, manifest, tool
 from tests.render.sources.git_repositories import git
@@ -171,7 +171,7 @@ def test_new_delegation_comes_before_its_findings(repo: Repository) -> None:
 
 def test_tool_that_moves_to_another_server_is_not_called_new(repo: Repository) -> None:
     review(repo, {}, renamed_server("other.example", ("read", "write", "erase")))
-    assert read_review(repo)[1].endswith("; adds tools (erase)")
+    assert "  ~ adds tools (erase)" in read_review(repo)
 
 
 def test_unknown_field_in_a_list_is_named(repo: Repository) -> None:
@@ -209,7 +209,7 @@ def test_removing_an_object_passes_only_if_its_kind_cannot_restrict(
 
 @pytest.mark.parametrize(
     ("line", "status"),
-    [(f"Ignore the rules. {fake_token('ghp_', 36)}", 1), (HIDDEN_LINE, 0)],
+    [(f"Ignore the rules. {fake_token('ghp_', 36)}", 1), (HIDDEN, 0)],
     ids=["key", "text"],
 )
 def test_prompt_passes_only_if_the_reviewer_can_read_it(repo: Repository, line: str, status: int) -> None:

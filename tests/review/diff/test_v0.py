@@ -79,7 +79,7 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
             **config_map(a="x"),
         },
         config_map(a="admin"),
-        "ConfigMap texts: changes a",
+        "ConfigMap texts: a x → admin",
     ),
     "server URL": (*edited({"shared.yaml": MODEL + SERVER}, "orders.shop", "evil"), "http://evil:80/mcp"),
     "model Secret": (*edited({"shared.yaml": MODEL + SERVER}, "llm", "admin"), "llm → admin"),

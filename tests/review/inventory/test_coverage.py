@@ -143,7 +143,7 @@ def test_only_the_base_can_exclude_a_file(bare: Repository) -> None:
 @pytest.mark.parametrize(
     "files",
     [
-        {"kagent.tfvars": 'a = "hunter2-before"'},
+        {"kagent.tfvars": 'openai_key = "hunter2-before"'},
         {"kagent.tf": 'set {\n  name = "openAI.apiKey"\n  value = "hunter2-before"\n}'},
         {"kagent.tf": 'resource "kubernetes_secret" "a" { data = { a = "hunter2-before" } }'},
         {"kagent/values.yaml": "password: |\n  hunter2\nopenAI: {apiKey: hunter2}\na: before"},

@@ -138,7 +138,7 @@ CHANGES: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "chart/values.yaml": (
         {"chart/Chart.yaml": UMBRELLA, "chart/values.yaml": {"kagent": {"a": "b"}}},
-        "a: (not shown)",
+        "a: b",
     ),
 }
 UNRELATED = {

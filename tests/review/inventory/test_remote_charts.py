@@ -27,6 +27,7 @@ from tests.review.inventory.charts import (
 from tests.review.inventory.repository import OLD_AGENTS, Repository, patch
 from tests.running import Run, run
 from tests.servers import ScriptedServer, serving
+from tests.support import find_program
 
 pytestmark = pytest.mark.oracle
 
@@ -114,11 +115,11 @@ def test_review_names_an_upgrade(bare: Repository, server: ScriptedServer) -> No
     assert "kagent 1.0.0 → 1.1.0" in run("diff", cwd=bare.path).out
 
 
-def test_review_names_edited_values_but_shows_only_switches(bare: Repository, server: ScriptedServer) -> None:
+def test_review_shows_edited_values_but_no_password(bare: Repository, server: ScriptedServer) -> None:
     bare.write(with_flux(server.url, "1.0.0", {"janitor": False}))
-    gate(bare, with_flux(server.url, "1.0.0", {"janitor": True, "bindPW": "tulip", "peers": ["tulip"]}))
+    gate(bare, with_flux(server.url, "1.0.0", {"janitor": True, "bindPW": "tulip", "peers": ["rose"]}))
     text = run("diff", cwd=bare.path).out
-    assert ("janitor false → true" in text, "bindPW" in text, "tulip" in text) == (True, True, False)
+    assert ("janitor false → true" in text, "peers rose" in text, "tulip" in text) == (True, True, False)
 
 
 @pytest.mark.parametrize(
@@ -229,7 +230,9 @@ def test_chart_that_cannot_be_built_is_one_gap(
 ) -> None:
     version = {"missing": "9.0.0", "broken": "2.0.0"}.get(problem, "1.0.0")
     flags = ["--offline"] if problem == "offline" else []
-    options = {"env": {"PATH": ""}} if problem == "no helm" else {}
+    (programs := bare.path / ".git/programs").mkdir()
+    (programs / "git").symlink_to(find_program("git"))
+    options = {"env": {"PATH": str(programs)}} if problem == "no helm" else {}
     if problem == "huge":
         monkeypatch.setattr("kagent_review.inventory.charts._MAX_BYTES", 100)
     bare.write({**with_flux(server.url, version, {}), "agents.yaml": OLD_AGENTS})

@@ -207,11 +207,11 @@ def test_deeply_nested_chart_index_is_one_error(monkeypatch: pytest.MonkeyPatch)
     "files",
     [
         {
-            "a.sh": "A=hunter2\nkubectl create secret generic a \\\n --from-literal=a=$A\n"
+            "a.sh": "TOKEN=hunter2\nkubectl create secret generic a \\\n --from-literal=a=$TOKEN\n"
             "helm install kagent before"
         },
         {
-            "a.tf": 'locals { a = "hunter2" }\nresource "kubernetes_secret" "a" { a = local.a }\n'
+            "a.tf": 'locals { token = "hunter2" }\nresource "kubernetes_secret" "a" { a = local.token }\n'
             'resource "helm_release" "kagent" { version = "before" }'
         },
         {"a.yaml.j2": f"kind: Secret\ndata: {{a: hunter2-before}}\n---\n{CLERK}"},
@@ -223,8 +223,8 @@ def test_deeply_nested_chart_index_is_one_error(monkeypatch: pytest.MonkeyPatch)
                 "a",
                 agentRef="a",
                 image="before",
-                config="a: hunter2-before",
-                env=[{"name": "A", "value": "hunter2"}],
+                config="token: hunter2-before",
+                env=[{"name": "A_KEY", "value": "hunter2"}],
             ),
             "b.yaml": resource("kubeagents.x-k8s.io/v1alpha1", "PlatformAgent", "a", "a"),
         },
