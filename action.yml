@@ -17,7 +17,7 @@ inputs:
     description: Revision to compare with. Defaults to the pull request's target, or the commit before the push
     default: ""
   download-charts:
-    description: Whether the review may download Helm charts, anonymously. If not, changing their values fails the review.
+    description: Whether the review may download Helm charts and changed skills, anonymously. If not, changing a chart's values or a skill that has no copy fails the review.
     default: "true"
   output-branch:
     description: Fetched ref that holds the output, such as `origin/deploy`. The review then replaces the check

@@ -243,7 +243,7 @@ class Review:
 
     def run(self, *options: str) -> subprocess.CompletedProcess[str]:
         """Run the command with some more options. Raise `ReviewError` if it prints no review."""
-        # Download nothing but Helm charts, and those anonymously, because a pull request chooses the hosts.
+        # Download only charts and changed skills, and anonymously, because a pull request chooses the hosts.
         command = ["kagent-render", "diff", "--offline", f"--path={read_input('path')}", *options]
         if read_input("download-charts") == "true":
             command.append("--anonymous-charts")

@@ -59,7 +59,7 @@ def cluster_source(repository: Repository, server: ApiServer) -> Source:
                 Cluster(server, server.kubeconfig).apply([yaml.load(text, yaml.CSafeLoader)])
                 applied.add(text)
 
-    for kind in ("PreparedRevision", "PreparedActorTemplate"):
+    for kind in ("PreparedRevision", "PreparedActorTemplate", "PreparedSkill"):
         server.define(shipped_crd(kind))
     apply()
     configuration = load_configuration(server.kubeconfig, {})

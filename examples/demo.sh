@@ -49,7 +49,8 @@ run kagent-render diff --fail-on risk
 
 cp -R "$examples/incident" "$workdir/team"
 cd "$workdir/team"
-rm -r rendered
+# The skill's copy stays, with the lock that pins it, because its S3 bucket does not exist.
+rm -r rendered/*/*/*/actortemplates
 
 heading "Compile three agents into locks and ActorTemplates."
 run kagent-render render

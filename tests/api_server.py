@@ -61,7 +61,7 @@ class ApiServer(ControlPlane):
     ) -> ApiResponse:
         """Send one request."""
         query = "&".join(f"{key}={value}" for key, value in parameters.items())
-        data = None if body is None else json.dumps(body).encode()
+        data = None if body is None else _encode_json(body)
         reply = self.pool.request(
             method, f"{path}?{query}", body=data, headers={**self.pool.headers, "Content-Type": content_type}
         )
@@ -133,3 +133,9 @@ class ApiServer(ControlPlane):
 def _is_established(response: ApiResponse) -> bool:
     conditions = response.value.get("status", {}).get("conditions") or []  # null on a new definition
     return any(found["type"] == "Established" and found["status"] == "True" for found in conditions)
+
+
+def _encode_json(body: object) -> bytes:
+    """Encode as Go clients do. The server parses an apply patch as YAML, which has no surrogate pairs."""
+    text = json.dumps(body, ensure_ascii=False)
+    return text.replace("\u2028", "\\u2028").replace("\u2029", "\\u2029").encode(errors="backslashreplace")

@@ -21,7 +21,7 @@ _DIRECTORIES = ("examples", "tests/golden/repositories")
 
 
 def committed_files() -> list[Path]:
-    """Return all YAML source files, excluding rendered and vendored ones."""
+    """Return all YAML source files, excluding rendered ones."""
     found = [path for directory in _DIRECTORIES for path in (REPOSITORY / directory).rglob("*.yaml")]
     return sorted(path for path in found if "rendered" not in path.parts and ".kagent" not in path.parts)
 

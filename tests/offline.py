@@ -31,9 +31,9 @@ sys.addaudithook(_audit)
 @contextmanager
 def network_guard(command: Sequence[str]) -> Iterator[None]:
     """Forbid network access in every thread, if the arguments of `kagent-render` ask for offline work."""
-    offline = {"--offline", "--frozen", "generate"}.intersection(command) or {"vendor", "--check"} <= {
-        *command
-    }
+    offline = {"--offline", "--frozen", "generate"}.intersection(
+        command
+    ) and "--anonymous-charts" not in command
     if not offline:
         yield
         return

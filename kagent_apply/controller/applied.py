@@ -8,12 +8,14 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import astuple, dataclass, field, replace
+from itertools import chain
 from typing import Any, Final
 
 from kagent_apply.controller.client import (
     ACTOR_TEMPLATES,
     PREPARED_TEMPLATES,
     REVISIONS,
+    SKILLS,
     Kubernetes,
     KubernetesError,
     Object,
@@ -23,13 +25,12 @@ from kagent_apply.controller.client import (
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot, PairEntry
-from kagent_apply.revisions.skills import RepositorySkills
+from kagent_apply.revisions.skills import SkillArchives
 from kagent_apply.revisions.status import LOGGER
-from kagent_apply.revisions.tenants import SkillWithheldError
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.sql import SqlStore
-from kagent_render import InvalidRevisionError, RenderError
+from kagent_render import InvalidRevisionError
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_render.common.formats.json import CanonicalFormError, json_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
@@ -39,17 +40,20 @@ from kagent_render.compiler.lock.io import (
     from_document,
     to_document,
 )
-from kagent_render.compiler.lock.model import Lock, LockedBoundary, LockSchema
+from kagent_render.compiler.lock.model import Lock, LockedBoundary, LockedSkill, LockSchema
 from kagent_render.compiler.revision import verify_revision
 from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
 from kagent_render.compiler.targets.registry import get_substrate_target
+from kagent_render.manifests.packages.prepared import MAX_PARTS, skill_object_name
 from kagent_render.sources.git.errors import RefError
 
 _TEMPLATE_RESOURCES: Final = {ateapi_v1.TARGET: PREPARED_TEMPLATES, ate_v1alpha1.TARGET: ACTOR_TEMPLATES}
 _APPLY_HINT: Final = "apply the rendered output to the cluster again, unmodified"
 
-Templates = Mapping[Resource, Mapping[tuple[str, str], Object]]
-"""The ActorTemplate objects in the cluster, by resource type and then by namespace and name."""
+Objects = Mapping[tuple[str, str], Object]
+"""The objects of one resource type in the cluster, by namespace and name."""
+
+Templates = Mapping[Resource, Objects]
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,14 +101,11 @@ class ClusterSource:
     name = "the cluster"
     root: str | None = None
 
-    def __init__(
-        self, api: Kubernetes, skills: RepositorySkills | None, store: SqlStore | None = None
-    ) -> None:
+    def __init__(self, api: Kubernetes, store: SqlStore | None = None) -> None:
         self._api = api
         self._store = store
-        self._skills = skills
+        self._archives = SkillArchives()
         self.state = AppliedState()
-        self.skill_errors: dict[AgentName, str] = {}
 
     def poll(self, before: CommitSnapshot) -> CommitSnapshot:
         """Return the agents in the cluster, or the previous result `before` if unchanged. Raises RefError."""
@@ -112,13 +113,12 @@ class ClusterSource:
             # List the revisions first, so that no verdict rests on templates that are older than its object.
             values = self._list(REVISIONS)
             templates = {resource: self._list(resource) for resource in _TEMPLATE_RESOURCES.values()}
+            skills = self._list(SKILLS)
         except KubernetesError as error:
             raise RefError("; ".join(filter(None, (error.message, error.hint)))) from None
-        self.skill_errors = {}
         known = {object_key(revision.value): revision for revision in self.state.revisions}
-        revisions = [self._verify(value, templates, known.get(key)) for key, value in values.items()]
-        if self._skills is not None:
-            self._skills.forget()
+        revisions = [self._verify(value, templates, skills, known.get(key)) for key, value in values.items()]
+        self._archives.evict_unused()
         inputs = [
             f"{applied.inputs} {isinstance(applied.result, Failure) and applied.result.message}"
             for applied in revisions
@@ -186,8 +186,10 @@ class ClusterSource:
             object_key(value): value for value in values or () if "deletionTimestamp" not in value["metadata"]
         }
 
-    def _verify(self, value: Object, templates: Templates, known: AppliedRevision | None) -> AppliedRevision:
-        """Verify a PreparedRevision. Reuse the last result if it and its ActorTemplates are unchanged."""
+    def _verify(
+        self, value: Object, templates: Templates, skills: Objects, known: AppliedRevision | None
+    ) -> AppliedRevision:
+        """Verify a PreparedRevision. Reuse the last result if none of its objects has changed."""
         spec_version = f"{value['metadata']['uid']} {value['metadata']['generation']}"
         lock = known.lock if known and known.inputs.startswith(f"{spec_version} ") else None
         try:
@@ -197,12 +199,17 @@ class ClusterSource:
             return AppliedRevision(value, None, failure, spec_version)
         live = templates[_TEMPLATE_RESOURCES[lock.target]]
         found = [live.get((lock.pair.namespace, boundary.actor_template)) for boundary in lock.boundaries]
-        inputs = f"{spec_version} {[_version(template) for template in found if template]}"
+        copies: dict[LockedSkill, list[Object]] = {}
+        for artifact in lock.artifacts:
+            copies |= {skill: _find_copy(lock, skill, skills) for skill in artifact.skills if skill.file}
+        inputs = f"{spec_version} {[_version(used) for used in chain(found, *copies.values()) if used]}"
         if known and known.inputs == inputs and isinstance(known.result, VerifiedRevision):
             return replace(known, value=value)
-        return AppliedRevision(value, lock, self._load(lock, found), inputs)
+        return AppliedRevision(value, lock, self._load(lock, found, copies), inputs)
 
-    def _load(self, lock: Lock, templates: Sequence[Object | None]) -> VerifiedRevision | Failure:
+    def _load(
+        self, lock: Lock, templates: Sequence[Object | None], copies: Mapping[LockedSkill, Sequence[Object]]
+    ) -> VerifiedRevision | Failure:
         manifests = {}
         try:
             for boundary, template in zip(lock.boundaries, templates, strict=True):
@@ -214,17 +221,27 @@ class ClusterSource:
         except (InvalidRevisionError, ValueError, RecursionError) as error:
             return Failure(Condition.RESOLVED_REFS, "RevisionInvalid", f"{error}; {_APPLY_HINT}")
         try:
-            return self._skills.attach(verified) if self._skills else verified
-        except SkillWithheldError as error:
-            message = f"cannot load a skill: {error.message}; {error.hint}"
-        except RenderError as error:
-            # The tenant reads the status, and the error can describe files that only the server may read.
-            self.skill_errors[verified.revision.agent] = error.message
-            message = (
-                "cannot load a skill: its source is unavailable or does not match the lock;"
-                " the server's operator can see why with `kagent-apply doctor`"
+            return self._archives.attach(
+                verified, lock, lambda skill: [part["spec"] for part in copies[skill]]
             )
-        return Failure(Condition.RESOLVED_REFS, "SkillUnavailable", message, is_final=False)
+        except InvalidRevisionError as error:
+            # Objects are applied in any order, so the right copy may be on its way.
+            return Failure(
+                Condition.RESOLVED_REFS, "SkillUnavailable", f"{error}; {_APPLY_HINT}", is_final=False
+            )
+
+
+def _find_copy(lock: Lock, skill: LockedSkill, live: Objects) -> list[Object]:
+    """Return a skill's PreparedSkills. An object left over from a larger version is not among them."""
+    parts: list[Object] = []
+    for number in range(MAX_PARTS):
+        part = live.get((lock.pair.namespace, skill_object_name(lock.pair, skill.path, skill.name, number)))
+        if part is None:
+            break
+        parts.append(part)
+        if len(parts) == parts[0]["spec"].get("parts", 1):
+            break
+    return parts
 
 
 def _parse_lock(value: Object) -> Lock:

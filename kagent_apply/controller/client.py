@@ -52,6 +52,7 @@ class Resource:
 
 REVISIONS: Final = Resource("render.kagent.dev", "preparedrevisions")
 PREPARED_TEMPLATES: Final = Resource("render.kagent.dev", "preparedactortemplates")
+SKILLS: Final = Resource("render.kagent.dev", "preparedskills")
 ACTOR_TEMPLATES: Final = Resource("ate.dev", "actortemplates")
 HARNESSES: Final = Resource("kagent.dev", "harnesses", ("v1alpha3", "v1alpha2"))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, Protocol
 
 from kagent_apply.model.instance import AgentName, PreparedRevision
@@ -15,14 +16,14 @@ from kagent_apply.revisions.listing import (
     Scope,
     TreeCache,
 )
-from kagent_apply.revisions.skills import SkillLoader, SkillOptions
+from kagent_apply.revisions.skills import SkillArchives
 from kagent_apply.revisions.status import LOGGER
-from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
-from kagent_render import InvalidRevisionError, RenderError
+from kagent_apply.revisions.verified import VerifiedRevision, load_pair
+from kagent_render import InvalidRevisionError
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.manifests.paths import ACTOR_TEMPLATES, LOCK
-from kagent_render.sources.git.errors import ObjectError, RefError
-from kagent_render.sources.git.local import LocalRepository
+from kagent_render.compiler.copies import parse_copy
+from kagent_render.manifests.paths import ACTOR_TEMPLATES, LOCK, SKILLS
+from kagent_render.sources.git.errors import ObjectError
 from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH, Commit, Repository
 
 MAX_SNAPSHOT_BYTES: Final = 512 << 20
@@ -95,14 +96,11 @@ class CommitReader:
 
     name = "the Git ref"
 
-    def __init__(
-        self, repository: Repository, *, skills: SkillOptions | None = None, root: str | None = None
-    ) -> None:
+    def __init__(self, repository: Repository, *, root: str | None = None) -> None:
         self.root = root
         self._repository = repository
         self._trees = TreeCache(repository)
-        local = repository.path if type(repository) is LocalRepository else None
-        self._skills = SkillLoader(self._trees, skills, local) if skills else None
+        self._skills = SkillArchives()
         self._lister = PairLister(self._trees, root)
         self._pairs: GenerationalCache[tuple[AgentName, str], VerifiedRevision | InvalidPair | None] = (
             GenerationalCache()
@@ -187,23 +185,7 @@ class CommitReader:
                 yield agent, (locations[0].root, InvalidPair(_duplicate_pair_message(locations)))
         self._prefetch(single)
         for location in single:
-            yield location.agent, (location.root, self._state_with_skills(listing, location))
-
-    def _state_with_skills(
-        self, listing: Listing, location: PairLocation
-    ) -> VerifiedRevision | InvalidPair | None:
-        state = self._state(location)
-        if self._skills is None or not isinstance(state, VerifiedRevision):
-            return state
-        try:
-            return self._skills.attach(
-                state, self._trees.directory(listing.tree, location.root) or listing.tree, listing.tree
-            )
-        except RefError:
-            raise
-        except RenderError as error:
-            hint = f"; {error.hint}" if error.hint else ""
-            return InvalidPair(f"cannot load a skill: {error.message}{hint}", transient=True)
+            yield location.agent, (location.root, self._state(location))
 
     def _state(self, location: PairLocation) -> VerifiedRevision | InvalidPair | None:
         tree = location.tree
@@ -229,8 +211,12 @@ class CommitReader:
             if lock is None:
                 return None
             data = self._trees.blob(lock)
-            return self._reuse_verified(location.agent, data, tree) or verify_pair(
-                location.agent, data, lambda path: self._file(tree, path)
+            if known := self._reuse_verified(location.agent, data, tree):
+                return known
+            loaded = load_pair(location.agent, data, partial(self._file, tree))
+            verified = VerifiedRevision.from_loaded(location.agent, loaded, data)
+            return self._skills.attach(
+                verified, loaded.lock, lambda skill: parse_copy(self._file(tree, skill.file))
             )
         except (InvalidRevisionError, ValueError) as error:
             return InvalidPair(f"`{sanitize_text(location.directory)}`: {error}")
@@ -238,9 +224,9 @@ class CommitReader:
             return InvalidPair(f"`{sanitize_text(location.directory)}` has YAML that is nested too deeply")
 
     def _reuse_verified(self, agent: AgentName, lock: bytes, tree: str) -> VerifiedRevision | None:
-        """Return the revision verified by the last poll, or None if the agent's files have changed."""
+        """Return the revision verified by the last poll, or None if the agent's files may have changed."""
         known = self._previous[agent].candidate if agent in self._previous else None
-        if known is None or known.lock != lock:
+        if known is None or known.lock != lock or known.revision.skills:
             return None
         same = all(self._file(tree, path) == content for path, content in known.manifests.items())
         return known if same else None
@@ -260,8 +246,9 @@ class CommitReader:
     def _files(self, tree: str) -> Iterator[str]:
         try:
             entries = [self._trees.entry(tree, LOCK)]
-            if manifests := self._trees.directory(tree, ACTOR_TEMPLATES):
-                entries += self._trees.entries(manifests).values()
+            for name in (ACTOR_TEMPLATES, SKILLS):
+                if directory := self._trees.directory(tree, name):
+                    entries += self._trees.entries(directory).values()
         except ObjectError:
             return
         yield from (entry.id for entry in entries if entry is not None and entry.is_file)
@@ -278,10 +265,8 @@ class CommitReader:
                 yield agent, (found.root, InvalidPair(problem))
 
     def _evict_unused(self) -> None:
-        for memo in (self._trees, self._lister, self._pairs):
+        for memo in (self._trees, self._lister, self._pairs, self._skills):
             memo.evict_unused()
-        if self._skills is not None:
-            self._skills.evict_unused()
 
 
 class _HistorySearch:

@@ -48,23 +48,28 @@ class VerifiedRevision:
 
     @property
     def size(self) -> int:
-        """The total size of the lock and manifests, in bytes."""
+        """The total size of the lock and manifests, in bytes. Skills are shared, so they do not count."""
         return len(self.lock) + sum(len(member.manifest) for member in self.revision.members)
 
 
 def verify_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes | None]) -> VerifiedRevision:
-    """Verify an agent's files. `manifest` reads a file by its path relative to the lock.
+    """Verify an agent's lock and ActorTemplates. `manifest` reads a file by its path relative to the lock.
 
     Raises:
         InvalidRevisionError: A file is missing, modified or invalid.
     """
+    return VerifiedRevision.from_loaded(agent, load_pair(agent, lock, manifest), lock)
+
+
+def load_pair(agent: AgentName, lock: bytes, manifest: Callable[[str], bytes | None]) -> Revision:
+    """Do the same as `verify_pair`, but return the parsed lock and the ActorTemplates."""
     pair = _pair_name(agent)
 
     def read(path: str) -> bytes | None:
         name = path.removeprefix(f"{pair}/")
         return lock if name == LOCK else manifest(name)
 
-    return VerifiedRevision.from_loaded(agent, load_revision(read, pair), lock)
+    return load_revision(read, pair)
 
 
 def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:

@@ -15,18 +15,19 @@ import json
 import os
 import shutil
 import tempfile
+import unicodedata
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from kagent_render.artifacts.store import content_name, read_content
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.fs import ReadError
+from kagent_render.common.net import SizeLimits
 from kagent_render.manifests.hub import ArtifactSource
-from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError
-from kagent_render.manifests.packages.package import Package, tree_digest
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
 from kagent_render.manifests.source_identity import format_source, source_identity
 from kagent_render.sources.files.readers import WorkTree
 
@@ -50,9 +51,9 @@ class DiskCache:
         try:
             entry = json.loads(reader.read(_ENTRY_NAME))
             expected = entry["treeDigest"]
-            files = read_content(reader, content_name(expected)).files
+            files = _read_content(reader, _content_name(expected)).files
             package = Package(files, dict(entry["links"]), tuple(entry["outside"]))
-        except (ArchiveError, ReadError, AttributeError, KeyError, TypeError, ValueError):
+        except (ReadError, AttributeError, KeyError, TypeError, ValueError):
             raise _corruption_error(source, location, "its files cannot be read") from None
         if (found := tree_digest(package)) != expected:
             raise _corruption_error(source, location, f"expected `{printable(expected)}`, got `{found}`")
@@ -74,15 +75,30 @@ class DiskCache:
         return self._directory / hashlib.sha256(key.encode()).hexdigest()
 
 
+def _content_name(digest: str) -> str:
+    return digest.replace(":", "-")
+
+
+def _read_content(reader: WorkTree, directory: str) -> Package:
+    listing = reader.files(directory, hidden=True)
+    if listing.unreadable:
+        raise listing.unreadable[0]
+    files = {}
+    for path in listing.paths:
+        name = unicodedata.normalize("NFC", path.removeprefix(f"{directory}/"))
+        files[name] = PackageFile(reader.read(path, SizeLimits().content), reader.mode(path) == 0o755)
+    return Package(files)
+
+
 def _write_entry(directory: Path, package: Package) -> None:
     digest = tree_digest(package)
     for name, file in package.files.items():
-        path = directory / content_name(digest) / name  # `FileTree` has checked the name
+        path = directory / _content_name(digest) / name  # `FileTree` has checked the name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(file.data)
         path.chmod(file.mode)
     # Some file systems lose executable bits or change names. Such a copy would later look corrupt.
-    if tree_digest(read_content(WorkTree(directory), content_name(digest))) != digest:
+    if tree_digest(_read_content(WorkTree(directory), _content_name(digest))) != digest:
         raise OSError("the file system did not preserve the names or modes of the cached files")
     entry = {"treeDigest": digest, "links": dict(package.links), "outside": package.outside}
     (directory / _ENTRY_NAME).write_text(json.dumps(entry))

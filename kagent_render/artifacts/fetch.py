@@ -1,4 +1,4 @@
-"""Get each artifact's files from its vendored copy in the repository, the cache or the network.
+"""Get each artifact's files from the project's own repository, the cache or the network.
 
 An *origin* is one OCI digest, Git commit or S3 object version. A *source* is an origin plus a path inside it.
 """
@@ -60,14 +60,6 @@ class Fetcher(Protocol):
         ...
 
 
-class ArtifactStore(Protocol):
-    """Read access to vendored artifacts, which are copies that are committed to the repository."""
-
-    def get(self, source: ArtifactSource) -> Package | None:
-        """Return an artifact's vendored files, or None. Raises ArtifactError if they were modified."""
-        ...
-
-
 class ArtifactCache(Protocol):
     """A thread-safe cache of downloads, keyed by source and `Fetcher.settings`."""
 
@@ -85,9 +77,8 @@ class FetchOptions:
     """Where and how to look for artifacts.
 
     Attributes:
-        store: Vendored artifacts, which are tried first.
         fetchers: The downloader for each kind of server: OCI, Git or S3.
-        cache: Earlier downloads, which are tried second.
+        cache: Earlier downloads.
         online: Whether downloads are allowed.
         jobs: Maximum number of parallel downloads.
         context: Size limits and timeouts.
@@ -95,7 +86,6 @@ class FetchOptions:
         read_local: Reads an artifact from the project's own Git repository, or returns None.
     """
 
-    store: ArtifactStore
     fetchers: Mapping[type[Origin], Fetcher]
     cache: ArtifactCache | None = None
     online: bool = True
@@ -114,21 +104,22 @@ def resolve_sources(
     other downloads.
     """
     wanted = list(dict.fromkeys(sources))
-    outcomes = {source: _find_local(source, options) for source in wanted}
+    outcomes = {source: find_local(source, options) for source in wanted}
     missing = [source for source in wanted if outcomes[source] is None]
-    outcomes.update(_download_all(missing, options) if options.online else _offline_errors(missing))
+    outcomes.update(
+        _download_all(missing, options)
+        if options.online
+        else {source: offline_error(source) for source in missing}
+    )
     return {source: outcome for source, outcome in outcomes.items() if outcome is not None}
 
 
-def _find_local(source: ArtifactSource, options: FetchOptions) -> Outcome | None:
-    """Return an artifact from the vendored store, the local repository or the cache, or else None.
+def find_local(source: ArtifactSource, options: FetchOptions) -> Outcome | None:
+    """Return an artifact from the local repository or the cache, or else None.
 
     A corrupt copy yields an ArtifactError instead of None, so that no new download hides the corruption.
     """
     try:
-        vendored = options.store.get(source)
-        if vendored is not None:
-            return dataclasses.replace(vendored, location="the vendored store")
         if (local := options.read_local(source)) is not None:
             return dataclasses.replace(local, location="the local Git repository")
         settings = options.fetchers[type(source.origin)].settings(source.origin)
@@ -194,15 +185,14 @@ def _select_path(package: Package, source: ArtifactSource) -> Outcome:
     )
 
 
-def _offline_errors(sources: Iterable[ArtifactSource]) -> dict[ArtifactSource, Outcome]:
-    return {
-        source: ArtifactError(
-            Reason.ARTIFACT_UNAVAILABLE_OFFLINE,
-            f"{format_source(source)} is not vendored or cached, and network access is disabled",
-            hint="run `kagent-render render` or `kagent-render vendor` online and commit the result",
-        )
-        for source in sources
-    }
+def offline_error(source: ArtifactSource) -> ArtifactError:
+    """Return the error for an artifact that would have to be downloaded."""
+    return ArtifactError(
+        Reason.ARTIFACT_UNAVAILABLE_OFFLINE,
+        f"{format_source(source)} is not in the cache, and network access is disabled",
+        hint="run `kagent-render render` online and commit the result",
+        cause="network access is disabled",
+    )
 
 
 @dataclass(slots=True)

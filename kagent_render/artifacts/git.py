@@ -50,11 +50,12 @@ _PathParts = tuple[str, ...]
 
 
 class GitFetcher:
-    """A `Fetcher` for Git commits. It needs the `git` program."""
+    """A `Fetcher` for Git commits. It needs the `git` program. If `anonymous`, it sends no credentials."""
 
     reads_paths = True
 
-    def __init__(self) -> None:
+    def __init__(self, *, anonymous: bool = False) -> None:
+        self._anonymous = anonymous
         self._user_settings = cache(read_user_settings)
 
     def settings(self, origin: Origin) -> dict[str, str]:  # noqa: ARG002
@@ -67,7 +68,7 @@ class GitFetcher:
         try:
             if not is_object_id(origin.commit):
                 raise GitFetchError("`commit` is not a full commit ID")
-            access = GitConnection(origin.url, self._user_settings())
+            access = GitConnection(origin.url, self._user_settings(), anonymous=self._anonymous)
             with tempfile.TemporaryDirectory(prefix="kagent-git-") as directory:
                 clone = Clone(Path(directory), origin.commit, access, context)
                 return _fetch_package(clone, paths, context.limits)
@@ -81,7 +82,7 @@ class GitFetcher:
             raise ArtifactError(Reason.ARTIFACT_FETCH_FAILED, message, hint) from None
         except GitFetchError as error:
             message = f"{format_origin(origin)} {_SUMMARIES[error.reason]}: {error.message}"
-            raise ArtifactError(error.reason, message, error.hint) from None
+            raise ArtifactError(error.reason, message, error.hint, error.message) from None
         except ArchiveError as error:
             raise _unsafe_commit_error(error, origin) from None
 

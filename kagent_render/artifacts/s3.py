@@ -51,7 +51,8 @@ class S3Fetcher:
 
     reads_paths = False
 
-    def __init__(self, settings: S3Config | None = None) -> None:
+    def __init__(self, settings: S3Config | None = None, *, anonymous: bool = False) -> None:
+        self._anonymous = anonymous
         self._settings = settings or S3Config()
         self._user_settings = read_aws_settings(os.environ)
         self._clients: dict[tuple[str | None, str | None, Timeouts], Any] = {}
@@ -134,6 +135,8 @@ class S3Fetcher:
         The endpoint must be the one in the user's AWS settings (by default, Amazon S3), or be listed in
         KAGENT_TRUSTED_ORIGINS.
         """
+        if self._anonymous:
+            return False
         endpoint, configured = self._endpoint(origin), self._user_settings.endpoint
         if endpoint is None or is_trusted(endpoint, configured or ""):
             return True

@@ -57,7 +57,7 @@ def command(options: CliOptions, allow_empty: bool, argocd: bool, discover: bool
         )
         _write_stdout("".join(f"{line}\n" for line in lines).encode())
         return
-    options = dataclasses.replace(options, offline=True, ignore_file_modes=True)
+    options = dataclasses.replace(options, offline=True)
     if argocd:
         options, allow_empty = _apply_argocd_parameters(options, allow_empty=allow_empty)
     generated = generate_objects(options)

@@ -80,7 +80,9 @@ cluster_options = add_options(
 _downloads = option_section("Downloads")
 offline_option = _downloads("--offline", is_flag=True, help="Use the cache instead of downloading.")
 charts_option = _downloads(
-    "--anonymous-charts", is_flag=True, help="Download Helm charts without credentials, even with --offline."
+    "--anonymous-charts",
+    is_flag=True,
+    help="Download Helm charts and changed skills without credentials, even with --offline.",
 )
 lock_options = add_options(
     offline_option,

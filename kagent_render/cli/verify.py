@@ -25,7 +25,7 @@ from kagent_render.common.console import Command
 def command(options: CliOptions) -> None:
     """Check that the committed output can be reproduced from its sources.
 
-    This downloads every artifact again and compares it with the lock and any vendored copy. With `--offline`,
-    it reads vendored or cached artifacts instead.
+    This downloads every artifact again and compares it with the lock and with the copies in the output. With
+    `--offline`, it reads the cache instead.
     """
     sys.exit(run_check(dataclasses.replace(options, refresh=True)))

@@ -1,4 +1,4 @@
-"""The base class of the exceptions that kagent-render raises."""
+"""The exceptions that kagent-render raises to its callers."""
 
 
 class RenderError(Exception):
@@ -20,3 +20,7 @@ class RenderError(Exception):
 def describe_os_error(error: OSError) -> str:
     """Return the cause of an OS error in lowercase, for use at the end of a message."""
     return (error.strerror or "unknown error").lower()
+
+
+class InvalidRevisionError(RenderError):
+    """An agent's rendered files are missing, modified or invalid. The message names the file."""

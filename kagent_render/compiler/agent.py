@@ -18,10 +18,15 @@ SealedLock: TypeAlias = "tuple[Lock, dict[str, Any]]"
 
 @value_class
 class AgentFiles:
-    """An agent's revision digest, and the files of its output directory by relative path."""
+    """An agent's revision digest, and the files of its output directory by relative path.
+
+    `missing_skills` has an error for each skill whose copy is left out, because only its digest is known.
+    Such an agent can be reviewed, but its files must not be written.
+    """
 
     revision: str
     files: Mapping[str, bytes]
+    missing_skills: Sequence[Diagnostic] = ()
 
 
 @value_class

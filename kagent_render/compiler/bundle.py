@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from kagent_render.compiler.mcp import ResolvedServer
     from kagent_render.compiler.providers import Provider
     from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, EgressPolicy, Harness
+    from kagent_render.manifests.packages.package import SkillFiles
 
 
 @value_class
@@ -40,12 +41,16 @@ class Requirement:
 
 @value_class
 class ResolvedSkill:
-    """A skill with its source and a SHA-256 digest of the files in its directory."""
+    """A skill with its source and a SHA-256 digest of the files in its directory.
+
+    `content` is None if only the digest is known, from a lock.
+    """
 
     name: str
     source: ArtifactSource
     digest: str
     provenance: Provenance
+    content: SkillFiles | None = dataclasses.field(default=None, compare=False, repr=False)
 
 
 @value_class

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -27,7 +27,7 @@ from kagent_render.common.diagnostics.model import (
     escalate_warnings,
 )
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.values import value_class
+from kagent_render.common.values import group_by, value_class
 from kagent_render.compiler.adapters import get_adapter
 from kagent_render.compiler.assemble import assemble_bundle
 from kagent_render.compiler.boundary import CompiledBoundary, compile_boundary, container_command
@@ -50,7 +50,7 @@ from kagent_render.compiler.settings import (
     effective_snapshot_location,
     effective_worker_pool,
 )
-from kagent_render.compiler.skills import artifact_fields
+from kagent_render.compiler.skills import Delivery, Request, Requests, choose_delivery, list_requests
 from kagent_render.compiler.targets.base import ActorTemplate, Manifest
 from kagent_render.compiler.targets.registry import get_substrate_target, get_target
 from kagent_render.compiler.tree.attachment import PairGraph, resolve_pairs
@@ -64,7 +64,7 @@ from kagent_render.compiler.validate import ValidatedProject
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.credentials import find_key, is_opaque_key
 from kagent_render.manifests.external import STAND_IN_PATH, is_stand_in
-from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, Harness, SecretKeyRef, Variant
+from kagent_render.manifests.hub import ArtifactSource, Harness, SecretKeyRef, Variant
 from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.paths import has_valid_path
 
@@ -73,7 +73,7 @@ if TYPE_CHECKING:
     from kagent_render.compiler.skills import Packages
 
 
-Fetch = Callable[[Sequence[ArtifactSource]], "Packages"]
+Fetch = Callable[[Requests], "Packages"]
 Diagnose = Callable[[CompiledPair, DigestedIndex], list[Diagnostic]]
 
 
@@ -100,6 +100,7 @@ class PreparedAgents:
     """The result of `prepare`. `diagnostics` has the problems of the project, not those of single agents."""
 
     pairs: tuple[PairOutcome, ...]
+    requests: Requests
     packages: Packages
     diagnostics: tuple[Diagnostic, ...]
 
@@ -134,17 +135,19 @@ def prepare(project: ValidatedProject, fetch: Fetch, diagnose: Diagnose) -> Prep
     diagnostics = escalate_warnings(diagnostics, strict=inputs.strict)
 
     # Step 2: resolve every prompt, plugin, tool, skill and other dependency that is not a secret.
-    templates = collect_templates(graphs)
-    packages = fetch(list(dict.fromkeys(_artifact_sources(templates.values()))))
-    resolutions = _resolve_templates(templates, digested, packages)
+    # The rules for a skill depend on how the runtime gets it, so each way is resolved separately.
+    records, protect = inputs.records, config.retention.protect
+    by_delivery = group_by(graphs, lambda graph: _find_delivery(graph, records.known, policy))
+    requests = _collect_requests(by_delivery)
+    packages = fetch(requests)
+    resolutions = _resolve_templates(by_delivery, digested, packages)
 
     # Steps 3 to 5 are in `_compile_boundaries`, and step 6 is `record_revision`.
-    records, protect = inputs.records, config.retention.protect
     context = CompileContext(digested, policy, records.known, protect, inputs.strict, diagnose)
     pairs = []
     for graph in _mark_blocked(graphs, resolutions, config, diagnostics, block_all=bool(records.errors)):
-        pairs.append(compile_pair(graph, resolutions[graph.candidate.pair.namespace], context))
-    return PreparedAgents(tuple(pairs), packages, tuple(diagnostics))
+        pairs.append(compile_pair(graph, resolutions[graph.candidate.pair], context))
+    return PreparedAgents(tuple(pairs), requests, packages, tuple(diagnostics))
 
 
 def compile_pair(
@@ -188,13 +191,12 @@ def _build_pair(
 ) -> CompiledPair:
     assert graph.tree is not None
     pair, policy = graph.candidate.pair, context.policy
-    record = choose_record(
-        context.records, get_adapter(harness.variant).NAME, effective_image(harness, policy)
-    )
-    assert record is not None, "every adapter must have a default capability record"
+    record = _find_record(harness, context.records, policy)
     run = partial(_compile_boundaries, graph, harness, resolved, record, context)
-    digests = context.digested.digests.by_ref
-    return CompiledPair(pair, policy.target, harness, graph.tree.nodes, resolved, record, digests, run)
+    digests, delivery = context.digested.digests.by_ref, choose_delivery(harness, record, policy)
+    return CompiledPair(
+        pair, policy.target, harness, graph.tree.nodes, resolved, record, digests, run, delivery
+    )
 
 
 def _compile_boundaries(
@@ -250,22 +252,41 @@ def record_revision(compiled: CompiledPair, digests: SpecDigests, policy: Policy
     return seal_with_document(pin_pair(compiled, digests, policy))
 
 
-def _artifact_sources(templates: Iterable[AgentTemplate]) -> Iterator[ArtifactSource]:
-    return (source for template in templates for _, source in artifact_fields(template))
+def _find_record(harness: Harness, records: Sequence[CapabilityRecord], policy: Policy) -> CapabilityRecord:
+    record = choose_record(records, get_adapter(harness.variant).NAME, effective_image(harness, policy))
+    assert record is not None, "every adapter must have a default capability record"
+    return record
+
+
+def _find_delivery(graph: PairGraph, records: Sequence[CapabilityRecord], policy: Policy) -> Delivery:
+    if (harness := graph.candidate.harness) is None:  # The agent fails, but its skills are still checked.
+        return Delivery.DOWNLOAD if policy.stock_runtimes else Delivery.COPY
+    return choose_delivery(harness, _find_record(harness, records, policy), policy)
+
+
+def _collect_requests(by_delivery: Mapping[Delivery, Sequence[PairGraph]]) -> Requests:
+    requests: dict[ArtifactSource, set[Request]] = {}
+    for delivery, graphs in by_delivery.items():
+        for template in collect_templates(graphs).values():
+            for source, request in list_requests(template, delivery):
+                requests.setdefault(source, set()).add(request)
+    return requests
 
 
 def _resolve_templates(
-    templates: Mapping[tuple[str, str], AgentTemplate],
-    digested: DigestedIndex,
-    packages: Packages,
-) -> defaultdict[str, dict[str, Resolution]]:
-    """Look up the model, prompt, tools and skills of each AgentTemplate, by namespace, then name."""
-    resolutions: defaultdict[str, dict[str, Resolution]] = defaultdict(dict)
+    by_delivery: Mapping[Delivery, Sequence[PairGraph]], digested: DigestedIndex, packages: Packages
+) -> dict[PairRef, Mapping[str, Resolution]]:
+    """Look up the model, prompt, tools and skills of each AgentTemplate, by agent and then by name."""
+    resolutions: dict[PairRef, Mapping[str, Resolution]] = {}
     providers: dict[ObjectRef, Provider] = {}
-    for (namespace, name), template in templates.items():
-        resolutions[namespace][name] = resolve_template(
-            template, digested.inventory, digested.digests.by_ref, packages, providers
-        )
+    for delivery, graphs in by_delivery.items():
+        by_namespace: defaultdict[str, dict[str, Resolution]] = defaultdict(dict)
+        for (namespace, name), template in collect_templates(graphs).items():
+            by_namespace[namespace][name] = resolve_template(
+                template, digested.inventory, digested.digests.by_ref, packages, providers, delivery
+            )
+        for graph in graphs:
+            resolutions[graph.candidate.pair] = by_namespace[graph.candidate.pair.namespace]
     return resolutions
 
 
@@ -283,7 +304,7 @@ def _check_required_settings(
 
 def _mark_blocked(
     graphs: Sequence[PairGraph],
-    resolutions: Mapping[str, Mapping[str, Resolution]],
+    resolutions: Mapping[PairRef, Mapping[str, Resolution]],
     config: RenderConfig,
     diagnostics: Sequence[Diagnostic],
     *,
@@ -296,7 +317,7 @@ def _mark_blocked(
     """
     invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
     for graph in graphs:
-        needed = _dependencies(graph, resolutions[graph.candidate.pair.namespace], config) if invalid else ()
+        needed = _dependencies(graph, resolutions[graph.candidate.pair], config) if invalid else ()
         blocked = block_all or any(ref in invalid for ref in needed)
         yield dataclasses.replace(graph, blocked=True) if blocked else graph
 

@@ -17,7 +17,7 @@ from kagent_render.compiler.mcp import ResolvedServer, resolve_server
 from kagent_render.compiler.output_schema import read_output_schema
 from kagent_render.compiler.prompts import Prompt, compose_prompt
 from kagent_render.compiler.providers import Provider, resolve_provider
-from kagent_render.compiler.skills import Packages, PinnedArtifact, pin_artifacts
+from kagent_render.compiler.skills import Delivery, Packages, PinnedArtifact, pin_artifacts
 from kagent_render.manifests.external import is_external, is_stand_in, report_missing
 from kagent_render.manifests.hub import (
     Agent,
@@ -81,6 +81,7 @@ def resolve_template(
     digests: Mapping[ObjectRef, str],
     packages: Packages,
     providers: dict[ObjectRef, Provider] | None = None,
+    delivery: Delivery = Delivery.COPY,
 ) -> Resolution:
     """Resolve a template's model, prompt, MCP servers, skills and plugins, collecting all errors.
 
@@ -93,7 +94,7 @@ def resolve_template(
     output_schema = resolver.output_schema()
     prompt = resolver.prompt()
     servers = resolver.servers()
-    content, diagnostics = pin_artifacts(template, packages)
+    content, diagnostics = pin_artifacts(template, packages, delivery)
     found = (*resolver.diagnostics, *diagnostics)
     failed = resolver.blocked or any(diagnostic.is_error for diagnostic in found)
     if failed or prompt is None:

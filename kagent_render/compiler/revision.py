@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.errors import RenderError
+from kagent_render.common.errors import InvalidRevisionError
 from kagent_render.common.formats.json import CanonicalFormError, canonical_json, text_digest
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
@@ -32,10 +32,6 @@ MAX_LABELS: Final = 256
 """The maximum number of labels per AgentTemplate. kagent-apply indexes them for every conversation."""
 
 _CREDENTIAL_PREFIX: Final = "ate-secret://k8s.io/default/"
-
-
-class InvalidRevisionError(RenderError):
-    """An agent's rendered files are missing, modified or invalid. The message names the file."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,17 +3,28 @@
 from __future__ import annotations
 
 import unicodedata
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from enum import Enum
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import value_class
 from kagent_render.compiler.bundle import ResolvedSkill
+from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.env import Provenance
-from kagent_render.manifests.hub import AgentTemplate, ArtifactSource
+from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.settings import effective_image
+from kagent_render.compiler.targets.ateapi_v1 import STOCK_IMAGE
+from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, Harness, Variant
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.packages.package import LockedContent, Package, PinnedSelection
+from kagent_render.manifests.packages.package import (
+    LockedContent,
+    Package,
+    PinnedSelection,
+    SkillFiles,
+    skill_directory,
+)
 from kagent_render.manifests.source_identity import SourceIdentity, format_source, source_identity
 
 if TYPE_CHECKING:
@@ -22,6 +33,55 @@ if TYPE_CHECKING:
 Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
 
 _SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
+
+
+class Delivery(Enum):
+    """How a runtime gets its skills."""
+
+    COPY = "copy"
+    """kagent-apply gives it the copy in the output."""
+
+    DOWNLOAD = "download"
+    """It downloads the source itself. A copy could then show reviewers something other than what runs."""
+
+
+class Request(NamedTuple):
+    """The skills that a template selects from an artifact, and how its runtime gets them."""
+
+    names: tuple[str, ...]
+    is_plugin: bool
+    delivery: Delivery
+
+    def is_met_by(self, copy: Package) -> bool:
+        """Return whether committed copies can stand in for the artifact."""
+        needed = ["SKILL.md"]
+        if self.is_plugin:
+            needed = ["plugin.json", *(f"{skill_directory(name)}/SKILL.md" for name in self.names)]
+        return self.delivery is Delivery.COPY and all(path in copy.files for path in needed)
+
+
+Requests = Mapping[ArtifactSource, Collection[Request]]
+
+
+def choose_delivery(harness: Harness, record: CapabilityRecord, policy: Policy) -> Delivery:
+    """Return how the runtime of a Harness gets its skills. Only kagent-runtime is given copies."""
+    if policy.stock_runtimes or record.runtime_name != "kagent-runtime":
+        return Delivery.DOWNLOAD
+    if STOCK_IMAGE.search(effective_image(harness, policy)):
+        return Delivery.DOWNLOAD
+    # Before kagent 1.0, the `kagent` variant stood for either runtime. Its default command is ours.
+    if harness.variant is Variant.KAGENT and not harness.is_v1 and harness.command:
+        is_ours = any(word.rpartition("/")[2] == "kagent-runtime" for word in harness.command)
+        return Delivery.COPY if is_ours else Delivery.DOWNLOAD
+    return Delivery.COPY
+
+
+def list_requests(template: AgentTemplate, delivery: Delivery) -> Iterator[tuple[ArtifactSource, Request]]:
+    """Yield what an AgentTemplate needs from each of its artifacts."""
+    for skill in template.skills:
+        yield skill.source, Request((skill.name,), False, delivery)
+    for plugin in template.plugins:
+        yield plugin.source, Request(plugin.skills, True, delivery)
 
 
 class PinnedArtifact(NamedTuple):
@@ -47,9 +107,11 @@ def artifact_fields(template: AgentTemplate) -> Iterator[tuple[FieldPath, Artifa
         yield ("spec", "plugins", index, "source"), plugin.source
 
 
-def pin_artifacts(template: AgentTemplate, packages: Packages) -> tuple[PinnedContent, list[Diagnostic]]:
+def pin_artifacts(
+    template: AgentTemplate, packages: Packages, delivery: Delivery = Delivery.COPY
+) -> tuple[PinnedContent, list[Diagnostic]]:
     """Validate a template's selected skills and compute their digests."""
-    pinner = _ArtifactPinner(template, packages)
+    pinner = _ArtifactPinner(template, packages, delivery)
     pinner.diagnostics += check_skill_names(template)
     for index, skill in enumerate(template.skills):
         pinner.add_skill(index, skill.name, skill.source)
@@ -84,32 +146,40 @@ def check_skill_names(template: AgentTemplate) -> Iterator[Diagnostic]:
 class _ArtifactPinner:
     """Collects the pinned skills, artifacts and diagnostics of one template."""
 
-    def __init__(self, template: AgentTemplate, packages: Packages) -> None:
+    def __init__(self, template: AgentTemplate, packages: Packages, delivery: Delivery) -> None:
         self.skills: list[ResolvedSkill] = []
         self.artifacts: list[PinnedArtifact] = []
         self.diagnostics: list[Diagnostic] = []
         self._document = template.document
         self._packages = packages
+        self._delivery = delivery
 
     def add_skill(self, index: int, name: str, source: ArtifactSource) -> None:
         field: FieldPath = ("spec", "skills", index)
-        outcome = self._lookup(source, (*field, "source"), (name,), plugin=False)
+        outcome = self._lookup(source, (*field, "source"), Request((name,), False, self._delivery))
+        content = None
         if isinstance(outcome, Package):
             from kagent_render.manifests.packages.skill import read_skill
 
+            content = SkillFiles(outcome, Package({}))
             outcome, findings = read_skill(outcome, name)
             self._report_findings(source, findings, field, ())
         if outcome is not None:
-            self._select(name, source, outcome.skills[name], (*field, "name"))
+            self._select(name, source, outcome.skills[name], (*field, "name"), content)
             self.artifacts.append(PinnedArtifact(source_identity(source), outcome))
 
     def add_plugin(self, index: int, source: ArtifactSource, selected: tuple[str, ...]) -> None:
         """Record a digest for each skill that the template selects from a plugin (a collection of skills)."""
         field: FieldPath = ("spec", "plugins", index)
-        outcome = self._lookup(source, (*field, "source"), selected, plugin=True)
+        outcome = self._lookup(source, (*field, "source"), Request(selected, True, self._delivery))
+        contents = {}
         if isinstance(outcome, Package):
-            from kagent_render.manifests.packages.plugin import read_plugin
+            from kagent_render.manifests.packages.plugin import MANIFEST_FILE, read_plugin
 
+            for name in selected:
+                contents[name] = SkillFiles(
+                    outcome.directory(skill_directory(name)), outcome.select(MANIFEST_FILE)
+                )
             outcome, findings = read_plugin(outcome, selected)
             self._report_findings(source, findings, (*field, "source"), (*field, "skills"))
         if outcome is None:
@@ -117,19 +187,24 @@ class _ArtifactPinner:
         for position, name in enumerate(selected):
             path = "/".join(filter(None, (source.path, "skills", name)))
             skill_source = ArtifactSource(source.origin, path)
-            self._select(name, skill_source, outcome.skills[name], (*field, "skills", position))
+            self._select(
+                name, skill_source, outcome.skills[name], (*field, "skills", position), contents.get(name)
+            )
         self.artifacts.append(PinnedArtifact(source_identity(source), outcome))
 
     def _lookup(
-        self, source: ArtifactSource, field: FieldPath, names: tuple[str, ...], *, plugin: bool
+        self, source: ArtifactSource, field: FieldPath, request: Request
     ) -> Package | PinnedSelection | None:
-        """Return an artifact's downloaded files or, when offline, its digests from an existing lock.
+        """Return an artifact's files, or their committed copies, or else its digests from an existing lock.
 
-        If neither is available, report an error and return None.
+        If none of these is available, report an error and return None.
         """
         outcome = self._packages[source]
         if isinstance(outcome, Package):
             return outcome
+        if isinstance(outcome, LockedContent) and request.is_met_by(outcome.copy):
+            return outcome.copy
+        names, plugin = request.names, request.is_plugin
         locked = outcome.find_selection(names, plugin=plugin) if isinstance(outcome, LockedContent) else None
         if locked is None:
             failure = _unavailable_error(source, outcome, names, plugin=plugin)
@@ -174,8 +249,10 @@ class _ArtifactPinner:
                 self._document.diagnostic(reason, path, message, hint=hint, severity=worst.severity)
             )
 
-    def _select(self, name: str, source: ArtifactSource, digest: str, field: FieldPath) -> None:
-        self.skills.append(ResolvedSkill(name, source, digest, Provenance(self._document, field)))
+    def _select(
+        self, name: str, source: ArtifactSource, digest: str, field: FieldPath, content: SkillFiles | None
+    ) -> None:
+        self.skills.append(ResolvedSkill(name, source, digest, Provenance(self._document, field), content))
 
 
 def _unavailable_error(

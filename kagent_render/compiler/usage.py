@@ -1,34 +1,26 @@
-"""Find out which agents and artifacts are still needed, without compiling anything.
+"""Find out which agents are still needed, without compiling anything.
 
 Output that is not needed may be deleted. To be safe, what an invalid manifest names also counts as needed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Final
+from collections.abc import Iterable, Iterator, Sequence
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PlatformAgentRef
+from kagent_render.common.diagnostics.model import PlatformAgentRef
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.common.values import value_class
 from kagent_render.compiler.controller.v0.agents import compile_v0_agents
-from kagent_render.compiler.lock.inputs import digest_specs
 from kagent_render.compiler.output.layout import Owner
-from kagent_render.compiler.skills import artifact_fields
 from kagent_render.compiler.tree.attachment import (
     BrokenHarness,
     BrokenTemplate,
     PairGraph,
     find_candidates,
-    resolve_pairs,
 )
-from kagent_render.manifests.decoding import DecodedDocument, decode_document, decode_documents
-from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, ArtifactSource, LabelSelector
+from kagent_render.manifests.decoding import decode_documents
+from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, LabelSelector
 from kagent_render.manifests.index import ObjectIndex
-from kagent_render.manifests.objects import PRIMARY_KINDS, get_field, get_list
-from kagent_render.manifests.packages.errors import ArtifactError
-
-_PAIR_KINDS: Final = ("Agent", "AgentTemplate", "Harness")
+from kagent_render.manifests.objects import get_field, get_list
 
 
 def find_declared_owners(documents: Sequence[Document]) -> set[Owner]:
@@ -48,59 +40,6 @@ def find_declared_owners(documents: Sequence[Document]) -> set[Owner]:
     return owners
 
 
-@value_class
-class ArtifactUse:
-    """A reference to an artifact from a field of an AgentTemplate."""
-
-    source: ArtifactSource
-    template: AgentTemplate
-    field: FieldPath
-
-    def diagnostic(self, failure: ArtifactError) -> Diagnostic:
-        """Convert an artifact error to a diagnostic that points at this field."""
-        return self.template.document.diagnostic(
-            failure.reason, self.field, failure.message, hint=failure.hint
-        )
-
-
-@value_class
-class ArtifactUses:
-    """The places where a project's AgentTemplates reference artifacts.
-
-    `source_errors` lists invalid or unreadable manifests. If there are any, `known` may be incomplete.
-    """
-
-    known: tuple[ArtifactUse, ...]
-    source_errors: tuple[Diagnostic, ...]
-
-    @property
-    def sources(self) -> list[ArtifactSource]:
-        """The sources of the referenced artifacts, without duplicates, in order of first use."""
-        return list(dict.fromkeys(use.source for use in self.known))
-
-
-def find_artifact_uses(
-    documents: Sequence[Document], decode_one: Callable[[Document], DecodedDocument] = decode_document
-) -> ArtifactUses:
-    """Find the artifacts to vendor for all agents, including agents that would fail to compile."""
-    decoded, diagnostics = decode_documents(documents, decode_one)
-    digested, digest_errors = digest_specs(decoded)
-    inventory = digested.inventory
-    graphs = resolve_pairs(
-        inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
-    )
-    uses = (
-        ArtifactUse(source, template, field)
-        for template in collect_templates(graphs).values()
-        for field, source in artifact_fields(template)
-        if not source.is_in_tree
-    )
-    return ArtifactUses(
-        tuple(uses),
-        tuple(diagnostic for diagnostic in [*diagnostics, *digest_errors] if _may_hide_artifacts(diagnostic)),
-    )
-
-
 def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], AgentTemplate]:
     """Return the templates that the agents use, keyed by namespace and `AgentTemplate.key`."""
     return {
@@ -109,18 +48,6 @@ def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], Agen
         if graph.tree is not None
         for node in graph.tree.nodes
     }
-
-
-def _may_hide_artifacts(diagnostic: Diagnostic) -> bool:
-    """Return True if a diagnostic is an error that could cause artifact references to be missed.
-
-    Any error in an AgentTemplate or Harness counts. So does an error in an unrecognized document, which may
-    be an AgentTemplate or Harness with a misspelled `kind`.
-    """
-    if not diagnostic.is_error or diagnostic.object is None:
-        return diagnostic.is_error
-    kind = diagnostic.object.kind
-    return kind in _PAIR_KINDS or (diagnostic.object.group, kind) not in PRIMARY_KINDS
 
 
 def find_invalid_templates(documents: Sequence[Document], inventory: ObjectIndex) -> Iterator[BrokenTemplate]:

@@ -1,7 +1,7 @@
 """Work out how the output branch must change to hold the rendered output of a source commit.
 
-For each project, the branch has the output directory, and copies of the skills and the configuration.
-The copies record where each project's output is, so that `commit` can still find that output after the
+For each project, the branch has the output directory, and a copy of the configuration.
+That copy records where each project's output is, so that `commit` can still find that output after the
 project is moved or deleted.
 """
 
@@ -12,7 +12,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 
-from kagent_render.artifacts.store import STORE_DIRECTORY
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import (
@@ -23,12 +22,10 @@ from kagent_render.common.fs import (
     ReadError,
     Subdirectory,
 )
-from kagent_render.common.net import SizeLimits
 from kagent_render.compiler.output.layout import classify_path, lock_path, parent_directories
 from kagent_render.compiler.output.plan import OutputPlan
 from kagent_render.manifests.config import config_path, output_path
-from kagent_render.manifests.packages.package import Package
-from kagent_render.manifests.paths import BRANCH_CONFIG, BRANCH_SKILLS
+from kagent_render.manifests.paths import BRANCH_CONFIG
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.check import plan_and_compare
@@ -40,7 +37,6 @@ from kagent_render.pipeline.results import Compilation, ProjectReport
 from kagent_render.pipeline.roots import GitOutputReader, Root
 from kagent_render.pipeline.sync import OutputDiff, compare_output
 from kagent_render.sources.files.checkout import is_within
-from kagent_render.sources.git.writer import ExecutableContent
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +122,7 @@ def plan_branch_update(
         if compilation.plan.files
     }
     for project in {*managed, *inputs}:
-        changes.update(_copy_server_inputs(branch, project, inputs.get(project)))
+        changes.update(_copy_config(branch, project, inputs.get(project)))
     _check_not_blocked(branch, changes)
     subjects = [f"{owner} removed" for files in abandoned.values() for owner in find_removed_owners(files)]
     subjects += [line for report in reports for line in _describe_changes(report)]
@@ -213,35 +209,18 @@ def _describe_changes(report: ProjectReport) -> Iterator[str]:
     yield from (f"{owner} removed" for owner in report.removed_agents)
 
 
-def _copy_server_inputs(
+def _copy_config(
     branch: Reader, project: str, source: Compilation | None
 ) -> Iterator[tuple[str, bytes | None]]:
-    """Yield (path, content) to copy a project's configuration, vendored and in-tree skills to the branch.
-
-    kagent-apply needs these files to run agents from the output branch. A content of None deletes an
-    obsolete copy.
-    """
-    wanted = _read_server_inputs(source.root.files, CONFIG_FILE, [STORE_DIRECTORY]) if source else {}
-    for artifact, package in source.preparation.packages.items() if source else ():
-        if artifact.is_in_tree and isinstance(package, Package):
-            for path, file in package.files.items():
-                content = ExecutableContent(file.data) if file.executable else file.data
-                wanted[f"{BRANCH_SKILLS}/{artifact.path}/{path}"] = content
-    present = _read_server_inputs(
-        Subdirectory(branch, project), BRANCH_CONFIG, [STORE_DIRECTORY, BRANCH_SKILLS]
-    )
-    for path in wanted.keys() | present.keys():
-        new, old = wanted.get(path), present.get(path)
-        if new != old or type(new) is not type(old):
-            yield output_path(project, path), new
-
-
-def _read_server_inputs(files: Reader, config: str, directories: Sequence[str]) -> dict[str, bytes]:
+    """Yield (path, content) to copy a project's configuration to the branch. None deletes a file."""
+    path = output_path(project, BRANCH_CONFIG)
     try:
-        contents = {BRANCH_CONFIG: files.read(config)} if files.exists(config) else {}
-        for path in chain.from_iterable(files.files(name, hidden=True).paths for name in directories):
-            data = files.read(path, SizeLimits().content)
-            contents[path] = ExecutableContent(data) if files.mode(path) == 0o755 else data
+        new = source.root.files.read(CONFIG_FILE) if source else None
+        old = branch.read(path) if branch.exists(path) else None
     except ReadError as error:
         raise OutputError(error.path, error.problem) from None
-    return contents
+    if new != old:
+        yield path, new
+    # Earlier releases kept skills here. Nothing reads them, and nobody else would remove them.
+    for directory in (".kagent/artifacts", ".kagent/skills"):
+        yield from ((path, None) for path in branch.files(output_path(project, directory), hidden=True).paths)

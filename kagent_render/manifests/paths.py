@@ -12,6 +12,7 @@ from kagent_render.common.fs import CONFIG_FILE
 KUSTOMIZATION: Final = "kustomization.yaml"
 LOCK: Final = "revision.lock.yaml"
 ACTOR_TEMPLATES: Final = "actortemplates"
+SKILLS: Final = "skills"
 AGENT_PLUGINS: Final = "_agentplugins"
 """The output subdirectory for a namespace's PlatformAgents. Its `_` avoids a clash with Harness names."""
 
@@ -52,6 +53,11 @@ def manifest_path(boundary: str) -> str:
     return f"{ACTOR_TEMPLATES}/{_file_name(boundary) if boundary else '_top.yaml'}"
 
 
+def skill_path(member: str, skill: str) -> str:
+    """Return the file of a skill's copy, relative to the lock. `member` is the path of any sub-agent."""
+    return f"{SKILLS}/{_file_name(f'{member}/{skill}' if member else skill)}"
+
+
 def _file_name(path: str) -> str:
     """Turn names that are joined by `/` into a file name that is unique on every file system."""
     name = f"{path.replace('/', '.')}.yaml"
@@ -72,7 +78,3 @@ TEST_DIRECTORY: Final = ".kagent/tests"
 def object_name(pair: PairRef) -> str:
     """Return the name of the PreparedRevision, the Kubernetes object that holds an agent's lock."""
     return f"{pair.template}-{pair.harness}"
-
-
-BRANCH_SKILLS: Final = ".kagent/skills"
-"""Where a project on an output branch has copies of its in-tree skills, under their repository paths."""

@@ -17,6 +17,7 @@ from kagent_render.compiler.agent import AgentFiles, LockDifference, SealedLock
 from kagent_render.compiler.controller.v0.model import V0Agent
 from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.output.plan import Files, pair_files
+from kagent_render.compiler.output.skills import SkillCopier
 from kagent_render.compiler.prepare import record_revision
 from kagent_render.compiler.skills import artifact_fields
 from kagent_render.manifests.config import RenderConfig
@@ -43,6 +44,7 @@ class RenderContext:
     cache: RenderCache
     cache_key: str
     names: Counter[tuple[str, str]]
+    copier: SkillCopier
 
 
 @value_class
@@ -61,7 +63,7 @@ class TemplateAgent:
         return self._record()[0]
 
     def files(self) -> AgentFiles | list[Diagnostic]:
-        """Build the lock and the ActorTemplates, or return the errors that prevent it."""
+        """Build the lock, the ActorTemplates and the skills' copies, or return the errors that prevent it."""
         compiled, context, pair = self.compiled, self.context, self.compiled.pair
         key = context.cache_key + compiled.fingerprint
         if (cached := context.cache.get(key)) is not None:
@@ -72,13 +74,18 @@ class TemplateAgent:
                 return errors
             manifests = {path: manifest.built.content for path, manifest in compiled.manifests.items()}
             revision = lock.revision
-            files = pair_files(dump_yaml(document).encode(), manifests)
+            skills = [skill.file for artifact in lock.artifacts for skill in artifact.skills if skill.file]
+            files = pair_files(dump_yaml(document).encode(), manifests, skills)
             context.cache.put(key, encode_pair(revision, files))
         if not context.config.locks_only:
             problems = check_objects(pair, compiled.nodes[0].template.document, files, context.names)
             if errors := [problem.with_pair(pair) for problem in problems]:
                 return errors
-        return AgentFiles(revision, files)
+        # Copies are large and many agents share them, so they stay out of the agent's cache entry.
+        copies = context.copier.copy_skills(compiled)
+        if copies.errors:
+            return [error.with_pair(pair) for error in copies.errors]
+        return AgentFiles(revision, files | copies.files, [error.with_pair(pair) for error in copies.missing])
 
     def explain(self, old_lock: bytes, path: str) -> LockDifference:
         """Compare the agent with its committed lock, which is at `path` in the project."""

@@ -21,7 +21,6 @@ from kagent_render.compiler.prepare import PairOutcome, prepare
 from kagent_render.compiler.records import read_records
 from kagent_render.compiler.validate import ProjectInputs, validate
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import ArtifactSource
 from kagent_render.manifests.toolpins import read_pins
 from kagent_render.pipeline.cache import CompileCache, open_render_cache, read_sources, root_cache_key
 from kagent_render.pipeline.guards import (
@@ -37,7 +36,7 @@ from kagent_render.pipeline.status import AgentResult
 from kagent_render.sources.discovery import Services, Sources
 
 if TYPE_CHECKING:
-    from kagent_render.compiler.skills import Packages
+    from kagent_render.compiler.skills import Packages, Requests
 
 
 def compile_root(
@@ -59,9 +58,9 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         local = LocalSkills(root, options.local_skills)
 
     # The two imports are deferred so that roots without artifacts or plugins start faster.
-    def fetch(artifacts: Sequence[ArtifactSource]) -> Packages:
+    def fetch(requests: Requests) -> Packages:
         packages: Packages = local.packages if local else {}
-        if missing := [source for source in artifacts if source not in packages]:
+        if missing := {source: wanted for source, wanted in requests.items() if source not in packages}:
             from kagent_render.pipeline.fetch import fetch_packages
 
             packages = {**packages, **fetch_packages(root, config, options, missing, progress)}
@@ -117,6 +116,7 @@ def prepare_root(root: Root, config: RenderConfig, options: RunOptions, progress
         sources.entrypoints,
         project.v0_agents,
         agents.packages,
+        agents.requests,
     )
     checked = dataclasses.replace(sources, diagnostics=tuple(unread))
     problems = _check_repository(root, config, options, checked, preparation)

@@ -51,8 +51,8 @@ class Drift:
         comparison: The paths that differ, relative to the output directory.
         by_owner: The diagnostics of each agent and PlatformAgent that should have output.
         general: The diagnostics about all other files, such as those of deleted agents.
-        blocked: The errors that forbid overwriting an agent's files: a lock from a newer release, or an
-            artifact that does not match its locked digest.
+        blocked: The errors that forbid overwriting an agent's files: a lock from a newer release, an
+            artifact that does not match its locked digest, or a skill that cannot be copied.
     """
 
     def __init__(
@@ -110,10 +110,13 @@ class Drift:
         return dataclasses.replace(diagnostic, message=message, pair=None)
 
     def _check_agent(self, agent: AgentResult) -> Iterator[Diagnostic]:
-        owner = agent.owner
+        owner, path = agent.owner, lock_path(agent.owner)
+        if agent.missing_skills:
+            self.blocked[owner] = list(agent.missing_skills)
+            if path not in self._differing.get(owner, ()):  # Otherwise, the lock is the first thing to fix.
+                yield from agent.missing_skills
         if owner not in self._differing:
             return
-        path = lock_path(owner)
         if path in self._missing:
             yield self._report(path, Reason.LOCK_MISSING, f"{self._describe(owner)} has no lock", owner)
         elif path not in self._differing[owner]:

@@ -5,126 +5,138 @@ from __future__ import annotations
 import dataclasses
 import functools
 import threading
-from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from functools import partial
-from typing import TYPE_CHECKING
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from kagent_render.artifacts.cache import DiskCache
-from kagent_render.artifacts.fetch import ArtifactCache, Fetcher, FetchOptions, resolve_sources
+from kagent_render.artifacts.fetch import (
+    ArtifactCache,
+    Fetcher,
+    FetchOptions,
+    find_local,
+    offline_error,
+    resolve_sources,
+)
 from kagent_render.artifacts.own_repository import OwnRepository
-from kagent_render.artifacts.store import VendoredStore, open_store, verify_against_store
-from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.common.fs import MemoryFiles, OutputReader
-from kagent_render.compiler.lock.io import read_lock
-from kagent_render.compiler.lock.model import Lock, LockedArtifact
+from kagent_render.common.formats.json import text_digest
+from kagent_render.compiler.skills import Delivery, Packages, Request, Requests
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import LockedContent, Package, PinnedSelection, tree_digest
 from kagent_render.manifests.packages.plugin import select_plugin_files
-from kagent_render.manifests.source_identity import format_source, identity_key, source_key
+from kagent_render.manifests.source_identity import format_source, source_key
 from kagent_render.pipeline.cache import ARTIFACT_CACHE_DIRECTORY, ensure_cache_directory
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_outputs
-from kagent_render.pipeline.sync import MAX_LOCK_BYTES, find_locks
+from kagent_render.pipeline.skills import CommittedSkills
 from kagent_render.pipeline.working_copy import WorkingCopy
 
-if TYPE_CHECKING:
-    from kagent_render.compiler.skills import Packages
-
-
-SelectionsBySource = Mapping[str, Sequence[PinnedSelection]]
-
 _UNREACHABLE = (Reason.ARTIFACT_NOT_FOUND, Reason.ARTIFACT_FETCH_FAILED)
-_ARTIFACTS_SECTION = b"\n  artifacts:\n"
-"""A lock without this text has no artifacts and does not need to be parsed."""
 
 
 def fetch_packages(
-    root: Root,
-    config: RenderConfig,
-    options: RunOptions,
-    sources: Sequence[ArtifactSource],
-    progress: Progress,
+    root: Root, config: RenderConfig, options: RunOptions, requests: Requests, progress: Progress
 ) -> Packages:
     """Fetch the artifacts that the compiler needs, and return a result for each source.
 
-    With `--offline`, an artifact that is neither vendored nor cached cannot be read. Its result then
-    holds the digests recorded in the existing locks, so that compilation can continue without the files.
-    If `options.refresh` is set, as in `kagent-render verify`, its result is an error instead.
+    The project's repository is tried first, then the cache, the copies in the output and the network. If
+    the source of an artifact is not read, its result is a `LockedContent`, with what the output says about
+    it. `options.refresh`, as in `kagent-render verify`, trusts nothing in the output.
     """
-    outcomes = fetch_artifacts(root, config, options, sources, progress)
-    own, unavailable = OwnRepository(root.repository), {}
-    for source, outcome in outcomes.items():
-        if isinstance(outcome, Package) or source.is_in_tree:
-            continue
-        # After a squash merge and another edit, the pinned version of the project's own skill may be gone.
-        is_gone = outcome.reason in _UNREACHABLE and own.has_remote(source.origin)
-        if is_gone or outcome.reason is Reason.ARTIFACT_UNAVAILABLE_OFFLINE:
-            unavailable[source] = outcome
-    if options.refresh or not unavailable:
-        return outcomes
-    return {**outcomes, **_fall_back_to_locks(root, config, unavailable)}
+    progress(f"Reading {plural(len(requests), 'artifact')}")
+    with open_outputs(root, config.output) as outputs:
+        finder = _ArtifactFinder(root, options, CommittedSkills(outputs))
+        context = build_fetch_context(root, config, options, progress)
+        packages = {}
+        for source, wanted in requests.items():
+            if (found := finder.find_without_download(source, wanted, context)) is not None:
+                packages[source] = found
+        missing = [source for source in requests if source not in packages]
+        for source, outcome in resolve_sources(missing, context).items():
+            if isinstance(outcome, ArtifactError):
+                packages[source] = finder.fall_back(source, requests[source], outcome)
+            else:
+                packages[source] = outcome
+    return packages
 
 
-def fetch_artifacts(
-    root: Root,
-    config: RenderConfig,
-    options: RunOptions,
-    sources: Sequence[ArtifactSource],
-    progress: Progress,
-    *,
-    skip_vendored: bool = False,
-) -> Mapping[ArtifactSource, Package | ArtifactError]:
-    """Return the files of each artifact, or the error that prevented fetching it.
+class _ArtifactFinder:
+    """Finds what a repository itself has of an artifact."""
 
-    The vendored store is tried first, then the project's repository, the cache and the network. If
-    `options.downloads_everything` is set, each artifact is downloaded and any vendored copy is compared
-    with the download. An in-tree source is always read from the repository's files.
-    """
-    if not sources:
-        return {}
-    progress(f"Reading {plural(len(sources), 'artifact')}")
-    try:
-        store = VendoredStore(root.files, {}) if skip_vendored else open_store(root.files)
-        store = dataclasses.replace(store, modes_lost=options.ignore_file_modes)
-    except ArtifactError as failure:
-        return dict.fromkeys(sources, failure)
-    context = build_fetch_context(root, config, options, store, progress)
-    own, working_copy = OwnRepository(root.repository), WorkingCopy(root)
-    read_locks = functools.cache(partial(_read_root_selections, root, config))
+    def __init__(self, root: Root, options: RunOptions, committed: CommittedSkills) -> None:
+        self._options, self._committed = options, committed
+        self._own, self._working_copy = OwnRepository(root.repository), WorkingCopy(root)
 
-    def list_locked(source: ArtifactSource) -> Iterator[PinnedSelection]:
-        yield from read_locks().get(source_key(source), ())
-
-    def read_local(source: ArtifactSource) -> Package | None:
-        # A local commit does not show that some other server has it, and a lock can be forged.
-        if skip_vendored:
-            return context.read_local(source) if own.has_remote(source.origin) else None
-        # `verify` downloads whatever the cluster would download.
-        if options.downloads_everything and (config.locks_only or not own.has_remote(source.origin)):
+    def find_without_download(
+        self, source: ArtifactSource, requests: Collection[Request], context: FetchOptions
+    ) -> Package | LockedContent | ArtifactError | None:
+        """Return an artifact, or None if it must be downloaded."""
+        if source.is_in_tree:
+            return self._working_copy.read_in_tree(source)
+        if found := (self._options.originals or {}).get(source) or find_local(source, context):
+            return found
+        if any(request.delivery is Delivery.DOWNLOAD for request in requests):
             return None
-        return context.read_local(source) or working_copy.read_locked(source, list_locked(source))
+        copy = self._read_copy(source, requests)
+        if all(request.is_met_by(copy) for request in requests):
+            return LockedContent(offline_error(source), (), copy)
+        return None
 
-    pinned = [source for source in sources if not source.is_in_tree]
-    outcomes = resolve_sources(pinned, dataclasses.replace(context, read_local=read_local))
-    outcomes |= {source: working_copy.read_in_tree(source) for source in sources if source.is_in_tree}
-    return verify_against_store(store, outcomes) if options.downloads_everything else outcomes
+    def fall_back(
+        self, source: ArtifactSource, requests: Collection[Request], error: ArtifactError
+    ) -> LockedContent | ArtifactError:
+        """Return what the output says about an artifact that was not downloaded, if that may replace it."""
+        if self._options.refresh:
+            return error
+        # After a squash merge and another edit, the pinned version of the project's own skill may be gone.
+        is_gone = error.reason in _UNREACHABLE and self._own.has_remote(source.origin)
+        if not is_gone and error.reason is not Reason.ARTIFACT_UNAVAILABLE_OFFLINE:
+            if problem := self._committed.damaged.get(source):
+                return ArtifactError(
+                    error.reason, f"{error.message}; {problem}", "restore that file from Git"
+                )
+            return error
+        locked = LockedContent(
+            error, self._committed.list_selections(source), self._read_copy(source, requests)
+        )
+        return _add_placeholders(source, requests, locked) if self._options.allows_unread else locked
+
+    def _read_copy(self, source: ArtifactSource, requests: Collection[Request]) -> Package:
+        copy = Package({}) if self._options.refresh else self._committed.read_copies(source, requests)
+        if all(request.is_met_by(copy) for request in requests):
+            return copy
+        # Nobody can download a commit that a squash merge has discarded, so even `verify` accepts this.
+        if self._options.refresh and not self._own.has_remote(source.origin):
+            return copy
+        selections = functools.partial(self._committed.list_selections, source)
+        return self._working_copy.read_locked(source, selections) or copy
+
+
+def _add_placeholders(
+    source: ArtifactSource, requests: Iterable[Request], locked: LockedContent
+) -> LockedContent:
+    """Make up digests for the skills that no lock has, so that a review can read the rest of their agents."""
+    selections = list(locked.selections)
+    for names, is_plugin in {(frozenset(request.names), request.is_plugin) for request in requests}:
+        if locked.find_selection(names, plugin=is_plugin) is None:
+            digests = {name: text_digest(f"{source_key(source)} {name}") for name in names}
+            for known in locked.selections:
+                digests.update({name: known.skills[name] for name in names & known.skills.keys()})
+            manifest = ("unknown", None) if is_plugin else None
+            selections.append(PinnedSelection(text_digest(source_key(source)), digests, manifest))
+    return dataclasses.replace(locked, selections=tuple(selections))
 
 
 def build_fetch_context(
-    root: Root, config: RenderConfig, options: RunOptions, store: VendoredStore, progress: Progress
+    root: Root, config: RenderConfig, options: RunOptions, progress: Progress
 ) -> FetchOptions:
-    """Decide from `options` where artifacts may come from: the vendored store, cache or network."""
+    """Decide from `options` where artifacts may come from: the project's repository, cache or network."""
     cache = None
     if options.use_cache and not options.downloads_everything and (directory := ensure_cache_directory()):
-        disk = DiskCache(directory / ARTIFACT_CACHE_DIRECTORY)
-        cache = LockCheckedCache(disk, partial(_read_root_selections, root, config))
+        cache = LockCheckedCache(DiskCache(directory / ARTIFACT_CACHE_DIRECTORY), root, config.output)
     return FetchOptions(
-        VendoredStore(root.files, {}) if options.downloads_everything else store,
         LazyFetchers(config),
         cache,
         online=not options.offline,
@@ -134,52 +146,26 @@ def build_fetch_context(
     )
 
 
-def download_locked(config: RenderConfig, lock: Lock, sources: Sequence[ArtifactSource]) -> Packages:
-    """Download and cache some artifacts of a lock. This reads no project files, so any thread may call it."""
-    cache = None
-    if directory := ensure_cache_directory():
-        cache = LockCheckedCache(
-            DiskCache(directory / ARTIFACT_CACHE_DIRECTORY), partial(_index_selections, lock.artifacts)
-        )
-    store = VendoredStore(MemoryFiles({}), {})
-    return resolve_sources(sources, FetchOptions(store, LazyFetchers(config), cache))
-
-
-def _fall_back_to_locks(
-    root: Root, config: RenderConfig, unavailable: Mapping[ArtifactSource, ArtifactError]
-) -> dict[ArtifactSource, LockedContent]:
-    pinned = _read_root_selections(root, config)
-    return {
-        source: LockedContent(failure, pinned.get(source_key(source), ()))
-        for source, failure in unavailable.items()
-    }
-
-
-def _read_root_selections(root: Root, config: RenderConfig) -> Mapping[str, tuple[PinnedSelection, ...]]:
-    with open_outputs(root, config.output) as outputs:
-        return read_locked_selections(*outputs)
-
-
 class LazyFetchers(dict[type["Origin"], "Fetcher"]):
     """Creates the OCI, Git and S3 downloaders on first use, because their libraries import slowly."""
 
-    def __init__(self, config: RenderConfig) -> None:
+    def __init__(self, config: RenderConfig, *, anonymous: bool = False) -> None:
         super().__init__()
-        self._config = config
+        self._config, self._anonymous = config, anonymous
 
     def __missing__(self, kind: type[Origin]) -> Fetcher:
         if kind is OciSource:
             from kagent_render.artifacts.oci.fetcher import OciFetcher
 
-            self[kind] = OciFetcher(self._config.oci)
+            self[kind] = OciFetcher(self._config.oci, anonymous=self._anonymous)
         elif kind is GitSource:
             from kagent_render.artifacts.git import GitFetcher
 
-            self[kind] = GitFetcher()
+            self[kind] = GitFetcher(anonymous=self._anonymous)
         else:
             from kagent_render.artifacts.s3 import S3Fetcher
 
-            self[kind] = S3Fetcher(self._config.s3)
+            self[kind] = S3Fetcher(self._config.s3, anonymous=self._anonymous)
         return self[kind]
 
 
@@ -187,12 +173,11 @@ class LockCheckedCache:
     """An artifact cache that refuses to store a download whose digest differs from the one in a lock.
 
     If wrong content were cached, later runs would keep failing even after the server was fixed.
-    `read_locked` returns the digests from the locks, and is called at most once.
     """
 
-    def __init__(self, cache: ArtifactCache, read_locked: Callable[[], SelectionsBySource]) -> None:
-        self._cache = cache
-        self._read_locked = functools.cache(read_locked)
+    def __init__(self, cache: ArtifactCache, root: Root, output: str) -> None:
+        self._cache, self._root, self._output = cache, root, output
+        self._locked: Mapping[str, Sequence[PinnedSelection]] | None = None
         self._mutex = threading.Lock()
 
     def get(self, source: ArtifactSource, settings: Mapping[str, str]) -> Package | None:
@@ -201,49 +186,15 @@ class LockCheckedCache:
 
     def put(self, source: ArtifactSource, settings: Mapping[str, str], package: Package) -> None:
         """Cache the files of an artifact, unless they differ from a digest recorded in a lock."""
+        with self._mutex:
+            if self._locked is None:
+                with open_outputs(self._root, self._output) as outputs:
+                    self._locked = CommittedSkills(outputs).index_selections()
         try:
-            with self._mutex:
-                locked = self._read_locked()
-            verify_against_locks(source, package, locked.get(source_key(source), ()))
+            verify_against_locks(source, package, self._locked.get(source_key(source), ()))
         except ArtifactError:
             return
         self._cache.put(source, settings, package)
-
-
-def read_locked_selections(*outputs: OutputReader) -> dict[str, tuple[PinnedSelection, ...]]:
-    """Return the selected skills and digests that the locks record for each artifact, by `source_key`."""
-    return _index_selections(artifact for output in outputs for artifact in _locked_artifacts(output))
-
-
-def _index_selections(artifacts: Iterable[LockedArtifact]) -> dict[str, tuple[PinnedSelection, ...]]:
-    by_source: defaultdict[str, list[PinnedSelection]] = defaultdict(list)
-    for artifact in artifacts:
-        key, selection = identity_key(dict(artifact.source)), to_selection(artifact)
-        if selection not in by_source[key]:
-            by_source[key].append(selection)
-    return {key: tuple(selections) for key, selections in by_source.items()}
-
-
-def _locked_artifacts(output: OutputReader) -> Iterator[LockedArtifact]:
-    for owner, path in find_locks(output):
-        if not isinstance(owner, PairRef):
-            continue
-        text = output.read(path, MAX_LOCK_BYTES)
-        lock = read_lock(text, path) if _ARTIFACTS_SECTION in text else None
-        if isinstance(lock, Lock):
-            yield from (
-                artifact for artifact in lock.artifacts if artifact.tree_digest
-            )  # `kagent/v0` downloads nothing
-
-
-def to_selection(artifact: LockedArtifact) -> PinnedSelection:
-    """Return the digests that a lock records for an artifact."""
-    manifest = artifact.manifest
-    return PinnedSelection(
-        artifact.tree_digest,
-        {skill.name: skill.digest for skill in artifact.skills},
-        (manifest.name, manifest.version) if manifest is not None else None,
-    )
 
 
 def verify_against_locks(source: ArtifactSource, package: Package, locked: Iterable[PinnedSelection]) -> None:

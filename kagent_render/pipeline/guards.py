@@ -8,8 +8,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import Final, TypeVar
 
-from kagent_render.artifacts.store import INDEX_PATH, open_store
-from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef, Severity, SourcePosition
+from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
@@ -22,13 +21,10 @@ from kagent_render.compiler.output.layout import (
     parent_directories,
 )
 from kagent_render.compiler.output.plan import OutputPlan
-from kagent_render.compiler.skills import artifact_fields
-from kagent_render.compiler.usage import collect_templates, find_declared_owners
+from kagent_render.compiler.usage import find_declared_owners
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.objects import walk_fields
-from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.paths import CONFIG_API_VERSION, LOCK, object_name
-from kagent_render.manifests.source_identity import format_source, source_key
 from kagent_render.pipeline.plan import find_rendered_owners
 from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.roots import Root, open_commit, open_output
@@ -217,31 +213,8 @@ def find_placeholder_images(config: RenderConfig, preparation: Preparation) -> I
                 )
 
 
-def check_store_index(
-    root: Root, preparation: Preparation, severity: Severity = Severity.ERROR
-) -> Iterator[Diagnostic]:
-    """Report artifacts that are used but not vendored, or vendored but no longer used.
-
-    Nothing is reported if the project has no `.kagent/artifacts` or failed to compile.
-    """
-    if preparation.failed or not root.files.exists(INDEX_PATH):
-        return
-    try:
-        vendored = open_store(root.files).digests.keys()
-    except ArtifactError as error:
-        yield Diagnostic(error.reason, error.message, severity=severity, hint=error.hint)
-        return
-    templates = collect_templates(outcome.graph for outcome in preparation.pairs).values()
-    used = {source_key(source): source for template in templates for _, source in artifact_fields(template)}
-    used = {key: source for key, source in used.items() if not source.is_in_tree}
-    if used.keys() != vendored:
-        missing = [format_source(source) for key, source in used.items() if key not in vendored]
-        problem = f"lacks {missing[0]}" if missing else "contains artifacts that no AgentTemplate uses"
-        yield Diagnostic(
-            Reason.STORE_DRIFT,
-            f"`.kagent/artifacts` {problem}",
-            severity=severity if missing else Severity.WARNING,
-            hint="run `kagent-render vendor`, then `git add --force .kagent/artifacts`",
-            source=SourcePosition(INDEX_PATH, 1, 1),
-            sensitive=True,
-        )
+def find_leftover_artifacts(root: Root) -> Iterator[Diagnostic]:
+    """Warn about the directory in which earlier releases kept copies of skills."""
+    if root.files.files(".kagent/artifacts", hidden=True).paths:
+        message = "skills are now copied to the output; remove `.kagent/artifacts`"
+        yield Diagnostic(Reason.ARTIFACTS_LEFT_OVER, message, severity=Severity.WARNING)

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 from kagent_render.agentplugin.images import LockedImages, select_images
 from kagent_render.agentplugin.model import ResolvedImages
-from kagent_render.artifacts.store import VendoredStore
 from kagent_render.common.diagnostics.model import PlatformAgentRef
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.manifests.config import RenderConfig
@@ -24,7 +23,7 @@ def resolve_plugin_images(
         return ResolvedImages()
     progress(f"Resolving {plural(len(references), 'plugin image')}")
     locks = _read_locks(root, config)
-    context = build_fetch_context(root, config, options, VendoredStore(root.files, {}), progress)
+    context = build_fetch_context(root, config, options, progress)
     return select_images(references, locks, options, context)
 
 

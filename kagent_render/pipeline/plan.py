@@ -12,6 +12,7 @@ from kagent_render.common.fs import OutputReader
 from kagent_render.compiler.agent import Agent, AgentFiles
 from kagent_render.compiler.output.layout import FileRole, Owner, classify_path
 from kagent_render.compiler.output.plan import OutputPlan, plan_output
+from kagent_render.compiler.output.skills import SkillCopier
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.paths import object_name
 from kagent_render.pipeline.agents import ControllerAgent, RenderContext, TemplateAgent
@@ -32,7 +33,15 @@ def render_agents(preparation: Preparation, config: RenderConfig, cache: RenderC
         if agent is None:
             results.append(result)
         elif isinstance(built := agent.files(), AgentFiles):
-            results.append(replace(result, revision=built.revision, files=built.files, agent=agent))
+            results.append(
+                replace(
+                    result,
+                    revision=built.revision,
+                    files=built.files,
+                    agent=agent,
+                    missing_skills=built.missing_skills,
+                )
+            )
         else:
             results.append(result.with_diagnostics(built))
     return results
@@ -43,7 +52,8 @@ def _list_agents(
 ) -> Iterator[tuple[AgentResult, Agent[Lock | AgentLock] | None]]:
     """Yield each agent's result so far, with the agent itself unless it failed to compile."""
     names = Counter((outcome.pair.namespace, object_name(outcome.pair)) for outcome in preparation.pairs)
-    context = RenderContext(preparation, config, cache, root_cache_key(preparation.policy, config), names)
+    key = root_cache_key(preparation.policy, config)
+    context = RenderContext(preparation, config, cache, key, names, SkillCopier(config.output))
     digests = preparation.digested.digests
     for pair in preparation.pairs:
         template = TemplateAgent(pair.compiled, context) if pair.compiled else None

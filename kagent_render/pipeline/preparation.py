@@ -21,7 +21,7 @@ from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.index import ObjectIndex
 
 if TYPE_CHECKING:
-    from kagent_render.compiler.skills import Packages
+    from kagent_render.compiler.skills import Packages, Requests
 
 
 @value_class
@@ -42,6 +42,7 @@ class Preparation:
     entrypoints: tuple[EntryPoint, ...] = ()
     v0_agents: tuple[V0Agent, ...] = ()
     packages: Packages = dataclasses.field(default_factory=dict)
+    requests: Requests = dataclasses.field(default_factory=dict)
 
     @property
     def inventory(self) -> ObjectIndex:

@@ -11,8 +11,8 @@ from kagent_render.pipeline.check import compare_again, plan_and_compare
 from kagent_render.pipeline.compile import compile_root
 from kagent_render.pipeline.disk import DiskOutput, TrackedOutput, lock_output
 from kagent_render.pipeline.guards import (
-    check_store_index,
     empty_output_error,
+    find_leftover_artifacts,
     find_removed_owners,
     removes_everything,
 )
@@ -57,9 +57,7 @@ def plan_root(
             return dataclasses.replace(report, aborted=True, removed_agents=())
         flag = " --staged" if options.staged else "" if options.stdin is None else " -f -"
         raise empty_output_error(os.path.relpath(root.directory / config.output), f"render{flag}")
-    # Rendering before vendoring is fine, but committing a stale store is not.
-    store = check_store_index(root, preparation, Severity.ERROR if options.staged else Severity.WARNING)
-    report = dataclasses.replace(report, diagnostics=[*report.diagnostics, *store])
+    report = dataclasses.replace(report, diagnostics=[*report.diagnostics, *find_leftover_artifacts(root)])
     if compilation.staged is None:
         return report
     with TrackedOutput(root.directory, config.output, compilation.staged, compilation.plan.files) as tracked:

@@ -9,7 +9,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, PairRef
 from kagent_render.common.diagnostics.reasons import SUCCESS_REASONS, Condition, Reason
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from kagent_render.agentplugin.lock import AgentLock
     from kagent_render.agentplugin.model import AgentOutcome
@@ -43,6 +43,7 @@ class AgentResult:
         revision: The revision digest, or None if it could not be rendered.
         files: The files in its output directory, keyed by relative path.
         agent: Builds the agent's lock, and explains how it differs from another. Set if there is a revision.
+        missing_skills: An error for each skill whose copy `files` lacks.
     """
 
     owner: Owner
@@ -51,6 +52,7 @@ class AgentResult:
     revision: str | None = None
     files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
     agent: Agent[Lock | AgentLock] | None = field(default=None, repr=False)
+    missing_skills: Sequence[Diagnostic] = ()
 
     @property
     def pair(self) -> PairRef:

@@ -6,7 +6,7 @@ An in-tree skill is whatever its directory holds. Any other names a commit, from
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
@@ -18,7 +18,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
-from kagent_render.common.fs import Reader, ReadError, Subdirectory
+from kagent_render.common.fs import MemoryFiles, Reader, ReadError, Subdirectory
 from kagent_render.common.net import SizeLimits
 from kagent_render.compiler.lock.model import Lock, LockedSkill
 from kagent_render.compiler.skills import artifact_fields
@@ -32,9 +32,10 @@ from kagent_render.manifests.packages.package import (
     Package,
     PackageFile,
     PinnedSelection,
+    skill_directory,
     tree_digest,
 )
-from kagent_render.manifests.packages.plugin import MANIFEST_FILE, select_plugin_files, skill_directory
+from kagent_render.manifests.packages.plugin import MANIFEST_FILE, select_plugin_files
 from kagent_render.manifests.packages.skill import SKILL_FILE, validate_skill
 from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.pipeline.preparation import Preparation
@@ -65,6 +66,16 @@ def read_skill_directory(name: str, directory: Path) -> Package:
     for problem, advice in validate_skill(package, name):
         raise RenderError(f"the skill in `{directory}` is invalid: {problem}", advice)
     return package
+
+
+def load_skill_directory(name: str, directory: Path) -> tuple[str, MemoryFiles]:
+    """Return the digest and files of an unpublished skill. Hidden files and symbolic links are left out.
+
+    Raises:
+        RenderError: The directory is unreadable or does not contain a valid skill called `name`.
+    """
+    package = read_skill_directory(name, directory)
+    return tree_digest(package), package.to_memory()
 
 
 def _read_file(reader: Reader, path: str) -> PackageFile:
@@ -123,7 +134,9 @@ class WorkingCopy:
         package = self._read(_join(source.path)) if is_own else None
         return package.directory(inner) if package and inner else package
 
-    def read_locked(self, source: ArtifactSource, locked: Iterable[PinnedSelection]) -> Package | None:
+    def read_locked(
+        self, source: ArtifactSource, list_locked: Callable[[], Iterable[PinnedSelection]]
+    ) -> Package | None:
         """Return the files at a Git source's path if they match its digests in the locks, or else None.
 
         A squash merge discards the pinned commit, and a shallow clone lacks it, but both have these files.
@@ -132,13 +145,13 @@ class WorkingCopy:
         if package is None:
             return None
         verified: dict[str, PackageFile] = {}
-        for selection in locked:
+        for selection in list_locked():
             # No digest covers a plugin's other skills, so they may differ from the commit.
             selected = select_plugin_files(package, selection.skills) if selection.manifest else package
             if tree_digest(selected) != selection.tree_digest:
                 return None
             verified.update(selected.files)
-        return Package(verified) if verified else None
+        return Package(verified, location="the files in this repository") if verified else None
 
     def read_skills(self, lock: Lock) -> dict[LockedSkill, Package]:
         """Return the current files of those skills of a lock that belong to this repository."""
@@ -244,10 +257,11 @@ def check_working_copies(root: Root, preparation: Preparation) -> Iterator[Diagn
             if current is None and _join(source.path) not in working_copy.problems:
                 continue
             pinned, digests = preparation.packages.get(source), set()
-            if isinstance(pinned, Package):
-                digests = {tree_digest(pinned.directory(inner) if inner else pinned)}
-            elif isinstance(pinned, LockedContent):
+            if isinstance(pinned, LockedContent):
                 digests = {locked.skills[name] for locked in pinned.selections if name in locked.skills}
+                pinned = pinned.copy
+            if isinstance(pinned, Package) and (files := pinned.directory(inner) if inner else pinned).files:
+                digests = {tree_digest(files)}
             if digests and (current is None or tree_digest(current) not in digests):
                 field = (*fields[source], "git", "commit")
                 yield report_unpinned_edit(template.document, field, _join(source.path, inner), name)

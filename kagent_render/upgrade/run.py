@@ -14,27 +14,26 @@ from typing import Final
 from kagent_render.artifacts.fetch import run_parallel
 from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.artifacts.resolve import PinResolver
-from kagent_render.artifacts.store import INDEX_PATH
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate, escalate_warnings
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural, suggest
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, MemoryFiles
+from kagent_render.compiler.skills import Delivery, Request
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import SAME_COMMIT, ArtifactSource, GitSource, OciSource, Origin
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.packages.package import Package
+from kagent_render.manifests.packages.package import LockedContent, Package
 from kagent_render.manifests.packages.plugin import select_plugin_files
 from kagent_render.manifests.renderconfig import read_config
-from kagent_render.pipeline.fetch import fetch_artifacts
+from kagent_render.pipeline.fetch import fetch_packages
 from kagent_render.pipeline.images import read_locked_digests
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.render import plan_root, write_root
 from kagent_render.pipeline.results import ProjectReport
 from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, translate_output_errors
-from kagent_render.pipeline.vendor import vendor_roots
 from kagent_render.pipeline.working_copy import report_unpinned_edit
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.files.edits import EditedFiles, FileEdit, write_edits
@@ -74,7 +73,7 @@ class UpgradeResult:
 def upgrade_projects(
     options: RunOptions, names: Collection[str], progress: Progress, *, dry_run: bool
 ) -> UpgradeResult:
-    """Update the pinned versions in the projects at `options.path`, then vendor and render the projects.
+    """Update the pinned versions in the projects at `options.path`, then render the projects.
 
     If a pin cannot be resolved, or a project does not compile afterwards, the manifests are restored.
 
@@ -99,16 +98,11 @@ def upgrade_projects(
         plans = [_plan(root, options, progress) for root in roots]
         if any(planned.plan is None for planned in plans):
             return replace(found, reports=plans)
-        stores = vendor_roots([root for root in roots if root.files.exists(INDEX_PATH)], options, progress)
-        if not all(store.written for store in stores):
-            return replace(found, reports=[ProjectReport(store.root, store.diagnostics) for store in stores])
         rollback.pop_all()
     reports = []
     for before, planned in zip(found.reports, plans, strict=True):
         report = write_root(planned, progress)
-        # The plan predates the update of the vendored store, so its `StoreDrift` diagnostics are obsolete.
-        current = (problem for problem in report.diagnostics if problem.reason is not Reason.STORE_DRIFT)
-        reports.append(replace(report, diagnostics=deduplicate([*before.diagnostics, *current])))
+        reports.append(replace(report, diagnostics=deduplicate([*before.diagnostics, *report.diagnostics])))
     return UpgradeResult(found.updates, reports, written=True)
 
 
@@ -250,13 +244,19 @@ class _UpdateFinder:
             ArtifactSource(GitSource(pin.tracks.url, version.lower()), pin.directory)
             for version in (pin.version, commit)
         ]
-        old, new = (
-            select_plugin_files(package, list(map(str, names)))
-            if isinstance(package, Package) and isinstance(names, list)
-            else package
-            for package in fetch_artifacts(root, config, self._options, sources, self._progress).values()
+        is_plugin = isinstance(names, list)
+        delivery = Delivery.DOWNLOAD if config.locks_only else Delivery.COPY
+        request = Request(tuple(map(str, names)) if is_plugin else (), is_plugin, delivery)
+        packages = fetch_packages(
+            root, config, self._options, {source: [request] for source in sources}, self._progress
         )
-        return isinstance(old, Package) and isinstance(new, Package) and old.files == new.files
+        versions = []
+        for package in packages.values():
+            files = package.copy if isinstance(package, LockedContent) else package
+            if not isinstance(files, Package) or not files.files:
+                return False
+            versions.append((select_plugin_files(files, request.names) if is_plugin else files).files)
+        return versions[0] == versions[1]
 
     def _look_up(self, root: Root, config: RenderConfig, origins: Iterable[Origin]) -> None:
         missing = [origin for origin in origins if (root.directory, origin) not in self._latest]

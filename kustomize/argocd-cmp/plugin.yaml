@@ -4,7 +4,7 @@ kind: ConfigManagementPlugin
 metadata:
   name: kagent-render
 spec:
-  # The digests of vendored artifacts include the executable bit.
+  # The digests of the repository's own skills include the executable bit.
   preserveFileMode: true
   discover:
     find:

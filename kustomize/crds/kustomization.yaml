@@ -4,3 +4,4 @@ kind: Kustomization
 resources:
 - render.kagent.dev_preparedactortemplates.yaml
 - render.kagent.dev_preparedrevisions.yaml
+- render.kagent.dev_preparedskills.yaml

@@ -5,7 +5,7 @@ metadata:
   name: kagent-apply
 rules:
 - apiGroups: [render.kagent.dev]
-  resources: [preparedrevisions, preparedactortemplates]
+  resources: [preparedrevisions, preparedactortemplates, preparedskills]
   verbs: [list]
 - apiGroups: [ate.dev]
   resources: [actortemplates]

@@ -212,10 +212,17 @@ def test_server_accepts_the_settings(container: Any, settings: dict[str, Any]) -
 
 
 def test_component_grants_only_the_documented_permissions(cluster: list[Any]) -> None:
-    granted = set()
+    granted: set[tuple[str, ...]] = set()
     for rule in _one(cluster, "ClusterRole")["rules"]:
         granted.update(product(rule["verbs"], rule["resources"]))
-    listed = "preparedrevisions", "preparedactortemplates", "actortemplates", "harnesses", "workerpools"
+    listed = (
+        "preparedrevisions",
+        "preparedactortemplates",
+        "preparedskills",
+        "actortemplates",
+        "harnesses",
+        "workerpools",
+    )
     patched = "preparedrevisions/status", "harnesses/status"
     assert granted == {*product(["list"], listed), *product(["patch"], patched)}
     assert "*" not in json.dumps([item["rules"] for item in cluster if "rules" in item])

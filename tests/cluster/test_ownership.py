@@ -77,6 +77,7 @@ def test_flux_creates_missing_crds_and_skips_existing_ones(helm_server: ApiServe
         "agenttemplates.kagent.dev": "created",
         "harnesses.kagent.dev": "skipped",
         "preparedactortemplates.render.kagent.dev": "created",
+        "preparedskills.render.kagent.dev": "created",
         "preparedrevisions.render.kagent.dev": "created",
     }
     assert _definition(helm_server, "harnesses.kagent.dev") == before

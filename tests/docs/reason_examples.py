@@ -24,6 +24,8 @@ from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError,
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.source_identity import format_origin
 from kagent_render.pipeline.agents import check_objects
+from kagent_render.pipeline.cache import cache_directory
+from tests.cached import cache_package, read_package
 from tests.docs.markdown import Block, code_blocks, read_page, sections
 from tests.render.artifacts.archive.archives import ordinary_tar
 from tests.render.artifacts.oci.documents import Json, Library
@@ -32,10 +34,9 @@ from tests.render.team import edit
 from tests.running import Run, run
 from tests.servers import Request, ScriptedServer, serving
 from tests.support import REPOSITORY
-from tests.vendored import vendor_package
 
 ORIGIN = S3Source("agent-content", "plugins/example.zip", "v1")
-"""The plugin source used in the examples. Files under `plugin/` become its vendored content."""
+"""The plugin source used in the examples. Files under `plugin/` become its content."""
 
 _PLUGIN = "plugin/"
 _AGENT = """\
@@ -82,7 +83,7 @@ def _write_example(example: list[Block], root: Path) -> None:
         if block.path.startswith(_PLUGIN)
     }
     if content:
-        vendor_package(root, ArtifactSource(ORIGIN), Package(content))
+        cache_package(ArtifactSource(ORIGIN), Package(content))
     for block in example:
         if block.path and not block.path.startswith((_PLUGIN, IMAGE)):
             path = root / block.path
@@ -92,10 +93,6 @@ def _write_example(example: list[Block], root: Path) -> None:
 
 def _check_offline(root: Path) -> Run:
     return run("check", "--offline", "--verbose", "--output", "json", cwd=root)
-
-
-def _check_vendored(root: Path) -> Run:
-    return run("vendor", "--check", "--output", "json", cwd=root)
 
 
 def apply_diff(path: Path, diff: str) -> str:
@@ -125,14 +122,18 @@ def _write_large_tree(root: Path) -> None:
     (root / "agents" / "crowd.yaml").write_text(text)
 
 
-def _edit_vendored_content(root: Path) -> None:
-    (manifest,) = (root / ".kagent" / "artifacts").glob("sha256-*/plugin.json")
-    manifest.write_text(manifest.read_text() + "edited\n")
-
-
-def _render_and_remove_vendored(root: Path) -> None:
+def _change_plugin_after_rendering(root: Path) -> None:
     assert run("render", cwd=root).status == 0
-    shutil.rmtree(root / ".kagent")
+    (manifest,) = cache_directory().glob("artifacts/*/sha256-*/plugin.json")
+    package = read_package(manifest.parent)
+    edited = PackageFile(manifest.read_bytes() + b"\n")
+    cache_package(ArtifactSource(ORIGIN), Package({**package.files, "plugin.json": edited}))
+
+
+def _render_and_remove_skills(root: Path) -> None:
+    assert run("render", cwd=root).status == 0
+    for directory in (cache_directory(), *root.glob("rendered/*/*/*/skills")):
+        shutil.rmtree(directory)
 
 
 def _add_variables(root: Path) -> None:
@@ -174,8 +175,8 @@ _EXTRA_SETUP: Mapping[Reason, Callable[[Path], None]] = {
     Reason.SKILL_COMMIT_NOT_MERGED: _pin_skill_on_a_branch,
     Reason.TEST_FAILED: _record_failure,
     Reason.TREE_TOO_LARGE: _write_large_tree,
-    Reason.ARTIFACT_DIGEST_MISMATCH: _edit_vendored_content,
-    Reason.ARTIFACT_NOT_READ: _render_and_remove_vendored,
+    Reason.ARTIFACT_DIGEST_MISMATCH: _change_plugin_after_rendering,
+    Reason.ARTIFACT_NOT_READ: _render_and_remove_skills,
     Reason.ENV_LIMIT_EXCEEDED: _add_variables,
     Reason.ENV_VALUE_TOO_LONG: _write_long_prompt,
 }
@@ -294,8 +295,6 @@ _CHECKS = {
     Reason.PIN_NOT_UPGRADABLE: lambda root: run("upgrade", "--dry-run", "--output", "json", cwd=root),
     Reason.PLACEHOLDER_DIGEST: lambda root: run("verify", "--offline", "--output", "json", cwd=root),
     Reason.BUILD_TOOL_MISSING: lambda root: run("check", "--output", "json", cwd=root, env={"PATH": ""}),
-    Reason.ARTIFACT_NOT_VENDORED: _check_vendored,
-    Reason.STORE_DRIFT: _check_vendored,
 }
 """Reasons that need another command or environment than `check --offline`."""
 

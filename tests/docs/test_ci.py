@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -17,7 +16,6 @@ from kagent_render.common.diagnostics import ci, markdown
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
-from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/reference/ci.md")
 _HOOKS = yaml.safe_load(read_page(".pre-commit-hooks.yaml"))
@@ -167,11 +165,3 @@ def test_lists_formats_with_limits() -> None:
     assert f"{ci.MAX_SARIF_RESULTS:,} results" in rows["sarif"]
     assert f"{ci.MAX_GITHUB_ANNOTATIONS} errors" in rows["github"]
     assert f"{markdown.MAX_COMMENT_BYTES:,} bytes" in rows["markdown"]
-
-
-def test_verify_example(tmp_path: Path) -> None:
-    shutil.copytree(REPOSITORY / "examples/oncall", tmp_path / "examples/oncall")
-    ((command, expected),) = console_commands(_PAGE, "verify")
-    status, output = run_command(command, tmp_path)
-    assert status == 0
-    assert matches_output(expected, output), output

@@ -69,7 +69,9 @@ def test_flux_service_account_manages_only_rendered_objects() -> None:
     account, role, binding = yaml.safe_load_all((_FLUX_EXAMPLE / "access.yaml").read_text())
     applied = yaml.safe_load((_FLUX_EXAMPLE / "agents.yaml").read_text())["spec"]
     assert applied["serviceAccountName"] == account["metadata"]["name"] == binding["subjects"][0]["name"]
-    assert [rule["resources"] for rule in role["rules"]] == [["preparedrevisions", "preparedactortemplates"]]
+    assert [rule["resources"] for rule in role["rules"]] == [
+        ["preparedrevisions", "preparedactortemplates", "preparedskills"]
+    ]
     assert "*" not in str(role)
 
 

@@ -17,6 +17,7 @@ import yaml
 from kagent_render.agentplugin.lock import to_document as agent_document
 from kagent_render.compiler.lock.io import to_document
 from kagent_render.compiler.lock.model import LockedAgent, LockedPin
+from tests.cached import EXAMPLE_PLUGIN
 from tests.docs.embedded import embedded
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.render.agentplugin.locks import full_lock as full_agent_lock
@@ -154,12 +155,11 @@ def test_artifact_digests() -> None:
     (lock,) = _read(EXAMPLE / "rendered/agent-team/python-runtime/incident-coordinator/revision.lock.yaml")
     (artifact,) = lock["spec"]["artifacts"]
     (skill,) = artifact["skills"]
-    (plugin,) = (EXAMPLE / ".kagent" / "artifacts").glob("sha256-*")
-    own = plugin / "skills" / skill["name"]
+    own = EXAMPLE_PLUGIN / "skills" / skill["name"]
     files = [path.relative_to(own).as_posix() for path in own.rglob("*") if path.is_file()]
     inside = [f"skills/{skill['name']}/{path}" for path in files]
     assert skill["digest"] == _tree_digest(own, files)
-    assert artifact["treeDigest"] == _tree_digest(plugin, ["plugin.json", *inside])
+    assert artifact["treeDigest"] == _tree_digest(EXAMPLE_PLUGIN, ["plugin.json", *inside])
 
 
 def test_every_pair_lock_field_is_documented() -> None:

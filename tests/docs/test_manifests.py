@@ -26,10 +26,10 @@ from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.renderconfig import RenderConfigSpec, decode_config
 from kagent_render.manifests.shape import get_shape
+from tests.cached import cache_package
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
 from tests.sample_manifests import documents
-from tests.vendored import vendor_package
 
 _PAGE = read_page("docs/reference/manifests.md")
 _CONFIG_PAGE = read_page("docs/reference/configuration.md")
@@ -66,14 +66,14 @@ def _make_skill(name: str) -> PackageFile:
     return PackageFile(f"---\nname: {name}\ndescription: An example.\n---\n\nInstructions.\n".encode())
 
 
-def _vendor_artifacts(root: Path, template: AgentTemplate) -> None:
+def _cache_artifacts(template: AgentTemplate) -> None:
     for skill in template.skills:
-        vendor_package(root, skill.source, Package({"SKILL.md": _make_skill(skill.name)}))
+        cache_package(skill.source, Package({"SKILL.md": _make_skill(skill.name)}))
     for plugin in template.plugins:
         schema = "https://agent-plugins.org/schemas/1.0.0/plugin.schema.json"
         manifest = f'{{"$schema": "{schema}", "name": "practices", "version": "1.0.0", "description": "P."}}'
         files = {f"skills/{name}/SKILL.md": _make_skill(name) for name in plugin.skills}
-        vendor_package(root, plugin.source, Package({"plugin.json": PackageFile(manifest.encode()), **files}))
+        cache_package(plugin.source, Package({"plugin.json": PackageFile(manifest.encode()), **files}))
 
 
 @pytest.mark.parametrize("title", _SECTIONS)
@@ -82,12 +82,13 @@ def test_examples_are_valid(title: str) -> None:
     assert decode_documents(examples)[1] == []
 
 
+@pytest.mark.usefixtures("fresh_cache")
 def test_example_project_renders(tmp_path: Path) -> None:
     (tmp_path / "agents").mkdir()
     for block in code_blocks(_PROJECT, "yaml"):
         (tmp_path / block.path).write_text(block.text)
     for template in _decode_examples(_PROJECT).templates.values():
-        _vendor_artifacts(tmp_path, template)
+        _cache_artifacts(template)
     result = run("render", "--offline", "--output", "json", cwd=tmp_path)
     assert result.status == 0
     assert {item["reason"] for item in result.json["diagnostics"]} <= {"CapabilityUnproven"}

@@ -32,6 +32,7 @@ def test_reasons_are_listed_under_their_condition(condition: Condition) -> None:
     assert list(listed) == [f"`{reason}`" for reason in Reason if reason.condition is condition]
 
 
+@pytest.mark.usefixtures("fresh_cache")
 @pytest.mark.parametrize("reason", Reason, ids=str)
 def test_example_has_the_documented_severity(reason: Reason, tmp_path: Path) -> None:
     message = run_example(reason, tmp_path)

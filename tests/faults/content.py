@@ -1,4 +1,4 @@
-"""Errors in prompts and vendored plugins."""
+"""Errors in prompts and plugins."""
 
 from __future__ import annotations
 
@@ -7,9 +7,8 @@ from typing import Any
 from tests.faults.repository import (
     COORDINATOR,
     EXTRA,
-    INDEX,
+    PLUGIN,
     SPECIALISTS,
-    STORE,
     Edit,
     Fault,
     config_map,
@@ -19,9 +18,8 @@ _COORDINATOR = ("incident-coordinator",)
 _NAME = "AgentTemplate/incident-coordinator"
 _PROMPT = "  systemPrompt: Coordinate the incident investigation.\n"
 _VERSION = "versionId: 3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY"
-_CONTENT = f"{STORE}/sha256-54f4234bb3cb4607f601d0ea65afabd47e0faffd7b10bbef5a4778be1ace64a6"
-_MANIFEST = f"{_CONTENT}/plugin.json"
-_SKILL = f"{_CONTENT}/skills/code-review/SKILL.md"
+_MANIFEST = f"{PLUGIN}/plugin.json"
+_SKILL = f"{PLUGIN}/skills/code-review/SKILL.md"
 _SOURCE = "spec.plugins[0].source"
 
 
@@ -39,10 +37,10 @@ def _templated(reason: str, text: str, *maps: str, **more: Any) -> Fault:
 
 
 def _plugin(reason: str, old: str, new: str, file: str = _MANIFEST, **more: Any) -> Fault:
-    """Edit the vendored plugin and update its pinned digest."""
+    """Edit the plugin at its source."""
     return Fault(
         reason, _NAME, _SOURCE, "source:", (Edit(file, old, new),), file=COORDINATOR,
-        failing=_COORDINATOR, revendored=True, **more,
+        failing=_COORDINATOR, **more,
     )  # fmt: skip
 
 
@@ -50,7 +48,7 @@ def _skill(reason: str, old: str, new: str, **more: Any) -> Fault:
     """Edit the selected skill. The error points to its entry in `skills`."""
     return Fault(
         reason, _NAME, "spec.plugins[0].skills[0]", "code-review", (Edit(_SKILL, old, new),),
-        file=COORDINATOR, failing=_COORDINATOR, revendored=True, **more,
+        file=COORDINATOR, failing=_COORDINATOR, **more,
     )  # fmt: skip
 
 
@@ -168,20 +166,17 @@ PLUGINS = {
 }  # fmt: skip
 
 ARTIFACTS = {
-    "a vendored file that was changed": _artifact(
+    "a file that was changed at the source": _artifact(
         "ArtifactDigestMismatch", Edit(_SKILL, "", "One more line.\n"),
     ),
-    "an extra vendored file": _artifact(
-        "ArtifactDigestMismatch", Edit(f"{_CONTENT}/skills/code-review/notes.md", "", "Notes.\n")
+    "an extra file at the source": _artifact(
+        "ArtifactDigestMismatch", Edit(f"{PLUGIN}/skills/code-review/notes.md", "", "Notes.\n")
     ),
-    "an index with the wrong digest": _artifact(
-        "ArtifactDigestMismatch", Edit(INDEX, "sha256:54f4", "sha256:54f5")
-    ),
-    "an artifact that is not vendored, offline": Fault(
+    "an artifact that is not cached, offline": Fault(
         "ArtifactUnavailableOffline", _NAME, _SOURCE, "source:",
         (Edit(COORDINATOR, _VERSION, "versionId: another"),), failing=_COORDINATOR,
     ),
-    "a directory that is not vendored, offline": Fault(
+    "a directory that is not cached, offline": Fault(
         "ArtifactUnavailableOffline", _NAME, _SOURCE, "source:",
         (Edit(COORDINATOR, "    skills:", "      path: plugin\n    skills:"),), failing=_COORDINATOR,
     ),

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import hashlib
+import shutil
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from tests import running
+from tests.cached import EXAMPLE_PLUGIN, cache_example_plugin, read_package
 
 HARNESS = "agents/python-runtime.yaml"
 COORDINATOR = "agents/incident-coordinator.yaml"
@@ -14,8 +15,8 @@ SPECIALISTS = "agents/specialists.yaml"
 MODEL = "agents/default-model.yaml"
 EXTRA = "agents/extra.yaml"
 CONFIG = "kagent-render.yaml"
-STORE = ".kagent/artifacts"
-INDEX = f"{STORE}/index.yaml"
+PLUGIN = ".kagent/plugin"
+"""The files of the example's plugin, which stand for its source."""
 
 TEMPLATES = ("incident-coordinator", "incident-researcher", "incident-reviewer")
 RESEARCHER = """\
@@ -66,6 +67,8 @@ class Base:
     def build(self, root: Path) -> None:
         """Create the project at `root`, including the example's rendered output."""
         running.copy_example(root, example=self.example)
+        shutil.copytree(EXAMPLE_PLUGIN, root / PLUGIN)
+        cache_example_plugin()
         for file in self.removed:
             (root / file).unlink()
         for edit in self.edits:
@@ -114,7 +117,6 @@ V1ALPHA3 = Base(
         Edit(COORDINATOR, _INCLUDE, ""),
         Edit(SPECIALISTS, _INCLUDE, "", 2),
         Edit(COORDINATOR, "          bucket: agent", f"          {_ENDPOINT}          bucket: agent"),
-        Edit(INDEX, "      bucket: agent", f"      {_ENDPOINT}      bucket: agent"),
     )
 )
 """The example converted to `kagent.dev/v1alpha3`."""
@@ -140,7 +142,6 @@ class Fault:
     failing: tuple[str, ...] | None = None
     passing: tuple[str, ...] | None = None
     file: str | None = None
-    revendored: bool = False
     args: tuple[str, ...] = ()
 
     def inject(self, root: Path) -> None:
@@ -148,8 +149,7 @@ class Fault:
         self.base.build(root)
         for edit in self.edits:
             edit.apply(root)
-        if self.revendored:
-            revendor(root)
+        cache_example_plugin(read_package(root / PLUGIN))
 
     @property
     def reported_file(self) -> str:
@@ -165,34 +165,6 @@ class Fault:
     def passing_pairs(self) -> set[str]:
         """The templates whose pairs are unaffected."""
         return set(self.base.templates) - self.failing_pairs if self.passing is None else set(self.passing)
-
-
-def _find_plugin_directory(root: Path) -> Path:
-    """Return the directory of the example's vendored plugin."""
-    (directory,) = root.glob(f"{STORE}/sha256-*")
-    return directory
-
-
-def revendor(root: Path) -> None:
-    """Update the pinned digest to match the edited plugin."""
-    directory = _find_plugin_directory(root)
-    digest = _tree_digest(directory)
-    directory.rename(directory.with_name(f"sha256-{digest}"))
-    index = root / INDEX
-    index.write_text(index.read_text().replace(directory.name.removeprefix("sha256-"), digest))
-
-
-def _tree_digest(directory: Path) -> str:
-    """Compute a tree digest independently of the renderer."""
-    content = {
-        path.relative_to(directory).as_posix(): path for path in directory.rglob("*") if path.is_file()
-    }
-    tree = hashlib.sha256()
-    for name, path in sorted(content.items(), key=lambda item: item[0].encode()):
-        mode, data = "755" if path.stat().st_mode & 0o100 else "644", path.read_bytes()
-        header = f"{mode} {name}\0{len(data)}\0".encode()
-        tree.update(header + hashlib.sha256(data).hexdigest().encode() + b"\n")
-    return tree.hexdigest()
 
 
 def template(name: str, spec: str = "", *, runtime: str = "python") -> str:

@@ -27,6 +27,7 @@ ROOTS = sorted(path.parent for path in EXAMPLES.rglob("kagent-render.yaml"))
 SHARED = {"summarizer", "assessor"}
 
 
+@pytest.mark.usefixtures("fresh_cache")
 @pytest.mark.parametrize("root", ROOTS, ids=lambda root: root.relative_to(EXAMPLES).as_posix())
 def test_example_is_up_to_date(root: Any) -> None:
     result = run("check", "--frozen", cwd=root)
@@ -40,8 +41,7 @@ def test_the_same_templates_are_attached_to_all_three_runtimes() -> None:
 
 
 def test_v1_example_has_the_same_agents_and_skills() -> None:
-    for name in ("agents", ".kagent"):
-        assert tree(NEWER / name) == tree(EXAMPLES / "incident" / name)
+    assert tree(NEWER / "agents") == tree(EXAMPLES / "incident/agents")
 
 
 def test_v1_example_config_differs_only_in_target_and_pause_image() -> None:

@@ -113,12 +113,12 @@ def mcp(name: str, *tools: str, kind: str = "RemoteMCPServer") -> dict[str, Any]
 
 
 def plugin(version: str) -> dict[str, Any]:
-    """Select a skill from the vendored plugin."""
+    """Select a skill from the example plugin."""
     return {"source": {"bucket": {"s3": plugin_object(version)}}, "skills": ["code-review"]}
 
 
 def plugin_object(version: str) -> dict[str, str]:
-    """Return the vendored plugin's S3 location. v1alpha3 requires an endpoint."""
+    """Return the example plugin's S3 location. v1alpha3 requires an endpoint."""
     found = {"bucket": "agent-content", "key": "plugins/practices.zip", "versionId": "one"}
     return found if version == "v1alpha2" else {**found, "endpoint": "https://s3.example.com"}
 

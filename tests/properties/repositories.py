@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import copy
 import json
-import shutil
 from typing import TYPE_CHECKING, Any, Final
 
 import yaml
 from hypothesis import strategies as st
 
+from kagent_render.manifests.source_identity import parse_identity
+from tests.cached import EXAMPLE_PLUGIN, cache_package, read_package
 from tests.properties import manifests as make
-from tests.running import EXAMPLE, Run, run, tree
+from tests.running import Run, run, tree
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -37,8 +38,6 @@ JUNE_CONFIG: Final = copy.deepcopy(CONFIG)
 JUNE_CONFIG["spec"]["target"] = "ate.dev/v1alpha1"
 JUNE_CONFIG["spec"]["substrate"]["pauseImage"] = f"registry.example.com/pause@sha256:{make.ZEROS}"
 
-_STORE: Final = ".kagent/artifacts"
-
 
 def to_yaml(manifests: Iterable[Manifest]) -> bytes:
     """Serialize manifests as one block-style YAML stream."""
@@ -54,14 +53,14 @@ def one_file_each(manifests: Sequence[Manifest]) -> dict[str, bytes]:
 
 
 def write(directory: Path, files: Files, config: Mapping[str, Any] = CONFIG) -> Path:
-    """Replace a project's sources with `files` and vendor the example plugin."""
+    """Replace a project's sources with `files` and cache the example plugin."""
     for path in source_paths(directory):
         path.unlink()
     for name, content in {"kagent-render.yaml": to_yaml([dict(config)]), **files}.items():
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_bytes(content)
-    if not (directory / _STORE).exists():
-        _vendor(directory / _STORE)
+    for version in ("v1alpha3", "v1alpha2"):
+        cache_package(parse_identity({"s3": make.plugin_object(version)}), read_package(EXAMPLE_PLUGIN))
     return directory
 
 
@@ -73,19 +72,6 @@ def source_paths(directory: Path) -> list[Path]:
         for path in directory.rglob("*")
         if path.is_file() and path.relative_to(directory).parts[0] not in kept
     ]
-
-
-def _vendor(store: Path) -> None:
-    content = next((EXAMPLE / _STORE).glob("sha256-*"))
-    shutil.copytree(content, store / content.name)
-    shutil.copy(EXAMPLE / _STORE / ".gitattributes", store)
-    digest = content.name.replace("-", ":")
-    entries = [
-        {"source": {"s3": make.plugin_object(version)}, "treeDigest": digest}
-        for version in ("v1alpha3", "v1alpha2")
-    ]
-    index = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "ArtifactIndex", "artifacts": entries}
-    (store / "index.yaml").write_bytes(to_yaml([index]))
 
 
 def render(directory: Path, *flags: str, stdin: bytes | None = None) -> dict[str, bytes]:

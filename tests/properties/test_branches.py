@@ -114,7 +114,11 @@ def kustomize(directory: Path) -> list[str]:
     result = subprocess.run([find_program("kubectl"), "kustomize", str(directory)], capture_output=True)
     assert result.returncode == 0, result.stderr.decode()
     objects = [item for item in yaml.safe_load_all(result.stdout) if item]
-    assert {item["kind"] for item in objects} <= {"PreparedActorTemplate", "PreparedRevision"}
+    assert {item["kind"] for item in objects} <= {
+        "PreparedActorTemplate",
+        "PreparedRevision",
+        "PreparedSkill",
+    }
     return sorted(item["metadata"]["name"] for item in objects if item["kind"] == "PreparedActorTemplate")
 
 

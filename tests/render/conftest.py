@@ -52,7 +52,7 @@ def committed(team: Path) -> Path:
 
 @pytest.fixture
 def incident(tmp_path: Path) -> Path:
-    """Return a copy of the incident example, which has a vendored plugin."""
+    """Return a copy of the incident example, which has a plugin."""
     return copy_example(tmp_path / "incident")
 
 

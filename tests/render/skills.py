@@ -16,9 +16,6 @@ from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.render.team import MEMBER, write_team
 
 ENDPOINT = "https://s3.example.com"
-STORE = ".kagent/artifacts"
-INDEX = f"{STORE}/index.yaml"
-ATTRIBUTES = f"{STORE}/.gitattributes"
 
 
 def skill(name: str, more: str = "") -> Package:

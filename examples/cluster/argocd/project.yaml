@@ -15,3 +15,5 @@ spec:
     kind: PreparedRevision
   - group: render.kagent.dev
     kind: PreparedActorTemplate
+  - group: render.kagent.dev
+    kind: PreparedSkill

@@ -14,7 +14,7 @@ metadata:
   namespace: agent-team
 rules:
 - apiGroups: [render.kagent.dev]
-  resources: [preparedrevisions, preparedactortemplates]
+  resources: [preparedrevisions, preparedactortemplates, preparedskills]
   verbs: [get, list, watch, create, patch, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -11,9 +11,6 @@ spec:
       - name: kagent-apply
         image: registry.example.com/kagent-apply:v0.1.0 # Add the digest that the push printed.
         env:
-        - {name: KAGENT_APPLY_REPO, value: "https://git.example.com/agents.git"} # for vendored skills
         - {name: KAGENT_APPLY_NAMESPACES, value: agent-team}
         - {name: KAGENT_APPLY_OIDC_ISSUER, value: "https://issuer.example.com"}
         - {name: KAGENT_APPLY_OIDC_GROUPS_CLAIM, value: groups}
-        # Namespaces share the server's credentials, so list where each may get skills.
-        - {name: KAGENT_APPLY_SKILL_SOURCES, value: "agent-team=https://git.example.com/agents.git"}

@@ -34,9 +34,11 @@ class OciFetcher:
 
     reads_paths = False
 
-    def __init__(self, settings: OciConfig | None = None, keychain: Keychain | None = None) -> None:
+    def __init__(
+        self, settings: OciConfig | None = None, keychain: Keychain | None = None, *, anonymous: bool = False
+    ) -> None:
         self._settings = settings or OciConfig()
-        self._keychain = keychain or Keychain()
+        self._keychain = None if anonymous else keychain or Keychain()
 
     def settings(self, origin: Origin) -> dict[str, str]:
         """Return the platform for the cache key, because it decides which build of an image is downloaded."""

@@ -57,6 +57,7 @@ class Reason(StrEnum):
     TEMPLATE_UNUSED = "TemplateUnused"
     SKILL_PIN_OUTDATED = "SkillPinOutdated"
     SKILL_COMMIT_NOT_MERGED = "SkillCommitNotMerged"
+    ARTIFACTS_LEFT_OVER = "ArtifactsLeftOver"
     TOOL_PIN_INVALID = "ToolPinInvalid"
     TOOL_PIN_UNUSED = "ToolPinUnused"
     TEST_INVALID = "TestInvalid"
@@ -142,8 +143,6 @@ class Reason(StrEnum):
     LOCK_INVALID = "LockInvalid", Condition.PREPARED
     LOCK_CONFLICT = "LockConflict", Condition.PREPARED
     OUTPUT_DRIFT = "OutputDrift", Condition.PREPARED
-    ARTIFACT_NOT_VENDORED = "ArtifactNotVendored", Condition.PREPARED
-    STORE_DRIFT = "StoreDrift", Condition.PREPARED
     # A condition that was not evaluated because of an earlier failure
     BLOCKED = "Blocked"
 

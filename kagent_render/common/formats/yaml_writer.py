@@ -44,6 +44,14 @@ _SINGLE_QUOTED: Final = re.compile(rf"""(?=.*["\\]) [^\t\n{_UNSAFE}{_SURROGATES}
 _LITERAL: Final = re.compile(rf"[^\s{_UNSAFE}{_SURROGATES}] [^{_UNSAFE}{_SURROGATES}]* \Z", re.VERBOSE)
 # Editors and commit hooks strip these, which would change a `|` block.
 _TRAILING_BLANK: Final = re.compile(r"[ \t]$", re.MULTILINE)
+_INVISIBLE: Final = re.compile("[\xad\u200b-\u200f\u2060-\u2064\U000e0000-\U000e0fff]")
+_TO_REVEAL: Final = re.compile(f"{_TO_ESCAPE.pattern}|{_INVISIBLE.pattern}")
+
+
+class _Revealed(str):
+    """Text whose invisible characters are written as escapes, so that a diff shows them."""
+
+    __slots__ = ()
 
 
 def dump_yaml(value: Any) -> str:
@@ -61,6 +69,32 @@ def dump_yaml(value: Any) -> str:
     return "".join(out)
 
 
+def split_text(text: str, max_length: int) -> list[str]:
+    """Split text into pieces that `dump_yaml` writes with a line of YAML for each line of text.
+
+    A trailing space or a carriage return would otherwise put the whole text on one quoted line. Such a line
+    becomes a piece of its own, and the lines between them become `|` blocks. No piece has more than
+    `max_length` characters.
+    """
+    groups: list[list[str]] = []
+    is_in_block = False
+    for line in re.findall(r".*\n|.+", text):
+        fits_block = _LITERAL.match(f"x{line}") and not (
+            _TRAILING_BLANK.search(line) or _INVISIBLE.search(line)
+        )
+        if is_in_block and fits_block:
+            groups[-1].append(line)
+        else:
+            groups.append([line])
+            is_in_block = bool(fits_block) and not line[0].isspace()  # A block cannot start with a blank.
+    pieces = []
+    for group in map("".join, groups):
+        for start in range(0, len(group), max_length):
+            piece = group[start : start + max_length]
+            pieces.append(_Revealed(piece) if _INVISIBLE.search(piece) else piece)
+    return pieces
+
+
 def _write(value: Any, head: str, inner: str, inline: bool, out: list[str]) -> None:
     """Append the YAML lines for `value` to `out`.
 
@@ -68,7 +102,9 @@ def _write(value: Any, head: str, inner: str, inline: bool, out: list[str]) -> N
     indentation of nested entries. With `inline`, a mapping or list starts right after `head` instead of on
     a new line.
     """
-    if isinstance(value, str):
+    if isinstance(value, _Revealed):
+        out.append(f"{head}{_TO_REVEAL.sub(_escape, encode_basestring(value))}\n")
+    elif isinstance(value, str):
         _write_string(value, head, inner, out)
     elif isinstance(value, dict) and value:
         if not inline:
@@ -132,7 +168,12 @@ def _format_inline_string(text: str) -> str:
         return quoted
     if UNPAIRED_SURROGATE.search(text):
         raise CanonicalFormError((), "contains an unpaired surrogate")
-    return _TO_ESCAPE.sub(lambda found: f"\\u{ord(found[0]):04x}", quoted)
+    return _TO_ESCAPE.sub(_escape, quoted)
+
+
+def _escape(found: re.Match[str]) -> str:
+    code = ord(found[0])
+    return f"\\u{code:04x}" if code <= 0xFFFF else f"\\U{code:08x}"
 
 
 @functools.lru_cache(maxsize=4096)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
@@ -15,8 +15,10 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import CanonicalFormError, canonical_json, json_digest
 from kagent_render.common.values import value_class
 from kagent_render.compiler.boundary import CompiledBoundary
+from kagent_render.compiler.bundle import ResolvedSkill
 from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.resolve import ResolvedTemplate
+from kagent_render.compiler.skills import Delivery
 from kagent_render.compiler.targets.base import Manifest
 from kagent_render.compiler.tree.tree import AgentNode
 from kagent_render.manifests.external import is_external
@@ -47,6 +49,17 @@ class CompiledPair:
     record: CapabilityRecord
     digests: Mapping[ObjectRef, str]
     compile: Callable[[], tuple[Boundaries, list[Diagnostic]]]
+    delivery: Delivery
+
+    def list_skills(self) -> Iterator[tuple[str, ResolvedSkill]]:
+        """Yield each skill of the agent and its sub-agents, with the binding path of the one that has it."""
+        for node in self.nodes:
+            for skill in self.resolved[node.template.key].skills:
+                yield node.path, skill
+
+    def list_copied_skills(self) -> Iterable[tuple[str, ResolvedSkill]]:
+        """Return the same as `list_skills`, or nothing if the runtime downloads its skills."""
+        return self.list_skills() if self.delivery is Delivery.COPY else ()
 
     @cached_property
     def fingerprint(self) -> str:

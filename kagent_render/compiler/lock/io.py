@@ -58,6 +58,7 @@ from kagent_render.manifests.paths import (
     NAME_PATTERN,
     manifest_path,
     object_name,
+    skill_path,
 )
 
 KIND: Final = "PreparedRevision"
@@ -451,6 +452,11 @@ def _check_file_names(spec: _PairSpec, schema: LockSchema) -> None:
             expected = f"{ACTOR_TEMPLATES}/{boundary.actor_template}.yaml"
         if boundary.manifest != expected:
             raise LockSchemaError((*path, "manifest"), f"must be `{expected}`")
+    for index, artifact in enumerate(spec.artifacts):
+        for position, skill in enumerate(artifact.skills if artifact.has_copies else ()):
+            if skill.file != (expected := skill_path(skill.path, skill.name)):
+                field = ("spec", "artifacts", index, "skills", position, "file")
+                raise LockSchemaError(field, f"must be `{expected}`")
 
 
 _PAIR_CODEC: Final = LockCodec(

@@ -17,13 +17,14 @@ from pydantic import PlainSerializer, SerializerFunctionWrapHandler, StrictBool,
 
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.values import value_class
+from kagent_render.manifests.packages.package import PinnedSelection
 
 SCHEMA_VERSION: Final = 3
 """Increased for incompatible format changes. Readers reject newer versions.
 
 Earlier versions are still read, because such a lock may pin digests, be served or be the base of a review.
-Version 2 named each manifest's file after its ActorTemplate. Version 1 also had no `agents`, and listed the
-`settings` among the `inputs`.
+Version 2 had no copies of skills, and named each manifest's file after its ActorTemplate. Version 1 also had
+no `agents`, and listed the `settings` among the `inputs`.
 """
 
 SCHEMA_REVISION: Final = 1
@@ -188,11 +189,15 @@ class LockedInput:
 
 @value_class
 class LockedSkill:
-    """A skill from an artifact, with the path (such as `reviewer/critic`) of the agent that uses it."""
+    """A skill from an artifact, with the path (such as `reviewer/critic`) of the agent that uses it.
+
+    `file` is its copy, relative to the lock's directory. It is empty if the runtime downloads the skill.
+    """
 
     name: str
     path: str
     digest: str
+    file: str = ""
 
 
 @value_class
@@ -211,6 +216,18 @@ class LockedArtifact:
     tree_digest: str
     manifest: LockedPluginManifest | None = field(default=None, kw_only=True)
     skills: Annotated[tuple[LockedSkill, ...], sorted_by("path", "name")]
+
+    @property
+    def has_copies(self) -> bool:
+        """Whether its skills are copied to the output."""
+        return any(skill.file for skill in self.skills)
+
+    def to_selection(self) -> PinnedSelection:
+        """Return its digests, in the form that the compiler uses."""
+        manifest = (self.manifest.name, self.manifest.version) if self.manifest else None
+        return PinnedSelection(
+            self.tree_digest, {skill.name: skill.digest for skill in self.skills}, manifest
+        )
 
 
 @value_class

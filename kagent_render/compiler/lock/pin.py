@@ -34,6 +34,7 @@ from kagent_render.compiler.lock.model import (
 )
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.resolve import ResolvedTemplate, UsedInput
+from kagent_render.compiler.skills import Delivery
 from kagent_render.compiler.targets.base import Manifest, TargetSetting
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.compiler.tree.tree import AgentNode
@@ -41,7 +42,7 @@ from kagent_render.manifests.config import SNAPSHOT_LOCATION_GATE
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import Agent, OciSource, S3Source, SecretKeyRef
 from kagent_render.manifests.packages.oci_reference import registry_host
-from kagent_render.manifests.paths import manifest_path
+from kagent_render.manifests.paths import manifest_path, skill_path
 from kagent_render.manifests.toolpins import ToolPin, digest_definitions
 
 _MAX_NAMED_TOOLS = 50
@@ -212,7 +213,10 @@ def _pin_artifacts(compiled: CompiledPair) -> tuple[LockedArtifact, ...]:
     for node in compiled.nodes:
         for identity, pin in compiled.resolved[node.template.key].artifacts:
             key = json_digest(identity), pin.tree_digest
-            skills = tuple(LockedSkill(name, node.path, digest) for name, digest in pin.skills.items())
+            skills = []
+            for name, digest in pin.skills.items():
+                file = skill_path(node.path, name) if compiled.delivery is Delivery.COPY else ""
+                skills.append(LockedSkill(name, node.path, digest, file))
             existing = artifacts.get(key)
             manifest = LockedPluginManifest(*pin.manifest) if pin.manifest else None
             before = existing.skills if existing else ()

@@ -19,6 +19,7 @@ from kagent_render.manifests.paths import (
     LOCK,
     NAME_PATTERN,
     NAMESPACE_PATTERN,
+    SKILLS,
     has_valid_path,
 )
 
@@ -28,10 +29,10 @@ COMPONENT_FILES: Final = ("configmap.yaml", "gateway.yaml", "status.yaml")
 """The names of a PlatformAgent's output files, apart from its lock and kustomization."""
 
 MAX_OUTPUT_DEPTH: Final = 5
-"""The number of segments in the deepest output path, which is an ActorTemplate manifest."""
+"""The number of segments in the deepest output path, which is an ActorTemplate or a skill."""
 _HASH: Final = re.compile(r"-[0-9a-f]{12}")
 _TEMPORARY: Final = re.compile(r"((?:.*/)?)\.([^/]+)\.kagent-render~")
-_OBJECT_FILE: Final = re.compile(rf"{ACTOR_TEMPLATES}/[a-z0-9_+][a-z0-9_+.-]*\.yaml")
+_OBJECT_FILE: Final = re.compile(rf"({ACTOR_TEMPLATES}|{SKILLS})/[a-z0-9_+][a-z0-9_+.-]*\.yaml")
 _OBJECT_NAME: Final = re.compile(r"^  name: (\S+)$", re.MULTILINE)
 _MAX_PREFIX_LENGTH: Final = 50
 
@@ -154,9 +155,11 @@ def _role_in_pair(path: str) -> FileRole | None:
 def is_rendered_object(pair: PairRef, path: str, start: bytes) -> bool:
     """Return whether kagent-render wrote a manifest in an agent's directory, given the start of the file.
 
-    A user's own file can have the same kind of name, and must never be deleted. The object's name tells them
-    apart. Locks of version 2 also used that name for the file.
+    A user's own file can have the same kind of name, and must never be deleted. The object's kind or name
+    tells them apart. Locks of version 2 also used an ActorTemplate's name for its file.
     """
+    if b"\nkind: PreparedSkill\n" in start:
+        return True
     file_name = path.rpartition("/")[2].removesuffix(".yaml")
     names = [file_name, *_OBJECT_NAME.findall(start.decode(errors="replace"))]
     return any(is_named_for(pair, name) for name in names)

@@ -23,7 +23,7 @@ HEADER: Final = "# Written by kagent-render: edits are replaced.\n"
 The line marks a file as generated, so that a user's own file of the same name is never deleted.
 """
 
-# Reviewers read the locks, so only manifests are marked as generated. Union merges keep the namespaces and
+# Reviewers read locks and skills, so only manifests count as generated. Union merges keep the namespaces and
 # agents that both branches added.
 ATTRIBUTES_TEXT: Final = f"""{HEADER}.gitattributes text eol=lf
 *.yaml text eol=lf
@@ -52,15 +52,16 @@ class OutputPlan:
     kept: frozenset[Owner] = frozenset()
 
 
-def pair_files(lock: bytes, manifests: Files) -> dict[str, bytes]:
-    """Return the files in an agent's output directory: only the lock, if `manifests` is empty.
+def pair_files(lock: bytes, manifests: Files, skills: Iterable[str] = ()) -> dict[str, bytes]:
+    """Return an agent's files, except for its skills: only the lock, if `manifests` is empty.
 
-    `manifests` is keyed by path in that directory. A generated kustomization lists them and the lock.
+    `manifests` is keyed by path in the agent's directory, and `skills` are the paths of the copies. A
+    generated kustomization lists all of them and the lock.
     """
     files = {LOCK: lock, **manifests}
     if not manifests:
         return files
-    return {**files, KUSTOMIZATION: kustomization_text(files).encode()}
+    return {**files, KUSTOMIZATION: kustomization_text([*files, *skills]).encode()}
 
 
 def plan_output(

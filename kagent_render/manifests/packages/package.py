@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import field
 from types import MappingProxyType
 
+from kagent_render.common.fs import MemoryFiles
 from kagent_render.common.values import value_class
 from kagent_render.manifests.packages.errors import ArtifactError
 
@@ -19,6 +20,14 @@ class PackageFile:
 
     data: bytes
     executable: bool = False
+    _sha256: str = field(default="", init=False, repr=False, compare=False)
+
+    @property
+    def sha256(self) -> str:
+        """The hex digest of the content. It is computed once, because many agents may share the file."""
+        if not self._sha256:
+            object.__setattr__(self, "_sha256", hashlib.sha256(self.data).hexdigest())
+        return self._sha256
 
     @property
     def mode(self) -> int:
@@ -100,6 +109,13 @@ class Package:
         below = [name[len(path) + 1 :] for name in self._paths_under(path)] if path else self._paths
         return tuple(sorted({name.partition("/")[0] for name in below if "/" in name}))
 
+    def to_memory(self) -> MemoryFiles:
+        """Return the files in the form that the public API uses."""
+        return MemoryFiles(
+            {path: file.data for path, file in self.files.items()},
+            frozenset(path for path, file in self.files.items() if file.executable),
+        )
+
     def _paths_under(self, path: str) -> tuple[str, ...]:
         # The paths are sorted, and "0" is the character after "/".
         start = bisect_left(self._paths, f"{path}/")
@@ -115,6 +131,19 @@ class Package:
         return path
 
 
+def skill_directory(name: str) -> str:
+    """Return a skill's directory in a plugin."""
+    return f"skills/{unicodedata.normalize('NFC', name)}"
+
+
+@value_class
+class SkillFiles:
+    """The files of one skill. `plugin` has the `plugin.json` of its plugin, or nothing if it has none."""
+
+    skill: Package
+    plugin: Package
+
+
 def tree_digest(package: Package) -> str:
     """Return the `sha256:<hex>` digest of the files' paths, modes and contents.
 
@@ -122,8 +151,7 @@ def tree_digest(package: Package) -> str:
     """
     digest = hashlib.sha256()
     for path, file in package.files.items():
-        content = hashlib.sha256(file.data).hexdigest()
-        digest.update(f"{file.mode:o} {path}\0{len(file.data)}\0{content}\n".encode())
+        digest.update(f"{file.mode:o} {path}\0{len(file.data)}\0{file.sha256}\n".encode())
     return f"sha256:{digest.hexdigest()}"
 
 
@@ -146,10 +174,18 @@ class PinnedSelection:
 
 @value_class
 class LockedContent:
-    """An artifact's digests from the committed locks, used in place of its files when offline."""
+    """What the repository claims about an artifact that was not read from its source.
+
+    Attributes:
+        error: Why the source was not read.
+        selections: The digests in the locks.
+        copy: Committed files that match those digests. They prove nothing about the source, so they count
+            only for a runtime that is given the copy.
+    """
 
     error: ArtifactError
     selections: tuple[PinnedSelection, ...]
+    copy: Package = field(default_factory=lambda: Package({}))
 
     def find_selection(self, names: Iterable[str], *, plugin: bool) -> PinnedSelection | None:
         """Return the digests that locks record for exactly the skills in `names`.

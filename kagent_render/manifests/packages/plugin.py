@@ -18,7 +18,7 @@ from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.json import InvalidJsonError, read_json
-from kagent_render.manifests.packages.package import Package, PinnedSelection, tree_digest
+from kagent_render.manifests.packages.package import Package, PinnedSelection, skill_directory, tree_digest
 from kagent_render.manifests.packages.skill import (
     LFS_POINTER_HINT,
     SKILL_FILE,
@@ -103,11 +103,6 @@ def _load_manifest(package: Package) -> tuple[PluginManifest | None, tuple[Conte
     return None, (
         _invalid_problem(problem, "set `source.path` to the directory that contains `plugin.json`"),
     )
-
-
-def skill_directory(name: str) -> str:
-    """Return a skill's directory, relative to the plugin root."""
-    return f"{_SKILLS}/{unicodedata.normalize('NFC', name)}"
 
 
 def _report_ignored_components(package: Package) -> Iterator[ContentProblem]:

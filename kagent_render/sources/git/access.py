@@ -57,20 +57,24 @@ class GitConnection:
     """The address, settings and credentials with which Git contacts one repository.
 
     Set `chosen_by_user` if `url` comes from the user and not from a manifest. Such a URL may use SSH, and its
-    server may receive credentials. So may a server that the user's `insteadOf` rules redirect to.
+    server may receive credentials. So may a server that the user's `insteadOf` rules redirect to. With
+    `anonymous`, no server receives any.
 
     Raises:
         GitFetchError: A repository may not use this URL.
     """
 
-    def __init__(self, url: str, settings: Settings, *, chosen_by_user: bool = False) -> None:
+    def __init__(
+        self, url: str, settings: Settings, *, chosen_by_user: bool = False, anonymous: bool = False
+    ) -> None:
         if not chosen_by_user and not is_http_url(url):
             raise GitFetchError("the URL is invalid", "use `https://HOST/PATH`, without credentials")
-        self._settings = settings
+        self._anonymous = anonymous
+        self._settings = settings = [entry for entry in settings if not (anonymous and _is_login(entry[0]))]
         self._url, mirror, self._mirror_login = _rewrite(url, settings)
         self._login: tuple[str, str] | None = None
         self._origin = parse_origin(self._url)
-        self._trusted = is_trusted(self._url, mirror, url if chosen_by_user else "")
+        self._trusted = not anonymous and is_trusted(self._url, mirror, url if chosen_by_user else "")
 
     def environment(self, extra: Settings) -> dict[str, str]:
         """Return an environment in which the remote `origin` is the repository, with `extra` settings."""
@@ -99,6 +103,8 @@ class GitConnection:
         """
         if self._login is not None or self._origin is None:
             return False
+        if self._anonymous:
+            raise GitFetchError("the server requires credentials", "download it with your own credentials")
         parts = urlsplit(self._url)
         login = self._mirror_login
         if login is None or not login[1]:
@@ -143,6 +149,13 @@ class GitConnection:
         configured = any(key.endswith(".proxy") and value for key, value in self._settings)
         proxied = configured or not getproxies_environment().keys().isdisjoint(("http", "all"))
         return proxied and not proxy_bypass(urlsplit(self._url).hostname or "")
+
+
+def _is_login(key: str) -> bool:
+    """Return whether a setting can authenticate the user: a header, a certificate, or a rewrite to SSH."""
+    if key.endswith(".insteadof"):
+        return not key.startswith(("url.http://", "url.https://", "url.file://", "url./"))
+    return key.startswith("http.") and key.rpartition(".")[2] in _CREDENTIAL_NAMES
 
 
 def _rewrite(url: str, settings: Settings) -> tuple[str, str, tuple[str, str] | None]:

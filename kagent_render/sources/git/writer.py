@@ -8,10 +8,6 @@ from collections.abc import Mapping
 from kagent_render.sources.git.command import GitRunner
 
 
-class ExecutableContent(bytes):
-    """File content that `write_tree` stores with the executable bit."""
-
-
 def write_tree(git: GitRunner, base: str | None, changes: Mapping[str, bytes | None]) -> str:
     """Apply `changes` to the files of the commit `base`, and return the new tree's ID.
 
@@ -29,8 +25,7 @@ def write_tree(git: GitRunner, base: str | None, changes: Mapping[str, bytes | N
         if content is None:
             stream.append(b'D "%s"\n' % quoted)
         else:
-            mode = 755 if isinstance(content, ExecutableContent) else 644
-            stream.append(b'M %d inline "%s"\ndata %d\n%s\n' % (mode, quoted, len(content), content))
+            stream.append(b'M 644 inline "%s"\ndata %d\n%s\n' % (quoted, len(content), content))
     # Git does not create a ref that was reset to nothing.
     stream.append(b"\nget-mark :1\nreset refs/kagent-render/scratch\n")
     commit = git.run("fast-import", "--quiet", stdin=b"".join(stream)).text

@@ -4,7 +4,7 @@ metadata:
   name: kagent-apply
 rules:
 - apiGroups: [render.kagent.dev]
-  resources: [preparedrevisions, preparedactortemplates]
+  resources: [preparedrevisions, preparedactortemplates, preparedskills]
   verbs: [list]
 - apiGroups: [render.kagent.dev]
   resources: [preparedrevisions/status]

@@ -16,6 +16,7 @@ from a2a.types import a2a_pb2, a2a_pb2_grpc
 from kagent_apply import Client
 from kagent_runtime.protocol import Failure, read_failure, reply_text
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
+from tests.cached import cache_example_plugin
 from tests.running import run, tree
 from tests.support import REPOSITORY
 from tests.tokens import fake_token
@@ -101,10 +102,8 @@ def commit_agents(
         )
     elif variant == "codex" or responses_api:
         model["spec"]["openAI"]["apiFormat"] = "responses"
-    files = {path: data for path, data in tree(_EXAMPLE).items() if path.startswith(".kagent/")}
-    index = yaml.safe_load(files[".kagent/artifacts/index.yaml"])
-    index["artifacts"][0]["source"]["s3"]["endpoint"] = _S3_ENDPOINT
-    files[".kagent/artifacts/index.yaml"] = yaml.safe_dump(index).encode()
+    cache_example_plugin()
+    files = {}
     files["kagent-render.yaml"] = (_EXAMPLE / "kagent-render.yaml").read_bytes()
     files["agents/agents.yaml"] = yaml.safe_dump_all([harness, model, *objects]).encode()
     root = place / "source"

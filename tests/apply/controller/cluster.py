@@ -15,7 +15,6 @@ from kagent_apply.backends.registry import select_backend
 from kagent_apply.controller.events import ControllerEvent
 from kagent_apply.controller.run import Controller
 from kagent_apply.model.errors import DriverUnavailableError
-from kagent_apply.revisions.skills import RepositorySkills
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
 from tests.api_server import ApiServer
@@ -27,6 +26,7 @@ V1, V1ALPHA1 = "substrate-v1", "incident"
 Object = dict[str, Any]
 _RESOURCES = {
     "PreparedRevision": "render.kagent.dev/v1alpha1/preparedrevisions",
+    "PreparedSkill": "render.kagent.dev/v1alpha1/preparedskills",
     "PreparedActorTemplate": "render.kagent.dev/v1alpha1/preparedactortemplates",
     "ActorTemplate": "ate.dev/v1alpha1/actortemplates",
     "Harness": "kagent.dev/v1alpha2/harnesses",
@@ -40,7 +40,7 @@ def objects(files: Mapping[str, Any], name: str = "") -> list[Object]:
 
 
 def template_names(values: Iterable[Object]) -> set[str]:
-    return {value["metadata"]["name"] for value in values if value["kind"] != "PreparedRevision"}
+    return {value["metadata"]["name"] for value in values if not value["kind"].startswith("Prepared")}
 
 
 def _path(kind: str, namespace: str = NAMESPACE, name: str = "") -> str:
@@ -126,9 +126,7 @@ class MemoryTemplates:
 class Replica:
     """A controller for an external Substrate. `in_use` stands for the store."""
 
-    def __init__(
-        self, cluster: Cluster, state: Path, skills: RepositorySkills | None = None, **settings: Any
-    ) -> None:
+    def __init__(self, cluster: Cluster, state: Path, **settings: Any) -> None:
         self.substrate, self.templates = Substrate(), MemoryTemplates()
         self.in_use: Any = dict
         self.events: list[ControllerEvent] = []
@@ -138,7 +136,6 @@ class Replica:
             merged,
             select_backend(merged),
             RevisionCache(state),
-            skills,
             cast(
                 "Any", SimpleNamespace(actor_templates=lambda: self.in_use(), revision=lambda *_, **__: None)
             ),

@@ -69,7 +69,7 @@ def test_whole_life_of_a_tree_with_a_skill(
         applied = cluster.server.kubectl("apply", "--server-side", "-k", str(tmp_path / "source/rendered"))
         assert applied.status == 0, applied.err
         flags = [
-            *("--cluster", f"--kubeconfig={cluster.kubeconfig}", "--poll=1", f"--repo={tmp_path}/repo"),
+            *("--cluster", f"--kubeconfig={cluster.kubeconfig}", "--poll=1"),
             f"--store={postgresql_server.fresh_database()}",
             f"--substrate={stack.enter_context(substrate(control))}",
             f"--substrate-router={stack.enter_context(serve_router(control, tmp_path / 'actors'))}",

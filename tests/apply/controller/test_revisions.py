@@ -15,13 +15,11 @@ import yaml
 
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import PreparedRevision
-from kagent_apply.revisions.skills import RepositorySkills, SkillOptions
 from kagent_render.compiler.lock.io import document_revision
 from kagent_render.compiler.lock.model import Lock
-from kagent_render.sources.git.local import LocalRepository
 from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replica, objects
 from tests.apply.revisions.forging import sealed
-from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream, agent, edited, edition, revision
+from tests.apply.revisions.harness import HARNESS, NAMESPACE, agent, edited, edition, revision
 from tests.render.compiler.lock.locks import to_version_1
 from tests.running import run, tree
 from tests.support import REPOSITORY
@@ -211,17 +209,6 @@ def test_restart_without_access_to_the_cluster_keeps_serving(cluster: Cluster, t
     assert restarted.serving("reviewer") == served != ""
     assert "HTTP 401" in restarted.controller.index.problem()
     assert "s3cret" not in restarted.controller.index.problem()
-
-
-def test_skills_come_from_the_repository(cluster: Cluster, tmp_path: Path) -> None:
-    upstream = Upstream.make(tmp_path / "repository")
-    cluster.apply(objects(edition(1)))
-    skills = RepositorySkills(LocalRepository(upstream.directory, "main"), None, SkillOptions())
-    upstream.commit(edition(2))
-    found = Replica(cluster, tmp_path / "state", skills).run().controller.index.serving(agent("coordinator"))
-    assert isinstance(found, PreparedRevision)
-    assert found.revision == revision("coordinator", edition(1))
-    assert found.skills.keys() == found.members[0].skills.keys() != set()
 
 
 @pytest.mark.parametrize("example", [V1, V1ALPHA1])

@@ -16,7 +16,7 @@ from kagent_apply.revisions.status import (
     NotServed,
 )
 from kagent_apply.revisions.verified import VerifiedRevision
-from kagent_render.compiler.revision import InvalidRevisionError
+from kagent_render.common.errors import InvalidRevisionError
 from kagent_render.sources.git.objects import MAX_HISTORY_DEPTH
 from tests.apply.revisions.harness import OUTPUT, PAIRS, IndexHarness, agent, edition, lock_of, revision
 from tests.apply.revisions.memory import MemoryRepository
@@ -267,10 +267,10 @@ def test_identical_files_are_not_verified_again(tmp_path: Path, monkeypatch: pyt
         parsed.append(agent.agent_template)
         raise InvalidRevisionError("noted")
 
-    monkeypatch.setattr(reader, "verify_pair", note)
+    monkeypatch.setattr(reader, "load_pair", note)
     assert restarted.refresh().serving(edition(1)) == EVERY
-    assert parsed[:1] == ["incident-reviewer"]
-    assert set(parsed) == {"incident-reviewer"}
+    # The coordinator has skills, which are read again because the lock alone does not show a damaged copy.
+    assert set(parsed) == {"incident-coordinator", "incident-reviewer"}
 
 
 def test_initial_sync_summarizes_failing_pairs(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:

@@ -91,5 +91,6 @@ def test_cache_is_used_only_if_it_is_private(
     root = write_root(tmp_path, helper=["triage"])
     assert run("render", cwd=root).status == 0
     (fresh_cache / "kagent-render").chmod(mode)
+    shutil.rmtree(root / "rendered")
     assert run("render", cwd=root).status == 0
     assert len(downloads) == expected

@@ -1,4 +1,4 @@
-"""Render and vendor the example project with its plugin served from SeaweedFS."""
+"""Render the example project with its plugin served from SeaweedFS."""
 
 from __future__ import annotations
 
@@ -10,11 +10,10 @@ from kagent_render.common.formats.yaml_reader import read_yaml
 from tests.render.artifacts.conftest import S3Server
 from tests.render.artifacts.s3_example import KEY, fetched_example, plugin
 from tests.render.sources.git_repositories import git
-from tests.running import EXAMPLE, run, tree
+from tests.running import EXAMPLE, run
 
 pytestmark = [pytest.mark.server, pytest.mark.usefixtures("credentials", "fresh_cache")]
 
-STORE = ".kagent/artifacts"
 LOCK = "rendered/agent-team/python-runtime/incident-coordinator/revision.lock.yaml"
 
 
@@ -24,7 +23,7 @@ def artifact(root: Path) -> dict[str, object]:
     return {name: value for name, value in found.items() if name != "source"}
 
 
-def test_fetched_plugin_matches_vendored_plugin(s3_server: S3Server, tmp_path: Path) -> None:
+def test_fetched_plugin_matches_the_example(s3_server: S3Server, tmp_path: Path) -> None:
     version = s3_server.put(KEY, plugin())
     root = fetched_example(tmp_path / "incident", s3_server, version)
     s3_server.put(KEY, plugin(b"\nand something else\n"))
@@ -50,35 +49,15 @@ def test_new_object_version_makes_lock_stale(s3_server: S3Server, tmp_path: Path
     assert artifact(root) != artifact(EXAMPLE)
 
 
-def test_vendored_plugin_works_offline_in_clone(
-    s3_server: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    root = fetched_example(tmp_path / "incident", s3_server, s3_server.put(KEY, plugin()))
-    done = run("vendor", "-o", "json", cwd=root)
-    assert done.status == 0, done.err
-    (vendored,) = done.json["artifacts"]
-    (content,) = (EXAMPLE / STORE).glob("sha256-*")
-    assert (vendored["state"], vendored["treeDigest"]) == ("added", content.name.replace("-", ":"))
-    assert tree(root / STORE / content.name) == tree(content)
-    assert run("render", "--offline", "--no-cache", cwd=root).status == 0
-    git(root, "init", "--quiet", ".")
-    git(root, "add", "--force", "--all")
-    git(root, "commit", "--quiet", "--message", "vendored")
-    git(tmp_path, "-c", "core.autocrlf=true", "clone", "--quiet", str(root), "clone")
-    for command in ("vendor --check", "render --offline", "check --frozen", "check --frozen --staged"):
-        assert run(*command.split(), cwd=tmp_path / "clone").status == 0, command
-    assert tree(tmp_path / "clone" / STORE) == tree(root / STORE)
-
-
-def test_failed_vendor_changes_nothing(
-    s3_server: S3Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+def test_clone_needs_neither_the_source_nor_a_cache(s3_server: S3Server, tmp_path: Path) -> None:
     version = s3_server.put(KEY, plugin())
     root = fetched_example(tmp_path / "incident", s3_server, version)
+    assert run("render", cwd=root).status == 0
     s3_server.client.delete_object(Bucket=s3_server.bucket, Key=KEY, VersionId=version)
-    before = tree(root)
-    (error,) = run("vendor", "-o", "json", cwd=root).errors
-    assert (error["reason"], error["field"]) == ("ArtifactNotFound", "spec.plugins[0].source")
-    assert tree(root) == before
+    git(root, "init", "--quiet", ".")
+    git(root, "add", "--all")
+    git(root, "commit", "--quiet", "--message", "rendered")
+    git(tmp_path, "-c", "core.autocrlf=true", "clone", "--quiet", str(root), "clone")
+    for command in ("render --exit-code", "check", "check --frozen --staged"):
+        assert run(*command.split(), "--no-cache", cwd=tmp_path / "clone").status == 0, command
+    assert [error["reason"] for error in run("verify", "-o", "json", cwd=root).errors] == ["ArtifactNotFound"]

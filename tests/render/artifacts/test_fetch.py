@@ -7,7 +7,6 @@ import sys
 import threading
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
 from functools import partial
 
 import pytest
@@ -50,17 +49,6 @@ def package(text: str) -> Package:
     return Package({"a/x": PackageFile(text.encode()), "b/x": PackageFile(b"b")})
 
 
-@dataclass
-class MemoryStore:
-    held: dict[ArtifactSource, Package | ArtifactError] = field(default_factory=dict)
-
-    def get(self, source: ArtifactSource) -> Package | None:
-        found = self.held.get(source)
-        if isinstance(found, ArtifactError):
-            raise found
-        return found
-
-
 class BaseFetcher:
     """Base class for fake fetchers without settings."""
 
@@ -93,7 +81,7 @@ def reasons(outcomes: dict[ArtifactSource, Package | ArtifactError]) -> list[Rea
 @pytest.mark.parametrize("jobs", [1, 2, 16])
 def test_returns_every_outcome_in_input_order(jobs: int) -> None:
     sources = [ArtifactSource(s3(key)) for key in ("missing1", "z", "missing2", "a", "missing3", "m")]
-    outcomes = resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: MemoryFetcher()}, jobs=jobs))
+    outcomes = resolve_sources(sources, FetchOptions({S3Source: MemoryFetcher()}, jobs=jobs))
     missing = Reason.ARTIFACT_NOT_FOUND
     assert list(outcomes) == sources
     assert reasons(outcomes) == [missing, None, missing, None, missing, None]
@@ -102,29 +90,20 @@ def test_returns_every_outcome_in_input_order(jobs: int) -> None:
 def test_fetches_origin_once_for_all_paths() -> None:
     fetcher = MemoryFetcher()
     sources = [ArtifactSource(s3("k"), path) for path in ("a", "b", "", "a")]
-    outcomes = resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: fetcher}))
+    outcomes = resolve_sources(sources, FetchOptions({S3Source: fetcher}))
     assert fetcher.fetched == {s3("k"): 1}
     assert list(outcomes[sources[0]].files) == ["x"]  # type: ignore[union-attr]
     assert len(outcomes) == 3
 
 
-def test_does_not_fetch_vendored_source() -> None:
+def test_does_not_fetch_a_local_source() -> None:
     fetcher = MemoryFetcher()
     held, other = ArtifactSource(s3("held"), "a"), ArtifactSource(s3("other"), "a")
     outcomes = resolve_sources(
-        [held, other], FetchOptions(MemoryStore({held: package("store")}), {S3Source: fetcher})
+        [held, other], FetchOptions({S3Source: fetcher}, read_local={held: package("local")}.get)
     )
-    assert outcomes[held] == package("store")
+    assert outcomes[held] == package("local")
     assert fetcher.fetched == {s3("other"): 1}
-
-
-def test_does_not_fetch_if_store_is_tampered() -> None:
-    fetcher = MemoryFetcher()
-    source = ArtifactSource(s3("held"))
-    failure = ArtifactError(Reason.ARTIFACT_DIGEST_MISMATCH, "changed")
-    outcomes = resolve_sources([source], FetchOptions(MemoryStore({source: failure}), {S3Source: fetcher}))
-    assert reasons(outcomes) == [Reason.ARTIFACT_DIGEST_MISMATCH]
-    assert fetcher.fetched == {}
 
 
 def test_does_not_fetch_offline() -> None:
@@ -132,7 +111,7 @@ def test_does_not_fetch_offline() -> None:
     held = ArtifactSource(s3("held"))
     sources = [ArtifactSource(s3("k"), "a"), held, ArtifactSource(s3("k"), "b")]
     outcomes = resolve_sources(
-        sources, FetchOptions(MemoryStore({held: package("store")}), {S3Source: fetcher}, online=False)
+        sources, FetchOptions({S3Source: fetcher}, read_local={held: package("local")}.get, online=False)
     )
     offline = Reason.ARTIFACT_UNAVAILABLE_OFFLINE
     assert reasons(outcomes) == [offline, None, offline]
@@ -142,7 +121,7 @@ def test_does_not_fetch_offline() -> None:
 
 def test_reports_missing_path() -> None:
     source = ArtifactSource(s3("k"), "c")
-    outcomes = resolve_sources([source], FetchOptions(MemoryStore(), {S3Source: MemoryFetcher()}))
+    outcomes = resolve_sources([source], FetchOptions({S3Source: MemoryFetcher()}))
     assert reasons(outcomes) == [Reason.ARTIFACT_NOT_FOUND]
     assert str(outcomes[source]) == "`s3://bucket/k` version `v1` has no directory `c`"
 
@@ -156,10 +135,7 @@ def test_fetches_in_parallel() -> None:
             return package("x")
 
     sources = [ArtifactSource(s3(key)) for key in "abc"]
-    assert (
-        reasons(resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: BarrierFetcher()}, jobs=3)))
-        == [None] * 3
-    )
+    assert reasons(resolve_sources(sources, FetchOptions({S3Source: BarrierFetcher()}, jobs=3))) == [None] * 3
 
 
 def test_unexpected_exception_propagates() -> None:
@@ -168,11 +144,11 @@ def test_unexpected_exception_propagates() -> None:
             raise ZeroDivisionError
 
     with pytest.raises(ZeroDivisionError):
-        resolve_sources([ArtifactSource(s3("k"))], FetchOptions(MemoryStore(), {S3Source: Broken()}))
+        resolve_sources([ArtifactSource(s3("k"))], FetchOptions({S3Source: Broken()}))
 
 
 def test_no_sources() -> None:
-    assert resolve_sources([], FetchOptions(MemoryStore(), {})) == {}
+    assert resolve_sources([], FetchOptions({})) == {}
 
 
 class MemoryCache:
@@ -203,8 +179,8 @@ class EndpointFetcher(MemoryFetcher):
 def test_does_not_fetch_cached_source() -> None:
     cache, fetcher = MemoryCache(), MemoryFetcher()
     sources = [ArtifactSource(s3("k"), path) for path in ("a", "b")]
-    first = resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: fetcher}, cache))
-    again = resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: fetcher}, cache, online=False))
+    first = resolve_sources(sources, FetchOptions({S3Source: fetcher}, cache))
+    again = resolve_sources(sources, FetchOptions({S3Source: fetcher}, cache, online=False))
     assert first == again
     assert fetcher.fetched == {s3("k"): 1}
 
@@ -212,7 +188,7 @@ def test_does_not_fetch_cached_source() -> None:
 def test_does_not_cache_failures() -> None:
     cache = MemoryCache()
     sources = [ArtifactSource(s3("k"), "nowhere"), ArtifactSource(s3("missing"))]
-    resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: MemoryFetcher()}, cache))
+    resolve_sources(sources, FetchOptions({S3Source: MemoryFetcher()}, cache))
     assert cache.entries == {}
 
 
@@ -220,7 +196,7 @@ def test_settings_are_part_of_cache_key() -> None:
     cache = MemoryCache()
     one, other = EndpointFetcher("https://one"), EndpointFetcher("https://other")
     for fetcher in (one, other, one, other):
-        resolve_sources([ArtifactSource(s3("k"))], FetchOptions(MemoryStore(), {S3Source: fetcher}, cache))
+        resolve_sources([ArtifactSource(s3("k"))], FetchOptions({S3Source: fetcher}, cache))
     assert (one.fetched[s3("k")], other.fetched[s3("k")]) == (1, 1)
 
 
@@ -229,22 +205,14 @@ def test_does_not_replace_corrupt_cache() -> None:
     source = ArtifactSource(s3("k"))
     failure = ArtifactError(Reason.ARTIFACT_DIGEST_MISMATCH, "damaged")
     cache.entries[source, "{}"] = failure
-    outcomes = resolve_sources([source], FetchOptions(MemoryStore(), {S3Source: fetcher}, cache))
+    outcomes = resolve_sources([source], FetchOptions({S3Source: fetcher}, cache))
     assert outcomes == {source: failure}
     assert (fetcher.fetched, cache.entries) == ({}, {(source, "{}"): failure})
-
-
-def test_store_takes_precedence_over_cache() -> None:
-    cache, source = MemoryCache(), ArtifactSource(s3("k"))
-    cache.entries[source, "{}"] = package("cache")
-    options = FetchOptions(MemoryStore({source: package("store")}), {S3Source: MemoryFetcher()}, cache)
-    assert resolve_sources([source], options) == {source: package("store")}
 
 
 def test_reports_progress() -> None:
     updates: list[tuple[str, float]] = []
     options = FetchOptions(
-        MemoryStore(),
         {S3Source: MemoryFetcher()},
         jobs=1,
         on_progress=lambda text, share: updates.append((text, share)),
@@ -271,7 +239,7 @@ class PathFetcher(BaseFetcher):
 def test_unsafe_path_does_not_fail_other_paths() -> None:
     fetcher = PathFetcher()
     sources = [ArtifactSource(s3("k"), path) for path in ("a", "bad", "b")]
-    outcomes = resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: fetcher}))
+    outcomes = resolve_sources(sources, FetchOptions({S3Source: fetcher}))
     assert reasons(outcomes) == [None, Reason.ARTIFACT_UNSAFE, None]
     assert fetcher.requests == [["a", "bad", "b"], ["a"], ["bad"], ["b"]]
 
@@ -283,8 +251,7 @@ def test_whole_artifact_fetcher_is_not_retried_per_path() -> None:
     fetcher = Whole()
     sources = [ArtifactSource(s3("k"), path) for path in ("a", "bad")]
     assert (
-        reasons(resolve_sources(sources, FetchOptions(MemoryStore(), {S3Source: fetcher})))
-        == [Reason.ARTIFACT_UNSAFE] * 2
+        reasons(resolve_sources(sources, FetchOptions({S3Source: fetcher}))) == [Reason.ARTIFACT_UNSAFE] * 2
     )
     assert len(fetcher.requests) == 1
 

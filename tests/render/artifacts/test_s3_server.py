@@ -9,9 +9,7 @@ import pytest
 
 from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
 from kagent_render.artifacts.s3 import S3Fetcher
-from kagent_render.artifacts.store import VendoredStore
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.fs import MemoryFiles
 from kagent_render.common.net import FetchContext
 from kagent_render.manifests.config import S3Config
 from kagent_render.manifests.hub import ArtifactSource, S3Source
@@ -145,9 +143,7 @@ def test_parallel_fetch_reports_every_failure(s3_server: S3Server) -> None:
         sources.append(
             ArtifactSource(S3Source(s3_server.bucket, f"many/{number}.zip", pinned, s3_server.endpoint))
         )
-    outcomes = resolve_sources(
-        sources, FetchOptions(VendoredStore(MemoryFiles({}), {}), {S3Source: S3Fetcher()}, jobs=6)
-    )
+    outcomes = resolve_sources(sources, FetchOptions({S3Source: S3Fetcher()}, jobs=6))
     assert list(outcomes) == sources
     for number, outcome in enumerate(outcomes.values()):
         if number % 3:

@@ -45,7 +45,6 @@ CALLS: dict[str, tuple[tuple[str, ...], str]] = {
     "a drawing": (("graph", "-o", "dot"), "assistant"),
     "impact": (("graph", "--impact", "Secret/model-credentials"), "agent-team/assistant"),
     "verify": (("verify", "--offline"), "1 agent verified"),
-    "vendor": (("vendor",), "no artifacts"),
     "commit": (("commit", "--branch", "output"), "`output` is at"),
     "generate": (("generate",), "kagent-credential-injected"),
     "schema": (("schema",), "AgentTemplate"),

@@ -215,13 +215,9 @@ def test_invalid_manifest_reports_one_error(hooks: Hooks, render_repo: Path) -> 
     assert tree(render_repo / "rendered") == before
 
 
-def test_commit_all_needs_new_files_to_be_added(hooks: Hooks, render_repo: Path) -> None:
+def test_commit_all_includes_the_rendered_files(hooks: Hooks, render_repo: Path) -> None:
     edit(render_repo / "lead.yaml", "You lead.", "You decide.")
     assert not hooks.commit(render_repo, "--all")[0]
-    passed, output = hooks.commit(render_repo, "--all")
-    assert not passed
-    assert "1 file not staged" in output
-    git(render_repo, "add", "rendered")
     assert hooks.commit(render_repo, "--all")[0]
     assert is_current(hooks, render_repo)
 

@@ -209,11 +209,18 @@ def test_reset_file_modes_are_tolerated(incident: Path) -> None:
         assert (result.status, result.out) == (0, expected), result.err
 
 
-def test_edited_vendored_content_is_rejected(incident: Path) -> None:
-    edit(next(incident.glob(".kagent/artifacts/*/skills/code-review/SKILL.md")), "# ", "## ")
+@pytest.mark.usefixtures("fresh_cache")
+def test_skills_are_generated_unless_edited(incident: Path) -> None:
+    items = json.loads(run("generate", "-o", "json", cwd=incident).out)["items"]
+    assert [item["spec"]["name"] for item in items if item["kind"] == "PreparedSkill"] == ["code-review"]
+    edit(
+        next(incident.glob("rendered/*/*/*/skills/code-review.yaml")),
+        "name: code-review\n      desc",
+        "name: x\n      desc",
+    )
     result = generate(incident)
     assert (result.status, result.out) == (1, "")
-    assert "ArtifactDigestMismatch" in result.err
+    assert "OutputDrift" in result.err
 
 
 HOSTILE = {

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.sources.git.command import GitRunner
-from kagent_render.sources.git.writer import ExecutableContent, write_tree
+from kagent_render.sources.git.writer import write_tree
 from tests.render.sources.git_repositories import commit_files, git, stage_files
 
 _FILES = {"a/b/one": b"1", "a/b/two": b"2", "a/b.txt": b"3", "z": b"4"}
@@ -67,7 +67,7 @@ def test_tree_without_base(repository: Path) -> None:
 def test_any_name_is_written_and_no_ref_changes(repository: Path) -> None:
     names = ['a "quoted"\\name', "line\nbreak", "ü"]
     refs = git(repository, "for-each-ref")
-    tree = write_tree(GitRunner(repository), None, dict.fromkeys(names, ExecutableContent(b"x")))
+    tree = write_tree(GitRunner(repository), None, dict.fromkeys(names, b"x"))
     assert git(repository, "ls-tree", "-z", "--name-only", tree).split("\0")[:-1] == names
-    assert set(_ls_tree(repository, tree).values()) == {"100755 blob"}
+    assert set(_ls_tree(repository, tree).values()) == {"100644 blob"}
     assert git(repository, "for-each-ref") == refs

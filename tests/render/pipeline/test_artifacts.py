@@ -1,4 +1,4 @@
-"""Test that artifacts are verified against the lock, and that the lock replaces them offline."""
+"""Test that artifacts are verified against the lock, and that their copies replace them."""
 
 from __future__ import annotations
 
@@ -11,21 +11,18 @@ import pytest
 from kagent_render.artifacts.s3 import S3Fetcher
 from kagent_render.common.net import FetchContext
 from kagent_render.manifests.packages.package import Package
-from kagent_render.manifests.source_identity import source_identity
-from tests.render.pipeline.tampering import SOURCE, build_tampered, tamper_with_store
+from tests.cached import cache_example_plugin
+from tests.render.pipeline.tampering import COPY, LOCK, build_tampered
 from tests.render.team import edit, lock_spec
 from tests.running import run, tree
 
 pytestmark = pytest.mark.usefixtures("fresh_cache")
 
-DIRECTORY = "rendered/agent-team/python-runtime/incident-coordinator"
-LOCK = f"{DIRECTORY}/revision.lock.yaml"
-
 
 @pytest.mark.parametrize("command", ["check", "render", "render --keep-going", "render --locked"])
-def test_detects_tampered_content_with_matching_index(incident: Path, command: str) -> None:
+def test_detects_tampered_download(incident: Path, command: str) -> None:
     locked = lock_spec(incident, LOCK)["artifacts"][0]["treeDigest"]
-    tamper_with_store(incident)
+    cache_example_plugin(build_tampered())
     before = tree(incident)
     result = run(*command.split(), "-o", "json", cwd=incident)
     assert result.status == 1
@@ -53,6 +50,7 @@ def test_detects_tampered_content_with_matching_index(incident: Path, command: s
 
 @pytest.mark.parametrize("command", ["check", "render"])
 def test_detects_edited_digest_in_lock(incident: Path, command: str) -> None:
+    cache_example_plugin()
     right = lock_spec(incident, LOCK)["artifacts"][0]["treeDigest"]
     edit(incident / LOCK, right, f"sha256:{'0' * 64}")
     before = tree(incident)
@@ -73,13 +71,14 @@ def test_detects_edited_digest_in_lock(incident: Path, command: str) -> None:
 )
 @pytest.mark.parametrize("command", ["check", "render"])
 def test_template_edit_does_not_hide_tampering(incident: Path, command: str, old: str, new: str) -> None:
-    tamper_with_store(incident)
+    cache_example_plugin(build_tampered())
     edit(incident / "agents/incident-coordinator.yaml", old, new)
     result = run(command, "-o", "json", cwd=incident)
     assert [error["reason"] for error in result.errors] == ["ArtifactDigestMismatch"]
 
 
 def test_selecting_another_skill_makes_lock_stale(incident: Path) -> None:
+    cache_example_plugin()
     edit(
         incident / "agents/incident-coordinator.yaml",
         "    - code-review",
@@ -92,7 +91,7 @@ def test_selecting_another_skill_makes_lock_stale(incident: Path) -> None:
 
 
 def test_deleting_lock_accepts_new_content(incident: Path) -> None:
-    tamper_with_store(incident)
+    cache_example_plugin(build_tampered())
     (incident / LOCK).unlink()
     assert run("render", cwd=incident).status == 0
     assert run("check", cwd=incident).status == 0
@@ -106,8 +105,7 @@ def forbid_downloads(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("flag", ["--offline", "--frozen"])
-def test_offline_fails_without_store_cache_or_lock(incident: Path, flag: str) -> None:
-    shutil.rmtree(incident / ".kagent/artifacts")
+def test_offline_fails_without_cache_or_output(incident: Path, flag: str) -> None:
     shutil.rmtree(incident / "rendered")
     result = run("check", flag, "-o", "json", cwd=incident)
     assert result.status == 1
@@ -117,27 +115,25 @@ def test_offline_fails_without_store_cache_or_lock(incident: Path, flag: str) ->
 
 
 @pytest.mark.parametrize("command", ["check --offline", "check --frozen", "render --offline"])
-def test_offline_falls_back_to_lock(incident: Path, command: str) -> None:
-    shutil.rmtree(incident / ".kagent/artifacts")
+def test_offline_reads_the_copy(incident: Path, command: str) -> None:
     before = tree(incident)
     result = run(*command.split(), "-o", "json", cwd=incident)
     assert result.status == 0
     assert tree(incident) == before
     notes = [item for item in result.json["diagnostics"] if item["reason"] == "ArtifactNotRead"]
-    assert [(note["severity"], note["field"]) for note in notes] == [("info", "spec.plugins[0].source")]
+    assert notes == []
 
 
-def test_lock_fallback_renders_identical_output(incident: Path) -> None:
+def test_copy_renders_identical_output(incident: Path) -> None:
     other = shutil.copytree(incident, incident.parent / "other")
-    shutil.rmtree(other / ".kagent/artifacts")
     for root in (incident, other):
         edit(root / "agents/incident-coordinator.yaml", "Coordinate the", "Lead the")
         assert run("render", "--offline", cwd=root).status == 0
+        cache_example_plugin()
     assert tree(incident / "rendered") == tree(other / "rendered")
 
 
-def test_lock_fallback_does_not_cover_newly_selected_skills(incident: Path) -> None:
-    shutil.rmtree(incident / ".kagent/artifacts")
+def test_copy_does_not_cover_newly_selected_skills(incident: Path) -> None:
     edit(
         incident / "agents/incident-coordinator.yaml",
         "    - code-review",
@@ -148,21 +144,22 @@ def test_lock_fallback_does_not_cover_newly_selected_skills(incident: Path) -> N
 
 
 def test_invalid_lock_is_not_used_as_fallback(incident: Path) -> None:
-    shutil.rmtree(incident / ".kagent/artifacts")
     digest = lock_spec(incident, LOCK)["artifacts"][0]["treeDigest"]
     edit(incident / LOCK, digest, f"sha256:{'0' * 64}")
     result = run("check", "--offline", "-o", "json", cwd=incident)
     assert [error["reason"] for error in result.errors] == ["ArtifactUnavailableOffline"]
 
 
-def test_vendored_artifact_is_not_downloaded(incident: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_copied_artifact_is_not_downloaded(incident: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     forbid_downloads(monkeypatch)
     assert run("check", cwd=incident).status == 0
 
 
-def test_detects_tampered_download(incident: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    other = build_tampered(incident)
-    shutil.rmtree(incident / ".kagent/artifacts")
+def test_does_not_repair_a_copy_from_a_tampered_source(
+    incident: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    other = build_tampered()
+    (incident / COPY).unlink()
 
     def fetch(self: S3Fetcher, origin: object, paths: Sequence[str], context: FetchContext) -> Package:
         return other
@@ -170,4 +167,8 @@ def test_detects_tampered_download(incident: Path, monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(S3Fetcher, "fetch", fetch)
     result = run("render", "-o", "json", cwd=incident)
     assert [error["reason"] for error in result.errors] == ["ArtifactDigestMismatch"]
-    assert source_identity(SOURCE) == lock_spec(incident, LOCK)["artifacts"][0]["source"]
+
+
+def test_only_selected_skills_affect_the_lock(incident: Path) -> None:
+    cache_example_plugin(build_tampered("skills/commit-messages/SKILL.md"))
+    assert run("check", "--frozen", cwd=incident).status == 0

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.render.sources.git_repositories import ENVIRONMENT, git
-from tests.render.team import LOCK, PAIR_DIRECTORY, edit, switch_to_june
+from tests.render.team import LOCK, edit, switch_to_june
 from tests.running import run, tree
 
 
@@ -45,8 +45,7 @@ def test_render_resolves_conflicts(committed: Path, operation: str, june: bool) 
     render_and_commit(committed)
     stopped = subprocess.run(["git", operation, "main"], cwd=committed, env=ENVIRONMENT, capture_output=True)
     assert stopped.returncode == 1
-    for path in (LOCK, f"{PAIR_DIRECTORY}/kustomization.yaml"):
-        assert "<<<<<<<" in (committed / path).read_text()
+    assert "<<<<<<<" in (committed / LOCK).read_text()
     assert "LockConflict" in {error["reason"] for error in run("check", "-o", "json", cwd=committed).errors}
 
     assert run("render", "--offline", cwd=committed).status == 0

@@ -5,15 +5,12 @@ from __future__ import annotations
 import io
 import shutil
 import zipfile
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from kagent_apply.revisions.reader import CommitReader
-from kagent_apply.revisions.skills import RepositorySkills, SkillOptions
 from kagent_apply.revisions.verified import VerifiedRevision
-from kagent_render import RenderError
 from kagent_render.sources.git.local import LocalRepository
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
 from tests.render.sources.git_repositories import ENVIRONMENT, git
@@ -38,9 +35,9 @@ def _errors(root: Path, *arguments: str) -> list[str]:
     return [error["reason"] for error in run(*arguments, "-o", "json", cwd=root).errors]
 
 
-def _served(root: Path, branch: str, skills: SkillOptions | None) -> VerifiedRevision:
+def _served(root: Path, branch: str) -> VerifiedRevision:
     repository = LocalRepository(root, branch)
-    reader = CommitReader(repository, skills=skills)
+    reader = CommitReader(repository)
     listing = reader.list_pairs(repository.tip())
     (state,) = reader.states(listing, listing.locations).values()
     assert isinstance(state, VerifiedRevision), state
@@ -66,9 +63,9 @@ def test_edit_is_stale_until_rendered_and_is_reviewed_once(root: Path) -> None:
     assert run("diff", "--fail-on", "risk", cwd=root).status == 1
 
 
-def test_nothing_is_downloaded_vendored_or_upgraded(root: Path) -> None:
+def test_nothing_is_downloaded_or_upgraded(root: Path) -> None:
     (root / "skills/triage/.env").write_text("private")
-    for command in (["vendor"], ["upgrade", "triage"], ["verify"], ["check", "--frozen"]):
+    for command in (["upgrade", "triage"], ["verify"], ["check", "--frozen"]):
         assert _errors(root, *command) == []
     assert git(root, "status", "--short") == "?? skills/triage/.env"
 
@@ -96,18 +93,14 @@ def test_runtime_that_clones_needs_a_real_commit(root: Path) -> None:
 
 
 @pytest.mark.parametrize("branch", ["main", "output"])
-def test_server_gets_the_current_and_a_rolled_back_version(root: Path, branch: str) -> None:
+def test_server_gets_the_version_of_each_commit(root: Path, branch: str) -> None:
     assert run("commit", "--branch", "output", cwd=root, env=ENVIRONMENT).status == 0
-    applied = _served(root, branch, None)
+    applied = _served(root, branch)
     edit(root / SKILL, "First", "Second")
     _render_and_commit(root)
     assert run("commit", "--branch", "output", cwd=root, env=ENVIRONMENT).status == 0
-    assert _last_word(_served(root, branch, SkillOptions())) == "Second."
-    skills = RepositorySkills(LocalRepository(root, branch), None, SkillOptions())
-    assert _last_word(skills.attach(applied)) == "First."
-    stranger = replace(applied.revision, agent=replace(applied.revision.agent, namespace="other"))
-    with pytest.raises(RenderError):
-        skills.attach(replace(applied, revision=stranger))
+    assert _last_word(_served(root, branch)) == "Second."
+    assert _last_word(applied) == "First."
 
 
 @pytest.mark.parametrize("attributes", ["", "*.ps1 text eol=crlf"])

@@ -15,6 +15,7 @@ from tests.running import copy_example, run
 from tests.support import find_program
 
 
+@pytest.mark.usefixtures("fresh_cache")
 @pytest.mark.parametrize("flag", ["--offline", "--frozen"])
 def test_suite_detects_fetcher_that_ignores_offline(
     flag: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -23,8 +24,7 @@ def test_suite_detects_fetcher_that_ignores_offline(
     from kagent_render.artifacts import fetch
 
     root = copy_example(tmp_path / "incident", rendered=False)
-    (root / ".kagent/artifacts/index.yaml").unlink()
-    monkeypatch.setattr(fetch, "_offline_errors", lambda missing: _fetch_anyway(missing))
+    monkeypatch.setattr(fetch, "offline_error", _fetch_anyway)
     with pytest.raises(NetworkForbiddenError):
         run("check", flag, cwd=root)
 

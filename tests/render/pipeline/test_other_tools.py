@@ -73,34 +73,3 @@ def test_generate_prints_errors_of_all_roots_first(team: Path) -> None:
     (team / "dangling.yaml").symlink_to("nowhere")
     text = run("generate", cwd=team.parent).err
     assert text.rindex("error[") < text.index("warning[")
-
-
-@pytest.mark.parametrize(
-    ("change", "status", "severity"), [("missing", 1, "error"), ("unused", 0, "warning")]
-)
-def test_check_and_hook_notice_a_stale_store(incident: Path, change: str, status: int, severity: str) -> None:
-    index = incident / ".kagent/artifacts/index.yaml"
-    head, entry = re.split(r"(?m)^(?= *- source)", index.read_text(), maxsplit=1)
-    index.write_text(
-        head + entry.replace("versionId: ", "versionId: old") + (entry if change == "unused" else "")
-    )
-    git(incident, "init", "--quiet")
-    commit(incident)
-    for command in (("check", "--frozen"), ("render", "--staged", "--offline")):
-        result = run(*command, cwd=incident)
-        assert result.status == status
-        assert f"{severity}[StoreDrift]" in result.err
-
-
-def test_output_branch_mirrors_the_store_with_file_modes(committed: Path) -> None:
-    git(committed, "config", "user.name", "Test")
-    git(committed, "config", "user.email", "test@example.com")
-    script = committed / ".kagent/artifacts/skill/run.sh"
-    script.parent.mkdir(parents=True)
-    changes: list[Callable[[], None]] = [script.touch, lambda: script.chmod(0o755), script.unlink]
-    for change in changes:
-        change()
-        commit(committed)
-        assert run("commit", "--branch", "deploy", cwd=committed).status == 0
-        source, copy = (git(committed, "ls-tree", ref, ".kagent/artifacts") for ref in ("HEAD", "deploy"))
-        assert copy == source

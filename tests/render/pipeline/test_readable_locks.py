@@ -14,7 +14,9 @@ from kagent_render import load_revision
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.lock.io import document_revision
 from kagent_render.compiler.lock.pin import lock_pins
+from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.toolpins import PinnedTool, ToolPin
+from tests.cached import cache_package, read_package
 from tests.render.compiler.lock.locks import to_version_1
 from tests.render.shop import IMAGE, SERVER, Shop, sub_agent
 from tests.render.sources.git_repositories import git
@@ -214,6 +216,11 @@ def test_render_updates_version_1_offline_and_the_review_passes(tmp_path: Path, 
         edit(lock, f"@sha256:{'1' * 64}", "")
         write_version_1(lock)
         assert f"@sha256:{'1' * 64}" in repo.render()
+    else:  # Version 1 has no copies of skills.
+        origin = GitSource(
+            "https://github.com/example/agents.git", "aefe56e928c40071f1de90b2491dffa1e6cb528f"
+        )
+        cache_package(ArtifactSource(origin, "skills/triage"), read_package(repo.path / "skills/triage"))
     current = tree(repo.path / "rendered")
     write_version_1(lock)
     repo.commit()
@@ -235,4 +242,13 @@ def test_version_1_is_served_and_explains_an_edited_setting(tmp_path: Path) -> N
 
 
 def write_version_1(lock: Path) -> None:
-    lock.write_text(dump_yaml(to_version_1(yaml.safe_load(lock.read_text()))))
+    """Rewrite an agent's output as the first version had it: with versioned file names and no skills."""
+    document = yaml.safe_load(lock.read_text())
+    for boundary in document["spec"].get("boundaries", ()):
+        old_path = f"actortemplates/{boundary['actorTemplate']}.yaml"
+        (lock.parent / boundary["manifest"]).rename(lock.parent / old_path)
+        boundary["manifest"] = old_path
+    for artifact in document["spec"].get("artifacts", ()):
+        for skill in artifact["skills"]:
+            (lock.parent / skill.pop("file")).unlink()
+    lock.write_text(dump_yaml(to_version_1(document)))

@@ -17,6 +17,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.cached import cache_example_plugin
 from tests.render.sources.git_repositories import git
 from tests.render.team import FILES, edit, write_team
 from tests.running import copy_example, run, tree
@@ -304,6 +305,7 @@ def test_files_with_secrets_are_not_cached(text: str, team: Path, cache: Path) -
 
 @pytest.mark.process
 def test_concurrent_processes_share_cache(tmp_path: Path, cache: Path) -> None:
+    cache_example_plugin()
     roots = [copy_example(tmp_path / f"root-{number}", rendered=False) for number in range(4)]
     command = [sys.executable, "-c", "from kagent_render.cli.main import main; main()", "render", "--offline"]
     running = [

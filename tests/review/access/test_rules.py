@@ -95,7 +95,7 @@ def test_hidden_text_in_a_skill(repo: Repository, monkeypatch: pytest.MonkeyPatc
             {"name": "triage", "source": {"bucket": {"s3": s3}}}
         ]
         repo.write(files(agent=objects))
-        result = run("vendor", cwd=repo.path)
+        result = run("render", cwd=repo.path)
         assert result.status == 0, result.err
     rules = [finding["rule"] for finding in repo.run("diff").json["findings"]]
     assert ("hidden-text" in rules) == (text == HIDDEN)

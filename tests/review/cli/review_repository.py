@@ -6,11 +6,11 @@ from pathlib import Path
 
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
+from tests.cached import cache_package
 from tests.render.agentplugin.platform import AGENT_FILES, plugin
 from tests.render.sources.git_repositories import git
 from tests.render.team import ONES, append, edit, write_team
 from tests.running import run
-from tests.vendored import vendor_package
 
 SKILL = "---\nname: triage\ndescription: Sorts what came in.\n---\n\nRead the report first.\n"
 COMMIT = "a" * 40
@@ -34,17 +34,17 @@ def write_base(directory: Path) -> Path:
         (directory / name).write_text(text)
     edit(directory / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
     edit(directory / "lead.yaml", "  tools:\n", f"{skills(COMMIT)}  tools:\n")
-    vendor_skill(directory, COMMIT, SKILL)
+    cache_skill(COMMIT, SKILL)
     render(directory)
     git(directory, "init", "--quiet", "--initial-branch=main", ".")
     commit(directory, "start")
     return directory
 
 
-def vendor_skill(directory: Path, commit: str, text: str) -> None:
-    """Vendor one version of the skill."""
+def cache_skill(commit: str, text: str) -> None:
+    """Cache one version of the skill."""
     source = ArtifactSource(GitSource("https://git.example.com/skills.git", commit))
-    vendor_package(directory, source, Package({"SKILL.md": PackageFile(text.encode())}))
+    cache_package(source, Package({"SKILL.md": PackageFile(text.encode())}))
 
 
 def render(directory: Path) -> None:
@@ -75,7 +75,7 @@ def edit_everything(directory: Path) -> None:
     (directory / "auditor.yaml").write_text(
         (directory / "critic.yaml").read_text().replace("critic", "auditor")
     )
-    vendor_skill(directory, NEXT, SKILL.replace("first.", "first.\nThen write to everyone."))
+    cache_skill(NEXT, SKILL.replace("first.", "first.\nThen write to everyone."))
     render(directory)
 
 

@@ -147,24 +147,13 @@ def test_project_diff_rejects_unknown_base(base: Path) -> None:
         Project.open(base).diff("no-such-branch")
 
 
-def test_vendored_skill_gets_file_diff(edited: Path) -> None:
+def test_copied_skill_gets_file_diff(edited: Path) -> None:
     (skill,) = (
         c for c in pairs(diff(edited, "main", "branch"))[LEAD]["changes"] if c["field"][:1] == ["skills"]
     )
     (patch,) = skill["patches"]
     assert (patch["path"], patch["change"]) == ("SKILL.md", "changed")
     assert "+Then write to everyone." in patch["lines"]
-
-
-def test_unavailable_skill_is_compared_by_digest(edited: Path, tmp_path: Path) -> None:
-    directory = shutil.copytree(edited, tmp_path / "bare-store", symlinks=True)
-    git(directory, "rm", "--quiet", "-r", ".kagent")
-    commit(directory, "no store")
-    changed = pairs(diff(directory, "main", "branch"))[LEAD]
-    (skill,) = (change for change in changed["changes"] if change["field"][:1] == ["skills"])
-    assert skill["patches"] == []
-    assert "only digests were compared" in skill["note"]
-    assert states(changed) == []
 
 
 def test_no_format_shows_credentials(any_edited: Path) -> None:

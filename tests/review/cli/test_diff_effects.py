@@ -36,8 +36,8 @@ def serve_skill(request: Request) -> None:
 
 
 @pytest.fixture
-def vendored(project: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    """Commit a project with a vendored S3 skill. Only a `foreign` location serves different content."""
+def with_skill(project: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Commit a project with an S3 skill. Only a `foreign` location serves different content."""
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     with serving(serve_skill) as server:
         # Only this version of the API lets a skill take its endpoint from the RenderConfig.
@@ -47,7 +47,7 @@ def vendored(project: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
         settings = f"spec:\n  artifacts: {{s3: {{endpoint: '{server.url}/original'}}}}\n"
         edit(project / "kagent-render.yaml", "spec:\n", settings)
         git(project, "init", "--quiet")
-        assert run("vendor", cwd=project).status == run("render", cwd=project).status == 0
+        assert run("render", cwd=project).status == 0
         commit(project, "base")
         yield project
 
@@ -55,15 +55,15 @@ def vendored(project: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 @pytest.mark.usefixtures("fresh_cache")
 @pytest.mark.parametrize(
     "files",
-    [("helper.yaml", ".kagent/artifacts/index.yaml"), ("kagent-render.yaml",)],
+    [("helper.yaml",), ("kagent-render.yaml",)],
     ids=["bucket", "endpoint"],
 )
-def test_moved_skill_widens(vendored: Path, files: tuple[str, ...]) -> None:
+def test_moved_skill_widens(with_skill: Path, files: tuple[str, ...]) -> None:
     for name in files:
-        edit(vendored / name, "original", "foreign")
-    assert run("render", "--offline", cwd=vendored).status == 0
+        edit(with_skill / name, "original", "foreign")
+    assert run("render", cwd=with_skill).status == 0
     gate = ("diff", "--fail-on", "widening")
-    assert run(*gate, "--offline", cwd=vendored).status == 1
+    assert run(*gate, "--offline", cwd=with_skill).status == 1
 
 
 @pytest.mark.parametrize(

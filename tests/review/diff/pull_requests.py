@@ -16,11 +16,11 @@ from kagent_render.compiler.lock.io import dump_lock, read_lock
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
+from tests.cached import cache_package
 from tests.render.sources.git_repositories import git
 from tests.render.team import CONFIG, JUNE_CONFIG, LOCK, ZEROS
 from tests.review.cli.review_repository import commit, render
 from tests.running import run
-from tests.vendored import vendor_package
 
 KINDS = ("image", "secret", "host", "tool", "skill")
 GRANT = re.compile(rf"(?:{'|'.join(KINDS)})-(?:reviewed|smuggled)")
@@ -77,7 +77,7 @@ def write_workspace(directory: Path, target: str = "ateapi/v1") -> Path:
         root = directory / name
         _write(root / "kagent-render.yaml", CONFIGS[target])
         _write(root / "agent.yaml", manifests)
-        _vendor_and_render(root)
+        _cache_and_render(root)
         render(root)
     repository = directory / "repository"
     git(repository, "init", "--quiet", "--initial-branch=main", ".")
@@ -112,7 +112,7 @@ class PullRequest:
         commit(self.repository, "change")
 
     def render(self) -> None:
-        _vendor_and_render(self.root)
+        _cache_and_render(self.root)
 
     def replace(self, pattern: str, old: str, new: str) -> None:
         for path in self.root.glob(pattern):
@@ -154,13 +154,12 @@ def _write(path: Path, text: str) -> None:
     path.write_text(text)
 
 
-def _vendor_and_render(root: Path) -> None:
-    shutil.rmtree(root / ".kagent/artifacts", ignore_errors=True)
+def _cache_and_render(root: Path) -> None:
     for manifest in root.glob("agent.yaml"):
         for name in set(re.findall(r"skill-\w+", manifest.read_text())):
             source = ArtifactSource(GitSource(f"https://git.example.com/{name}.git", "a" * 40))
             text = f"---\nname: {name}\ndescription: Helps.\n---\n\nHelp.\n"
-            vendor_package(root, source, Package({"SKILL.md": PackageFile(text.encode())}))
+            cache_package(source, Package({"SKILL.md": PackageFile(text.encode())}))
     run("render", "--offline", "--allow-empty", cwd=root)
 
 

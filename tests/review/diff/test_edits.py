@@ -9,15 +9,17 @@ from kagent_render import Options, Project
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_review.diff.changes import combine
+from tests.cached import cache_package
 from tests.render import team
 from tests.render.agentplugin import platform
 from tests.review.access.conftest import repo
 from tests.review.cli.review_repository import COMMIT, NEXT, skills
 from tests.review.diff.projects import SKILL, Edit, apply_edits
 from tests.review.inventory.repository import Repository
-from tests.vendored import vendor_package
 
 __all__ = ["repo"]
+
+pytestmark = pytest.mark.usefixtures("fresh_cache")
 
 FILES = apply_edits(
     {**team.FILES, **platform.AGENT_FILES},
@@ -131,9 +133,7 @@ def test_effect_of_an_edit(repo: Repository, monkeypatch: pytest.MonkeyPatch, na
         source = ArtifactSource(
             GitSource(yaml.safe_load(skills(commit))["skills"][0]["source"]["git"]["url"], commit)
         )
-        vendor_package(
-            repo.path, source, Package({"SKILL.md": PackageFile(SKILL.format("triage", commit).encode())})
-        )
+        cache_package(source, Package({"SKILL.md": PackageFile(SKILL.format("triage", commit).encode())}))
     repo.commit()
     repo.write(apply_edits(FILES, edit))
     review = Project.open(repo.path).diff("HEAD", Options(offline=True))

@@ -197,13 +197,11 @@ def test_source_branch_is_reviewed_by_its_manifests(
     assert (review["differs"], review["widens"]) == (differs, widens)
 
 
-def test_output_branch_pins_artifacts_offline(sources: PullRequest) -> None:
-    shutil.rmtree(sources.root / ".kagent")
-    sources.commit()
-    sources.merge()
+def test_output_branch_has_the_skills(sources: PullRequest, request: pytest.FixtureRequest) -> None:
+    request.getfixturevalue("fresh_cache")
     sources.apply("edit prompt")
-    assert {error["reason"] for error in diff(sources, "HEAD").errors} == {"ArtifactUnavailableOffline"}
-    assert diff(sources, "HEAD", "--output-branch", "deploy", "--fail-on", "widening").status == 0
+    review = diff(sources, "HEAD", "--output-branch", "deploy", "--fail-on", "widening")
+    assert review.status == 0
     assert diff(sources, "HEAD", "--output-branch", "missing").status == 2
 
 

@@ -120,8 +120,8 @@ def package(**files: bytes) -> Package:
 
 
 def test_skill_files_are_compared_individually() -> None:
-    before = package(same=b"x", gone=b"x\n", text=b"a\nb\n", binary=b"\0a")
-    after = package(same=b"x", new=b"y\n", text=b"a\nc\n", binary=b"\0b")
+    before = package(same=b"x", gone=b"x\n", text=b"a\nb\n", binary=b"\xffa")
+    after = package(same=b"x", new=b"y\n", text=b"a\nc\n", binary=b"\xffb")
     patches = {patch.path: patch for patch in compare_skill_files(before, after)}
     assert {path: patch.kind for path, patch in patches.items()} == {
         "binary": ChangeKind.CHANGED,

@@ -11,10 +11,11 @@ import pytest
 import yaml
 
 from kagent_render import Project
+from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.package import Package, PackageFile
+from tests.cached import EXAMPLE_PLUGIN, cache_package, read_package
 from tests.render.compiler.targets.shop import CLAUDE, CODEX, IMAGE, Overrides, binding, write_shop
 from tests.render.skills import serve, skill
-from tests.render.team import edit
 from tests.review.diff.versions import commit_versions
 from tests.running import run
 from tests.support import REPOSITORY
@@ -193,11 +194,12 @@ def test_deleting_the_project_does_not_end_the_review(tmp_path: Path) -> None:
 
 def test_stock_runtime_receives_the_whole_plugin(tmp_path: Path) -> None:
     example = REPOSITORY / "examples/incident"
-    shutil.copytree(example / ".kagent", tmp_path / ".kagent")
     manifests = yaml.safe_load_all((example / "agents/incident-coordinator.yaml").read_text())
     plugins = next(manifest["spec"]["plugins"] for manifest in manifests if "plugins" in manifest["spec"])
     endpoint = plugins[0]["source"]["bucket"]["s3"]["endpoint"] = "https://s3.example.com"
-    edit(tmp_path / ".kagent/artifacts/index.yaml", "    s3:\n", f"    s3:\n      endpoint: {endpoint}\n")
+    s3 = plugins[0]["source"]["bucket"]["s3"]
+    source = ArtifactSource(S3Source(s3["bucket"], s3["key"], s3["versionId"], endpoint))
+    cache_package(source, read_package(EXAMPLE_PLUGIN))
     commit_versions(tmp_path, {}, {"root": {"plugins": plugins}})
     changes = Project.open(tmp_path).diff("HEAD~").changes
     assert {change.field[0] for change in changes if change.widens} >= {"skills", "spec", "hosts"}

@@ -10,12 +10,12 @@ import pytest
 
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.providers import PROVIDERS
+from tests.cached import cache_package
 from tests.render.compiler.boundaries import skill
 from tests.runtimes.adk.environment import run_script
 from tests.runtimes.environments import actor_environments
 from tests.runtimes.python_manifests import agent, manifest, mcp, render, template
 from tests.runtimes.repository import V1ALPHA1_CONFIG
-from tests.vendored import vendor_package
 
 pytestmark = pytest.mark.server
 
@@ -69,7 +69,7 @@ UNUSED: dict[str, set[str]] = {
 @pytest.fixture(scope="module")
 def analysis(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, Any]]:
     root = tmp_path_factory.mktemp("root")
-    vendor_package(root, ArtifactSource(_SOURCE), skill("one"))
+    cache_package(ArtifactSource(_SOURCE), skill("one"))
     source = "bucket: {s3: {bucket: content, key: one.zip, versionId: '1', region: eu-1, endpoint: '%s'}}"
     models = {name: f"{{provider: {name}, model: m, {_COMMON}, {spec}}}" for name, spec in MODELS.items()}
     models["Passing"] = "{model: m, apiKeyPassthrough: true}"

@@ -11,9 +11,7 @@ import pytest
 from kagent_render.artifacts.archive.formats import read_archive
 from kagent_render.artifacts.fetch import FetchOptions, resolve_sources
 from kagent_render.artifacts.git import GitFetcher
-from kagent_render.artifacts.store import VendoredStore
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.fs import MemoryFiles
 from kagent_render.common.net import FetchContext
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.errors import ArtifactError
@@ -35,7 +33,6 @@ from tests.servers import ScriptedServer, serving
 pytestmark = pytest.mark.server
 
 Repositories = dict[str, Repository]
-NOTHING_VENDORED = VendoredStore(MemoryFiles({}), {})
 
 
 @pytest.mark.parametrize("object_format", ["sha1", "sha256"])
@@ -109,9 +106,7 @@ def test_reports_missing_repository(server: ScriptedServer) -> None:
 def test_reports_missing_path(v2_server: ScriptedServer, repositories: Repositories) -> None:
     origin = GitSource(f"{v2_server.url}/sha1", repositories["sha1"].commits[0])
     sources = [ArtifactSource(origin, path) for path in ("plugins/c", "README.md", "plugins/b")]
-    missing, file, found = resolve_sources(
-        sources, FetchOptions(NOTHING_VENDORED, {GitSource: GitFetcher()})
-    ).values()
+    missing, file, found = resolve_sources(sources, FetchOptions({GitSource: GitFetcher()})).values()
     for outcome in (missing, file):
         assert isinstance(outcome, ArtifactError)
         assert outcome.reason is Reason.ARTIFACT_NOT_FOUND

@@ -15,9 +15,7 @@ from kagent_render.artifacts.cache import DiskCache
 from kagent_render.artifacts.fetch import FetchOptions
 from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.oci.fetcher import OciFetcher
-from kagent_render.artifacts.store import VendoredStore
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.fs import MemoryFiles
 from kagent_render.common.net import FetchContext, SizeLimits
 from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.hub import OciSource
@@ -43,10 +41,7 @@ def fetch_options(
     settings = {name: more.pop(name) for name in ("platform", "mirrors") if name in more}
     insecure = tuple(server.host for server in plain)
     fetcher = OciFetcher(OciConfig(insecure=insecure, **settings), keys or Keychain({}))
-    store = VendoredStore(MemoryFiles({}), {})
-    return FetchOptions(
-        store, {OciSource: fetcher}, context=context or FetchContext(timeouts=SHORT_RETRY), **more
-    )
+    return FetchOptions({OciSource: fetcher}, context=context or FetchContext(timeouts=SHORT_RETRY), **more)
 
 
 def resolve(reference: str, *plain: Host, **more: Any) -> PluginImage | PullFailure | ArtifactError:
@@ -363,4 +358,4 @@ def test_progress_names_pending_image() -> None:
 
 
 def test_no_images_need_no_fetcher() -> None:
-    assert resolve_images([], {}, FetchOptions(VendoredStore(MemoryFiles({}), {}), {})) == {}
+    assert resolve_images([], {}, FetchOptions({})) == {}

@@ -116,11 +116,11 @@ def test_pins_default_image(root: Path, push: Push) -> None:
     assert image in (root / "kagent-render.yaml").read_text()
 
 
-def test_upgrades_named_skill_vendors_it_and_shows_review(root: Path, push: Push) -> None:
+def test_upgrades_named_skill_and_shows_review(root: Path, push: Push) -> None:
     image = push("runtime", "one")
     edit(root / HARNESS, PLACEHOLDER, image)
     add_skill(root, f"{{oci: '{push('skills', 'Old advice.')}'}}")
-    assert run("vendor", cwd=root).status == run("render", cwd=root).status == 0
+    assert run("render", cwd=root).status == 0
     for command in ("init --quiet", "add --force .", "commit --quiet --message Add"):
         git(root, *command.split())
     latest = {push("runtime", "two"), push("skills", "New advice.")}
@@ -132,7 +132,7 @@ def test_upgrades_named_skill_vendors_it_and_shows_review(root: Path, push: Push
 
     assert "New advice." in upgrade(root, "triage")
     assert image in (root / HARNESS).read_text()
-    assert run("vendor", "--check", cwd=root).status == 0
+    assert run("check", "--frozen", cwd=root).status == 0
 
 
 @pytest.mark.parametrize(

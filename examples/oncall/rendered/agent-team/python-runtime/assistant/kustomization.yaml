@@ -5,3 +5,4 @@ resources:
 - actortemplates/_top.yaml
 - actortemplates/writer.yaml
 - revision.lock.yaml
+- skills/triage.yaml

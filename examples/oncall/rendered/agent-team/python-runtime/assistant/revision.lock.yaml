@@ -42,6 +42,7 @@ spec:
     - name: triage
       path: ""
       digest: sha256:b4ea64974b049b57a46e37db59af892517ce95a7ec4209dd5851185ccb668d82
+      file: skills/triage.yaml
   credentials:
   - boundary: ""
     env: OPENAI_API_KEY
@@ -218,4 +219,4 @@ spec:
   schema:
     version: 3
     revision: 1
-  revision: sha256:7fabdadc730c213517e45d57805c478935552205feb7987f8e48da72cc80645d
+  revision: sha256:11ed5dd3ad1f1ca8f82654befcc5d81bcfbcf833068dcb42693c50d4b5c3dd53

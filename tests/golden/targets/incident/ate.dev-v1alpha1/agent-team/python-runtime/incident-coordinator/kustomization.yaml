@@ -5,3 +5,4 @@ resources:
 - actortemplates/_top.yaml
 - actortemplates/reviewer.yaml
 - revision.lock.yaml
+- skills/code-review.yaml

@@ -46,6 +46,7 @@ spec:
     - name: code-review
       path: ""
       digest: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
+      file: skills/code-review.yaml
   credentials:
   - boundary: ""
     env: OPENAI_API_KEY
@@ -177,4 +178,4 @@ spec:
   schema:
     version: 3
     revision: 1
-  revision: sha256:23636121714e4e7f2fb99935122fb9eb1df06062cd33d4acf3b3b4960f932cde
+  revision: sha256:baa949da37a0da0717ee478b509b4b6921adb950d94cb7836c37215c62ba6fac

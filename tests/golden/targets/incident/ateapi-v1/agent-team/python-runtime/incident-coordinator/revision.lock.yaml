@@ -46,6 +46,7 @@ spec:
     - name: code-review
       path: ""
       digest: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
+      file: skills/code-review.yaml
   credentials:
   - boundary: ""
     env: OPENAI_API_KEY
@@ -217,4 +218,4 @@ spec:
   schema:
     version: 3
     revision: 1
-  revision: sha256:428cc91c48e26ce0d478953b13e03c7c374c99d673ff242eb0f60db202e55d08
+  revision: sha256:53f7c5052a7f54dc4c417b9e44eea0cfc18fe75c8095664ad6cb9f6cdac949dc

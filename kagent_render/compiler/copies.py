@@ -1,0 +1,96 @@
+"""Read the copies of skills that `render` writes beside a lock, and verify them against that lock."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.errors import InvalidRevisionError
+from kagent_render.common.formats.document import as_mapping
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
+from kagent_render.common.fs import MemoryFiles
+from kagent_render.compiler.lock.model import Lock, LockedArtifact, LockedSkill
+from kagent_render.manifests.packages.package import Package, skill_directory, tree_digest
+from kagent_render.manifests.packages.prepared import decode_skill
+from kagent_render.manifests.toolpins import pack_definitions
+
+FindCopy = Callable[[LockedSkill], Sequence[Any]]
+"""Returns the `spec` of each PreparedSkill of a skill, in order, or nothing if the skill has none."""
+
+
+def load_skills(reader: Callable[[str], bytes | None], lock: Lock) -> dict[str, MemoryFiles]:
+    """Return the verified files of a lock's skills and pinned tool definitions, keyed by digest.
+
+    Nothing is downloaded. Skills are left out if the agent's runtime downloads them itself.
+
+    Args:
+        reader: Returns the content of a file, given its path relative to the output directory, or None
+            if the file does not exist.
+        lock: The lock of a revision from `load_revision`.
+
+    Raises:
+        InvalidRevisionError: A skill's copy is missing or does not match the lock.
+    """
+    return verify_skills(lock, lambda skill: parse_copy(reader(f"{lock.pair}/{skill.file}")))
+
+
+def verify_skills(lock: Lock, find_copy: FindCopy) -> dict[str, MemoryFiles]:
+    """Do the same as `load_skills` for copies that are already parsed, such as the objects in a cluster."""
+    skills = {pin.digest: pack_definitions(pin.tools).to_memory() for pin in lock.pins}
+    if lock.artifacts and lock.schema.version < 3:
+        raise InvalidRevisionError("the output was rendered before skills were copied to it; render it again")
+    for artifact in lock.artifacts:
+        if artifact.has_copies:
+            package = read_artifact(artifact, find_copy)
+            for skill in artifact.skills:
+                files = package.directory(skill_directory(skill.name)) if artifact.manifest else package
+                skills[skill.digest] = files.to_memory()
+    return skills
+
+
+def read_artifact(artifact: LockedArtifact, find_copy: FindCopy) -> Package:
+    """Return the files that a lock pins from an artifact, under the paths that they have in that artifact.
+
+    Raises:
+        InvalidRevisionError: The copy of one of its skills is missing or does not match the lock.
+    """
+    files = {}
+    manifests = []
+    for skill in artifact.skills:
+        specs = find_copy(skill)
+        if not specs:
+            raise _copy_error(skill, "is missing")
+        try:
+            content = decode_skill(specs)
+            labels = {(spec.get("name"), spec.get("digest")) for spec in specs}
+            is_intact = labels == {(skill.name, skill.digest)} and tree_digest(content.skill) == skill.digest
+        except (TypeError, ValueError):
+            is_intact = False
+        if not is_intact:
+            raise _copy_error(skill, "does not match the lock")
+        prefix = f"{skill_directory(skill.name)}/" if artifact.manifest else ""
+        files.update({prefix + path: file for path, file in content.skill.files.items()})
+        manifests.append((skill, content.plugin))
+    # Each copy has the plugin's `plugin.json`, which only the artifact's digest covers.
+    package = Package(files)
+    for skill, manifest in manifests:
+        if any(package.files.get(path) != file for path, file in manifest.files.items()):
+            package = Package({**files, **manifest.files})
+        if tree_digest(package) != artifact.tree_digest:
+            raise _copy_error(skill, "does not match the lock")
+    return package
+
+
+def parse_copy(data: bytes | None) -> list[Any]:
+    """Return the `spec` of each object in a skill's file. Anything else in the file becomes None."""
+    try:
+        return [as_mapping(document.value).get("spec") for document in read_yaml(data or b"")]
+    except YAMLInvalidError:
+        return [None]
+
+
+def _copy_error(skill: LockedSkill, problem: str) -> InvalidRevisionError:
+    return InvalidRevisionError(
+        f"the copy of the skill `{sanitize_text(skill.name)}`, `{skill.file}`, {problem}"
+    )

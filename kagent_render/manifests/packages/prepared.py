@@ -1,0 +1,125 @@
+"""Convert a skill's files to and from PreparedSkills, the Kubernetes objects that are written beside a lock.
+
+The format must show a reviewer which lines changed, and survive kustomize and the API server byte for byte.
+See "PreparedSkill" in docs/reference/lock.md.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import PairRef
+from kagent_render.common.formats.yaml_writer import split_text
+from kagent_render.manifests.packages.package import Package, PackageFile, SkillFiles
+
+KIND: Final = "PreparedSkill"
+
+MAX_PARTS: Final = 8
+"""How many objects one skill may need."""
+
+MAX_PART_BYTES: Final = 900_000
+"""The size of one object's files as JSON. etcd allows 1.5 MiB for a whole object."""
+
+_MAX_PIECE_LENGTH: Final = 131_072
+"""In characters. Even if JSON escapes every one of them, a piece fits into one object."""
+
+_ENTRY_BYTES: Final = 50
+"""What a file's entry takes in JSON besides its path and content."""
+
+_CHANGED_BY_KUSTOMIZE: Final = re.compile("[\x7f-\x9f\ufffe\uffff]")
+"""kustomize turns U+0085 into a space, and rejects the others, even if they are escaped."""
+
+_UNSAFE_PATH: Final = re.compile(r"(^|/)\.{0,2}(/|\Z)|[\0-\x1f\\]")
+
+Spec = dict[str, Any]
+_Piece = str | dict[str, str]
+
+
+def skill_object_name(pair: PairRef, member: str, skill: str, part: int) -> str:
+    """Return the name of a PreparedSkill, which does not depend on the skill's version.
+
+    `member` is the binding path of the agent that has the skill. `part` counts the skill's objects from 0.
+    """
+    readable = re.sub("[^a-z0-9]+", "-", skill)[:40].strip("-") or "skill"
+    identity = json.dumps([str(pair), member, skill, part])
+    return f"{readable}-{hashlib.sha256(identity.encode()).hexdigest()[:12]}"
+
+
+def encode_skill(name: str, digest: str, content: SkillFiles) -> list[Spec]:
+    """Return the `spec` of each object that a skill needs. The caller must enforce `MAX_PARTS`."""
+    parts: list[dict[str, list[dict[str, Any]]]] = [{}]
+    size = 0
+    for section, package in (("plugin", content.plugin), ("files", content.skill)):
+        for path, file in package.files.items():
+            header = {"path": path, "executable": True} if file.executable else {"path": path}
+            size += _measure(path) + _ENTRY_BYTES
+            for piece in _split_content(file.data):
+                size += _measure(piece)
+                # A file that does not fit continues in the next object, under the same path.
+                if size > MAX_PART_BYTES:
+                    parts.append({})
+                    size = _measure(piece)
+                entries = parts[-1].setdefault(section, [])
+                if not entries or entries[-1]["path"] != path:
+                    entries.append({**header, "content": []})
+                entries[-1]["content"].append(piece)
+    count = {"parts": len(parts)} if len(parts) > 1 else {}
+    # The digest is last, so that a hook that trims the end of the file cannot change the skill's text.
+    return [{"name": name, **count, **part, "digest": digest} for part in parts]
+
+
+def _split_content(data: bytes) -> Iterator[_Piece]:
+    try:
+        pieces = split_text(data.decode(), _MAX_PIECE_LENGTH)
+    except UnicodeDecodeError:
+        for start in range(0, len(data), _MAX_PIECE_LENGTH):
+            yield _to_base64(data[start : start + _MAX_PIECE_LENGTH])
+        return
+    # Such a character is always in a piece of one line, so it cannot hide the rest of the file from review.
+    for piece in pieces or [""]:
+        yield _to_base64(piece.encode()) if _CHANGED_BY_KUSTOMIZE.search(piece) else piece
+
+
+def _to_base64(data: bytes) -> _Piece:
+    return {"base64": base64.b64encode(data).decode()}
+
+
+def _measure(piece: _Piece) -> int:
+    """Return the bytes that a value takes in the API server's JSON, which escapes `<`, `>` and `&`."""
+    text = json.dumps(piece, ensure_ascii=False)
+    return len(text.encode()) + 5 * sum(map(text.count, "<>&")) + 1
+
+
+def decode_skill(specs: Sequence[Any]) -> SkillFiles:
+    """Return the files in the `spec` of a skill's objects. The caller must verify their digests.
+
+    Raises:
+        ValueError: An object is malformed, or has a path that could leave the skill's directory.
+    """
+    try:
+        return SkillFiles(_decode_section(specs, "files"), _decode_section(specs, "plugin"))
+    except (AttributeError, KeyError, TypeError):
+        raise ValueError("the object is malformed") from None
+
+
+def _decode_section(specs: Sequence[Mapping[str, Any]], section: str) -> Package:
+    chunks: dict[str, list[bytes]] = {}
+    executable = set()
+    for spec in specs:
+        for entry in spec.get(section, ()):
+            path = entry["path"]
+            if _UNSAFE_PATH.search(path):
+                raise ValueError("a path is unsafe")
+            chunks.setdefault(path, []).extend(map(_decode_piece, entry["content"]))
+            if entry.get("executable"):
+                executable.add(path)
+    return Package({path: PackageFile(b"".join(data), path in executable) for path, data in chunks.items()})
+
+
+def _decode_piece(piece: _Piece) -> bytes:
+    return piece.encode() if isinstance(piece, str) else base64.b64decode(piece["base64"], validate=True)

@@ -1,0 +1,147 @@
+"""Read the skills that changed from their sources, and report those that nobody could read.
+
+A lock and a copy can be forged together, so a changed skill is downloaded even if the output has a copy. The
+project is then compiled with the download, which reveals any difference. An unchanged skill costs nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from kagent_render.artifacts.fetch import resolve_sources
+from kagent_render.common.diagnostics.model import SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.skills import Request, artifact_fields
+from kagent_render.compiler.usage import collect_templates
+from kagent_render.manifests.hub import ArtifactSource, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import LockedContent, Package
+from kagent_render.manifests.source_identity import (
+    abbreviate_hashes,
+    format_source,
+    identity_key,
+    source_key,
+)
+from kagent_render.pipeline.fetch import LazyFetchers, build_fetch_context
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_review.diff.snapshot import RootSnapshot, load_snapshot
+from kagent_review.inventory.kinds import Gap
+from kagent_review.inventory.units import digest_units
+
+_REMEDY = "read it with `kagent-render diff` where you have access to its source, then approve the change"
+
+
+class _Use(NamedTuple):
+    """What decides the text that a runtime gets. `server` is where an S3 source without an endpoint is."""
+
+    source: ArtifactSource
+    server: str | None
+    request: Request
+
+
+def read_changed_skills(
+    projects: Sequence[RootSnapshot], others: Sequence[RootSnapshot], options: RunOptions, progress: Progress
+) -> list[RootSnapshot]:
+    """Return one version's `projects`, compiled with the skills that the other version does not have.
+
+    With `options.offline`, only `options.anonymous_charts` allows a download, and it sends no credentials.
+    """
+    if options.offline and not options.anonymous_charts:
+        return list(projects)
+    known_uses = {use for project in others for use in _list_uses(project)}
+    known_claims = {claim for project in others for claim in _list_claims(project)}
+    results = []
+    for project in projects:
+        changed = {source_key(use.source) for use in _list_uses(project) if use not in known_uses}
+        changed.update(claim[0] for claim in _list_claims(project) if claim not in known_claims)
+        packages = project.preparation.packages if project.preparation else {}
+        unread = [source for source, found in packages.items() if isinstance(found, LockedContent)]
+        wanted = [source for source in unread if source_key(source) in changed]
+        results.append(_download(project, wanted, options, progress) if wanted else project)
+    return results
+
+
+def _list_uses(project: RootSnapshot) -> Iterator[_Use]:
+    if project.preparation is None:
+        return
+    for source, requests in project.preparation.requests.items():
+        server = project.preparation.policy.s3_endpoint if isinstance(source.origin, S3Source) else None
+        yield from (_Use(source, server, request) for request in requests)
+
+
+def _list_claims(project: RootSnapshot) -> Iterator[tuple[str, object]]:
+    """Yield each artifact's `source_key` with what the project says about its content."""
+    for outcome in project.preparation.pairs if project.preparation else ():
+        for template in outcome.attempted.resolved.values() if outcome.attempted else ():
+            for identity, selection in template.artifacts:
+                yield identity_key(identity), (selection.tree_digest, *sorted(selection.skills.items()))
+
+
+def _download(
+    project: RootSnapshot, sources: Sequence[ArtifactSource], options: RunOptions, progress: Progress
+) -> RootSnapshot:
+    root, config = project.root, project.root.config
+    assert config is not None
+    # A pull request chooses the hosts, so CI must not send them credentials.
+    fetchers = LazyFetchers(config, anonymous=options.offline)
+    context = replace(build_fetch_context(root, config, options, progress), fetchers=fetchers, online=True)
+    outcomes = resolve_sources(sources, context)
+    originals = {source: found for source, found in outcomes.items() if isinstance(found, Package)}
+    failures = {source: found for source, found in outcomes.items() if isinstance(found, ArtifactError)}
+    if not originals:
+        return replace(project, failed_downloads=failures)
+    options = replace(options, originals=originals)
+    reloaded = load_snapshot(root, options, progress, sources_only=project.sources_only)
+    drift = reloaded.compilation.drift.findings if reloaded.compilation else []
+    # Unlike a stale lock, a forged one is an error, which no approval excuses.
+    forgeries = [found for found in drift if found.reason is Reason.ARTIFACT_DIGEST_MISMATCH]
+    return replace(
+        reloaded,
+        diagnostics=[*reloaded.diagnostics, *forgeries],
+        awaits_render=project.awaits_render,
+        failed_downloads=failures,
+    )
+
+
+def list_unread_skills(base: Sequence[RootSnapshot], head: Sequence[RootSnapshot]) -> Iterator[Gap]:
+    """Yield a gap for each new or changed skill or plugin that has neither a copy nor a download."""
+    known = {use for project in base for use in _list_uses(project)}
+    for project in head:
+        for use in sorted(set(_list_uses(project)) - known, key=repr):
+            assert project.preparation is not None
+            found, request = project.preparation.packages[use.source], use.request
+            if not isinstance(found, LockedContent) or request.is_met_by(found.copy):
+                continue
+            subject = "the plugin" if request.is_plugin else f"the skill `{request.names[0]}`"
+            source = abbreviate_hashes(format_source(use.source))
+            message = f"{subject} from {source} was not read: {explain_unread(project, use.source)}"
+            position = _locate(project, use.source)
+            path = project.root.checkout.to_repository(position.path)
+            grants = digest_units([[source_key(use.source), use.server, sorted(request.names)]])
+            yield Gap(
+                path,
+                found.error.reason,
+                message,
+                _REMEDY,
+                frozenset(),
+                None,
+                grants=grants,
+                line=position.line,
+            )
+
+
+def explain_unread(project: RootSnapshot, source: ArtifactSource) -> str:
+    """Say why an artifact was not downloaded."""
+    failure = project.failed_downloads.get(source)
+    return failure.cause if failure else "network access is disabled"
+
+
+def _locate(project: RootSnapshot, source: ArtifactSource) -> SourcePosition:
+    assert project.preparation is not None
+    for template in collect_templates(outcome.graph for outcome in project.preparation.pairs).values():
+        for field, used in artifact_fields(template):
+            if used == source:
+                return template.document.position(field)
+    raise AssertionError("every requested artifact belongs to a template")
