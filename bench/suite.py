@@ -20,6 +20,7 @@ from bench.abilities import dump, harden, routes, show, vendored
 from bench.first_reply import fifty_cases, first_reply
 from bench.forks import forks
 from bench.gateway import gateway
+from bench.history import history
 from bench.measure import (
     PROGRAM,
     PYTHON,
@@ -311,6 +312,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "create": service_suite.create,
     "leaks": service_suite.leaks,
     "pages": service_suite.pages,
+    "history": history,
     "gateway": gateway,
 }
 """The benchmarks, keyed by their name on the command line."""

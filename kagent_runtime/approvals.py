@@ -22,6 +22,8 @@ EXTENSION: Final = "https://kagent.dev/extensions/hitl/v1"
 
 _REQUEST: Final = "tool_approval_request"
 _RESPONSE: Final = "tool_approval_response"
+_USER_INPUT: Final = "is_user_input"
+_TRUE: Final = struct_pb2.Value(bool_value=True)
 
 
 class InvalidAnswerError(ActorError):
@@ -122,6 +124,16 @@ def answer_message(decisions: Sequence[Decision]) -> Message:
     return _message(a2a_pb2.ROLE_USER, text, {"type": _RESPONSE, "approvals": approvals})
 
 
+def users_parts(message: Message) -> list[Part]:
+    """Return the parts of a message that the user wrote, without the context that a parent agent added.
+
+    Google ADK marks the user's own parts with `is_user_input`. Other clients mark nothing.
+    """
+    if not any(_USER_INPUT in part.metadata for part in message.parts):
+        return list(message.parts)
+    return [part for part in message.parts if part.metadata.fields.get(_USER_INPUT) == _TRUE]
+
+
 def read_decisions(message: Message, calls: Sequence[ToolCall]) -> list[Decision]:
     """Return the decision that `message` contains for each of the waiting `calls`.
 
@@ -130,7 +142,7 @@ def read_decisions(message: Message, calls: Sequence[ToolCall]) -> list[Decision
     Raises:
         InvalidAnswerError: The message omits a call, answers it twice, or names a call that is not waiting.
     """
-    text = " ".join(part.text for part in message.parts).strip().lower()
+    text = " ".join(part.text for part in users_parts(message)).strip().lower()
     if EXTENSION not in message.metadata and text in ("approve", "deny"):
         return [Decision(call, text == "approve") for call in calls]
     waiting = {call.id: call for call in calls}

@@ -35,6 +35,8 @@ DRIFT_KEY: Final = "kagent.dev/drifted-servers"
 """The task metadata key for the list of MCP servers whose tools differ from the definitions in Git."""
 SENDER_KEY: Final = "kagent.dev/sender"
 """The metadata key under which kagent-apply records who sent the answer to a waiting task."""
+WHOLE_KEY: Final = "kagent.dev/whole"
+"""The event metadata key that marks the whole reply so far, which an answer to the task will extend."""
 TRANSCRIPT_EXTENSION: Final = "https://kagent.dev/extensions/transcript/v1"
 """The URI of the A2A extension that makes GetTask return a task's transcript. Also its metadata key."""
 REPLY_ARTIFACT: Final = "reply"
@@ -178,8 +180,9 @@ def is_waiting(event: a2a_pb2.StreamResponse) -> bool:
 
 
 def is_whole_artifact(event: a2a_pb2.StreamResponse) -> bool:
-    """Return whether the event has the complete content of an artifact, such as the reply."""
-    return event.artifact_update.last_chunk and not event.artifact_update.append
+    """Return whether the event has all that an artifact, such as the reply, holds so far."""
+    update = event.artifact_update
+    return not update.append and (update.last_chunk or WHOLE_KEY in update.metadata)
 
 
 def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:

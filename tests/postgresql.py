@@ -97,7 +97,6 @@ class PostgreSQL:
             "fsync": "on" if self.fsync else "off",
             "max_connections": "200",
             "autovacuum": "off",  # it would visit every database that a test has created
-            "jit": "off",
         }
         arguments = [argument for name, value in settings.items() for argument in ("-c", f"{name}={value}")]
         with (self.directory / "log").open("ab") as log:

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace
-from functools import lru_cache, partial
+from functools import partial
 from typing import Final, TypeVar
 from weakref import WeakValueDictionary
 
@@ -24,14 +24,13 @@ from kagent_apply.backends.driver import (
     ActorName,
     ActorState,
     ActorWaker,
-    DriverLookup,
     Match,
     Route,
     compare_actor,
 )
-from kagent_apply.instances.lease import system_clock
-from kagent_apply.instances.steps import instance_name
-from kagent_apply.instances.workers import MakeRoom, making_room, start_together
+from kagent_apply.instances.actors import InstanceActors, find_own_actor
+from kagent_apply.instances.queue import Ticket
+from kagent_apply.instances.workers import ActorGroup, WorkerPool
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverError,
@@ -41,14 +40,11 @@ from kagent_apply.model.errors import (
     StartFailedError,
 )
 from kagent_apply.model.instance import (
-    AgentName,
     Instance,
     Member,
     PreparedMember,
-    PreparedRevision,
     admits_messages,
 )
-from kagent_apply.store.sql import SqlStore
 from kagent_runtime.protocol import ACTOR_HEADER, ActorClient
 
 T = TypeVar("T")
@@ -56,8 +52,6 @@ T = TypeVar("T")
 _LOGGER: Final = logging.getLogger(__name__)
 
 _THREADS: Final = 32
-_READ_SECONDS: Final = 60.0
-_CACHED_REVISIONS: Final = 256
 _RECREATE_HINT: Final = "create a new instance"
 
 _ChannelKey = tuple[Route, FileStamp | None]
@@ -82,31 +76,14 @@ class Actors:
     raise StoreError if the database fails, and DriverError if the actor cannot be used. Of the DriverErrors,
     only DriverUnavailableError is worth retrying.
 
-    `timeout` is the number of seconds allowed for starting or suspending one actor. `has_pools` is false if
-    all actors share one limit, whichever WorkerPool they select.
-
     Waking the top agent also wakes its Dedicated sub-agents. This prevents a deadlock in which top agents
     occupy all workers while their sub-agents wait for a free one.
     """
 
-    def __init__(
-        self,
-        store: SqlStore,
-        drivers: DriverLookup,
-        make_room: MakeRoom,
-        *,
-        timeout: float,
-        has_pools: bool = True,
-    ) -> None:
-        self._timeout = timeout
-        self._has_pools = has_pools
-        self._make_room = make_room
-        self._store = store
-        self._drivers = drivers
+    def __init__(self, actors: InstanceActors, workers: WorkerPool) -> None:
+        self._actors, self._workers = actors, workers
+        self._store, self._timeout = actors.store, actors.timeout
         self._executor = ThreadPoolExecutor(_THREADS, thread_name_prefix="actors")
-        # Every thread above may be waiting for an idle actor to be suspended.
-        self._suspender = ThreadPoolExecutor(_THREADS, thread_name_prefix="suspend")
-        self._revision = lru_cache(_CACHED_REVISIONS)(self._read_revision)
         self._locks: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
         self._channels: dict[_ChannelKey, grpc.aio.Channel] = {}
         self._users: Counter[_ChannelKey] = Counter()
@@ -114,13 +91,16 @@ class Actors:
         self._reverted: set[ActorName] = set()
 
     @asynccontextmanager
-    async def connect(self, instance: Instance, path: str) -> AsyncIterator[ActorConnection]:
+    async def connect(
+        self, instance: Instance, path: str, ticket: Ticket | None
+    ) -> AsyncIterator[ActorConnection]:
         """Yield a connection to an actor that is ready for a task, resuming or restarting it if needed.
 
-        Raises AioRpcError if the actor does not answer.
+        A turn of the top agent has a `ticket`, which waits in the queue after a PoolFullError. Raises
+        AioRpcError if the actor does not answer.
         """
         async with self._lock(instance, path):
-            name, member, route = await self._run(partial(self._wake_or_replace, instance, path))
+            name, member, route = await self._run(partial(self._wake_or_replace, instance, path, ticket))
         async with self._channel(route) as channel:
             client = ActorClient(channel, [(ACTOR_HEADER, f"{name.atespace}/{name.name}")])
             if member.skills:
@@ -132,21 +112,11 @@ class Actors:
     async def suspend(self, instance: Instance, path: str) -> None:
         """Suspend an idle actor. The next `connect` resumes it."""
         async with self._lock(instance, path):
-            await asyncio.wrap_future(self._suspender.submit(self._suspend, instance, path))
-
-    def shares_pool(self, agent: AgentName, revision: str, member: PreparedMember) -> bool:
-        """Return whether the instances of a revision occupy workers that `member` could use. This blocks."""
-        try:
-            others = self._revision(agent, revision).members
-        except ActorGoneError:
-            return False
-        selectors = [read_container(other.manifest).worker_labels for other in others]
-        return not self._has_pools or read_container(member.manifest).worker_labels in selectors
+            await self._run(partial(self._actors.suspend, instance, path))
 
     async def close(self) -> None:
         """Shut down the threads that resume and suspend actors. The actors themselves keep running."""
         self._executor.shutdown(wait=False, cancel_futures=True)
-        self._suspender.shutdown(wait=False, cancel_futures=True)
 
     def _lock(self, instance: Instance, path: str) -> asyncio.Lock:
         return self._locks.setdefault((instance.id, path), asyncio.Lock())
@@ -154,21 +124,17 @@ class Actors:
     async def _run(self, call: Callable[[], T]) -> T:
         return await asyncio.get_running_loop().run_in_executor(self._executor, call)
 
-    def _read_revision(self, agent: AgentName, digest: str) -> PreparedRevision:
-        revision = self._store.revision(agent, digest)
-        if revision is None:
-            raise ActorGoneError("the instance was deleted", _RECREATE_HINT)
-        return revision
-
-    def _wake_or_replace(self, instance: Instance, path: str) -> tuple[ActorName, PreparedMember, Route]:
+    def _wake_or_replace(
+        self, instance: Instance, path: str, ticket: Ticket | None
+    ) -> tuple[ActorName, PreparedMember, Route]:
         # One failure may be just a slow start, or mean that `instance` was read before a replacement.
         with suppress(StartFailedError, ActorGoneError):
-            return self._wake(instance, path)
-        instance = self._store.instance(instance_name(instance)) or instance
-        members = self._revision(instance.agent, instance.revision).members
+            return self._wake(instance, path, ticket)
+        instance = self._actors.reread(instance)
+        members = self._actors.revision(instance.agent, instance.revision).members
         prepared = next(member for member in members if member.path == path)
         try:
-            return self._wake(instance, path)
+            return self._wake(instance, path, ticket)
         except (StartFailedError, ActorGoneError) as error:
             # A memory snapshot that was taken after the runtime had exited never starts. Keep it only if the
             # runtime cannot catch up, because it then has the only copy of what the agent remembers.
@@ -176,18 +142,18 @@ class Actors:
             if isinstance(error, StartFailedError) and not can_catch_up:
                 raise
             _LOGGER.warning("replacing an Actor", extra={"instance": instance.id, "problem": error.message})
-        return self._wake(self._replace_actor(instance, prepared), path)
+        return self._wake(self._replace_actor(instance, prepared), path, ticket)
 
     def _replace_actor(self, instance: Instance, prepared: PreparedMember) -> Instance:
         """Give a member a new actor, which then catches up from the store.
 
         The store names every actor of ours at every step, so a crash leaves none behind.
         """
-        revision = self._revision(instance.agent, instance.revision)
-        driver, member = self._drivers(revision.target), instance.member(prepared.path)
+        revision = self._actors.revision(instance.agent, instance.revision)
+        driver, member = self._actors.drivers(revision.target), instance.member(prepared.path)
         if not driver.prepare(revision, self._timeout):  # A reinstalled Substrate has no templates either.
             raise DriverUnavailableError("the agent's ActorTemplate is not ready", "send the message again")
-        if old := _find_own_actor(driver, instance, member):
+        if old := find_own_actor(driver, instance, member):
             instance = self._store_member(instance, member)  # Stop here if an operation has begun.
             driver.delete(old, self._timeout)
         # Someone else's actor may have the old name. After a restore, any predictable name may be taken too.
@@ -208,9 +174,11 @@ class Actors:
             return stored
         raise DriverUnavailableError("the instance changed while its agent was restarting", "retry")
 
-    def _wake(self, instance: Instance, path: str) -> tuple[ActorName, PreparedMember, Route]:
-        revision = self._revision(instance.agent, instance.revision)
-        driver = self._drivers(revision.target)
+    def _wake(
+        self, instance: Instance, path: str, ticket: Ticket | None
+    ) -> tuple[ActorName, PreparedMember, Route]:
+        revision = self._actors.revision(instance.agent, instance.revision)
+        driver = self._actors.drivers(revision.target)
         if not isinstance(driver, ActorWaker):
             raise DriverRejectedError(
                 f"the target `{revision.target}` has no conversations: its Substrate cannot route gRPC",
@@ -218,8 +186,10 @@ class Actors:
             )
         actor = _require_actor(driver, instance, instance.member(path))
         members = {member.path: member for member in revision.members}
+        is_awake = actor.state is ActorState.RUNNING
+        is_admitted = ticket is None or self._workers.admit(ticket, revision, is_awake=is_awake)
         actors: dict[str, Actor] = {}
-        if not path and actor.state is not ActorState.RUNNING:
+        if not path and not (is_awake and is_admitted):
             actors = _find_sub_agents(driver, instance)
         actors[path] = actor
         routes: dict[str, Route] = {}
@@ -236,15 +206,14 @@ class Actors:
                 self._reverted.add(current.name)
             return replace(current, state=ActorState.RUNNING)
 
-        start_with_room = making_room(start, revision, self._make_room)
-        start_together(actors, start_with_room, partial(self._suspend, instance), system_clock())
+        group = ActorGroup(revision, actors, start, partial(self._actors.suspend, instance))
+        if ticket is None:
+            self._workers.start_with_room(group)
+        elif is_admitted:
+            self._workers.start(ticket, group)
+        else:
+            raise self._workers.give_way(ticket, group)
         return actor.name, members[path], routes[path]
-
-    def _suspend(self, instance: Instance, path: str) -> None:
-        driver = self._drivers(self._revision(instance.agent, instance.revision).target)
-        instance = self._store.instance(instance_name(instance)) or instance  # It may have a new actor.
-        if actor := _find_own_actor(driver, instance, instance.member(path)):
-            driver.suspend(actor, self._timeout)
 
     @asynccontextmanager
     async def _channel(self, route: Route) -> AsyncIterator[grpc.aio.Channel]:
@@ -299,16 +268,9 @@ def _find_sub_agents(driver: ActorDriver, instance: Instance) -> dict[str, Actor
     return actors
 
 
-def _find_own_actor(driver: ActorDriver, instance: Instance, member: Member) -> Actor | None:
-    actor = driver.actor(ActorName(instance.agent.namespace, member.actor), _READ_SECONDS)
-    if actor is None or actor.state is ActorState.DELETING or compare_actor(member, actor) is Match.FOREIGN:
-        return None
-    return actor
-
-
 def _require_actor(driver: ActorDriver, instance: Instance, member: Member) -> Actor:
     """Return the actor that may get a member's messages. Raise ActorGoneError if it must be replaced."""
-    actor = _find_own_actor(driver, instance, member)
+    actor = find_own_actor(driver, instance, member)
     # A member has no UID if an earlier replacement was interrupted.
     if actor is None or not member.uid or compare_actor(member, actor) is not Match.CURRENT:
         raise ActorGoneError("the agent's sandbox is gone or has another revision", "send the message again")

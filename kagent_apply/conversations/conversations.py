@@ -6,8 +6,8 @@ import asyncio
 import copy
 import hashlib
 import re
-import secrets
 from collections.abc import AsyncGenerator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing
 from dataclasses import replace
 from typing import Any, Final
@@ -27,12 +27,12 @@ from kagent_apply.conversations.log import EventLog, TaskCallback, build_task, s
 from kagent_apply.conversations.reader import OpenTask, TaskLimits
 from kagent_apply.conversations.scheduler import Scheduler
 from kagent_apply.conversations.transcript import describe_turn
+from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.model.errors import Reason
 from kagent_apply.model.instance import (
     Instance,
     InstanceName,
     LifecycleStatus,
-    PreparedMember,
     PreparedRevision,
     member_token_digest,
 )
@@ -52,6 +52,7 @@ from kagent_runtime.approvals import EXTENSION, InvalidAnswerError, pending_call
 from kagent_runtime.protocol import (
     TERMINAL_STATES,
     WAITING_STATES,
+    WHOLE_KEY,
     continuation_event,
     event_number,
     is_final,
@@ -71,6 +72,8 @@ _DEFAULT_PAGE_SIZE: Final = 50
 _MAX_PAGE_SIZE: Final = 100
 _MAX_PAGE_BYTES: Final = 3 << 20
 """The size limit for a page of tasks. By default, gRPC clients reject responses over 4 MiB."""
+_LISTING_THREADS: Final = 2
+"""Listing all of a caller's tasks counts them, so it gets only this many threads and database connections."""
 
 
 class Conversations:
@@ -86,13 +89,15 @@ class Conversations:
         tasks: TaskStore,
         store: SqlStore,
         actors: Actors,
+        workers: WorkerPool,
         limits: TaskLimits | None = None,
         on_end: TaskCallback | None = None,
     ) -> None:
         self._tasks, self._store = tasks, store
         self._limits = limits or TaskLimits()
-        self._log = EventLog(tasks, LeaseRequest(secrets.token_hex(16), self._limits.lease_seconds), on_end)
-        self._scheduler = Scheduler(self._log, actors, self._limits)
+        self._log = EventLog(tasks, LeaseRequest(workers.replica, self._limits.lease_seconds), on_end)
+        self._scheduler = Scheduler(self._log, actors, workers, self._limits)
+        self._listing = ThreadPoolExecutor(_LISTING_THREADS, "list-tasks")
 
     async def start(self) -> None:
         """Start the background work that runs tasks, including unfinished tasks from other replicas."""
@@ -101,10 +106,7 @@ class Conversations:
     async def close(self) -> None:
         """End all clients' event streams, and let other replicas take over this replica's running tasks."""
         await self._scheduler.close()
-
-    async def make_room(self, member: PreparedMember) -> bool:
-        """Suspend one idle instance whose workers `member` could use. Return False if there is none."""
-        return await self._scheduler.make_room(member)
+        self._listing.shutdown(wait=False)
 
     async def send(
         self,
@@ -124,12 +126,12 @@ class Conversations:
         When an agent calls a Dedicated sub-agent, `parent` is the ID of the calling agent's task. The call
         then waits if the sub-agent is busy, and the new task is canceled if the parent task ends.
 
-        If the exception `refusal` is given, a new message raises it, but a repeated one still returns its
-        task.
+        If the exception `refusal` is given, a new message or answer raises it, but a repeated one still
+        returns its task.
         """
         validate_message(message, instance.id)
         if message.task_id:
-            return await asyncio.shield(self._answer(instance, path, message))
+            return await asyncio.shield(self._answer(instance, path, message, refusal))
         first = _first_event(instance, message)
         digest = hashlib.sha256(Message(parts=message.parts).SerializeToString(deterministic=True)).digest()
         new = NewTask(
@@ -204,6 +206,7 @@ class Conversations:
         """Return one event for each artifact, with all that it held when `end` ended or paused the task.
 
         These events are not stored. They get the number before that of `end`, from which a client can resume.
+        Only the end of the task completes an artifact, because the agent extends it after an answer.
         """
 
         def read() -> Task:
@@ -215,8 +218,10 @@ class Conversations:
         events = []
         for artifact in (await asyncio.to_thread(read)).artifacts:
             update = a2a_pb2.TaskArtifactUpdateEvent(
-                task_id=task_id, context_id=instance.id, artifact=artifact, last_chunk=True
+                task_id=task_id, context_id=instance.id, artifact=artifact, last_chunk=is_final(end)
             )
+            if not update.last_chunk:
+                update.metadata[WHOLE_KEY] = True
             events.append(StreamResponse(artifact_update=update))
             set_event_number(events[-1], event_number(end) - 1)
         return events
@@ -225,18 +230,19 @@ class Conversations:
         """Return the ID of the task that a message without a task ID answers, or "" if it is no answer."""
 
         def find() -> str:
-            waiting_id = ""
-            stored = self._tasks.find_previous(instance.id, None)
-            while stored:
-                task = self._build(instance, stored)
+            latest = self._tasks.find_previous(instance.id, None)
+            if latest is None:
+                return ""
+            tasks = [self._build(instance, latest)]
+            is_waiting_task = tasks[0].status.state in WAITING_STATES
+            if is_waiting_task:  # A late retry of an earlier "approve" must not approve a newer call.
+                earlier = self._tasks.search_results(instance.id, message_id)
+                tasks += [self._build(instance, stored) for stored in earlier]
+            for task in tasks:
                 sent = [message.message_id for message in task.history]
                 if message_id in sent:  # This is a retry, of the task's first message or of an answer.
                     return "" if message_id == sent[0] else task.id
-                if task.status.state in WAITING_STATES:
-                    waiting_id = task.id
-                # If a task waits, search them all: a late retry of "approve" must not approve a newer call.
-                stored = self._tasks.find_previous(instance.id, stored) if waiting_id else None
-            return waiting_id
+            return latest.id if is_waiting_task else ""
 
         return await asyncio.to_thread(find)
 
@@ -286,7 +292,8 @@ class Conversations:
             matching = Status(request.status, request.status_timestamp_after.ToMicroseconds())
         except ValueError:
             raise _invalid("`status_timestamp_after` is out of range", "use a valid timestamp") from None
-        return await asyncio.to_thread(self._list, scope, request, matching)
+        threads = self._listing if isinstance(scope, CallerTasks) else None
+        return await asyncio.get_running_loop().run_in_executor(threads, self._list, scope, request, matching)
 
     async def card(self, instance: Instance, *, path: str = "") -> AgentCard:
         """Return an agent's A2A agent card (its name, description and skills) from its ActorTemplate."""
@@ -298,6 +305,10 @@ class Conversations:
             return read_card(revision, path)
 
         return await asyncio.to_thread(read)
+
+    async def list_busy(self, caller: str) -> set[str]:
+        """Return the IDs of a caller's instances whose turn runs or waits for a worker, on any replica."""
+        return await asyncio.to_thread(self._tasks.list_busy, caller)
 
     async def resolve_token(self, token: str) -> MemberTask | None:
         """Return the running task that an actor's bearer token belongs to, or None for an invalid token."""
@@ -312,7 +323,9 @@ class Conversations:
             self._scheduler.run(OpenTask(instance, outcome, [new.first_event]))
         return outcome
 
-    async def _answer(self, instance: Instance, path: str, message: Message) -> Task:
+    async def _answer(
+        self, instance: Instance, path: str, message: Message, refusal: Exception | None
+    ) -> Task:
         """Continue a waiting task with the user's answer. If the answer was sent before, return the task."""
         if self._log.closed:
             raise errors.server_stopping()
@@ -325,6 +338,8 @@ class Conversations:
                 if EXTENSION in message.metadata or not message.context_id:
                     raise _invalid(error.message, error.hint or "") from None
                 return _ask_again(task)
+            if refusal:
+                raise refusal
             new = Event(stored.key, event_number(event), event.SerializeToString())
             events = await asyncio.to_thread(self._tasks.events, stored.key)
             outcome = await asyncio.to_thread(

@@ -14,6 +14,7 @@ import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from a2a.types import a2a_pb2
@@ -24,14 +25,17 @@ from grpc.aio import AioRpcError
 from kagent_apply.background import FailureLog
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.catchup import mark_lost_turns, restore_turns
+from kagent_apply.conversations.delivery import Observation, initial_delivery, observe
 from kagent_apply.conversations.log import Appender, EventLog, build_task
 from kagent_apply.instances.lease import LeaseLostError
+from kagent_apply.instances.queue import Purpose, Ticket
+from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.model.errors import DriverError, DriverUnavailableError, PoolFullError, Reason
 from kagent_apply.model.instance import Instance, new_member_token
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.tasks import Stop, StoredTask
 from kagent_render.common.net import Backoff
-from kagent_runtime import protocol
+from kagent_runtime import approvals, protocol
 from kagent_runtime.protocol import ActorClient, Failure
 
 _LOGGER: Final = logging.getLogger(__name__)
@@ -76,7 +80,11 @@ _STOP_OUTCOMES: Final = {
     ),
     Stop.DEADLINE: (
         a2a_pb2.TASK_STATE_FAILED,
-        Failure("DEADLINE_EXCEEDED", "the agent did not finish in time", "give the agent a smaller task"),
+        Failure(
+            "DEADLINE_EXCEEDED",
+            "the agent did not finish in time",
+            "give the agent a smaller task, or raise the server's `--turn-timeout`",
+        ),
     ),
 }
 
@@ -86,8 +94,8 @@ class TaskLimits:
     """Timeouts, in seconds, and size limits for conversations.
 
     Attributes:
-        idle_timeout: How long an instance may have no task before it is suspended. 0 means never suspend.
-        approval_seconds: How long a task that waits for input keeps its actor from becoming idle.
+        queue_timeout: How long a new task may wait for a worker.
+        turn_timeout: How long a task may run until it ends or asks for input. None means no limit.
         lease_seconds: How long a replica may be unresponsive before another one takes over its tasks.
         poll_interval: How often to check the store for changes made by other replicas.
         reconnect_timeout: How long an actor may be unreachable before its task fails.
@@ -97,8 +105,8 @@ class TaskLimits:
         max_output_bytes: Maximum total size of a task's events.
     """
 
-    idle_timeout: float = 0.0
-    approval_seconds: float = 0.0
+    queue_timeout: float = 900.0
+    turn_timeout: float | None = None
     lease_seconds: float = 15.0
     poll_interval: float = 0.1
     reconnect_timeout: float = 60.0
@@ -130,9 +138,11 @@ class TaskReader:
     `finishing` becomes true when the task's final event is the only one left to store.
     """
 
-    def __init__(self, task: OpenTask, log: EventLog, actors: Actors, limits: TaskLimits) -> None:
+    def __init__(
+        self, task: OpenTask, log: EventLog, actors: Actors, workers: WorkerPool, limits: TaskLimits
+    ) -> None:
         self._instance, self._task = task.instance, task.stored
-        self._log, self._actors, self._limits = log, actors, limits
+        self._log, self._actors, self._workers, self._limits = log, actors, workers, limits
         current = build_task(task.events)
         self._history = [copy.deepcopy(message) for message in current.history]
         self.finishing = False
@@ -140,41 +150,41 @@ class TaskReader:
         self._token = ""
         self._previous: StoredTask | None = None
         # A waiting task gets a reader only to be canceled, which does not require waking the actor.
-        self._dispatched = task.stored.dispatched and current.status.state not in protocol.WAITING_STATES
-        # Whether it is safe to send the message if the actor has no record of the task. After a crash it
-        # is not: the actor may have run the task's tools and then lost the record.
-        self._may_send = not self._dispatched
-        self._retryable = False
-        self._responded = False
-        self._reverted = False
+        is_waiting = current.status.state in protocol.WAITING_STATES
+        self._delivery = initial_delivery(dispatched=task.stored.dispatched and not is_waiting)
+        self._may_have_lost_turns = False
         self._lost_turns = 0
+        self._received_events = 0
         self._silent_since: float | None = None
+        self._give_up_at: float | None = None
         self._stop: Stop | None = None
         self._stop_by = float("inf")
         self._stopping = asyncio.Event()
-        self._retry_due: asyncio.Event | None = None
+        self._woken = asyncio.Event()
+        self._ticket = self._take_ticket()
         if task.stored.stop:
             self.stop(Stop(task.stored.stop))
         self.running = asyncio.create_task(self._run())
         self._appender = Appender(task.stored.key, len(task.events), self.running.cancel)
+
+    @property
+    def _is_answer(self) -> bool:
+        """Whether the message to deliver answers a question, instead of starting the task."""
+        return len(self._history) > 1
 
     def stop(self, reason: Stop) -> None:
         """Ask the actor to cancel the task. If there is no reply in `stop_timeout`, end the task anyway."""
         if self._stop is None:
             self._stop, self._stop_by = reason, time.monotonic() + self._limits.stop_timeout
             self._stopping.set()
+            self._woken.set()
 
-    def retry_now(self) -> bool:
-        """End the delay before the next attempt to reach the actor. Return False if there is no delay."""
-        if self._retry_due is None or self._retry_due.is_set():
-            return False
-        self._retry_due.set()
-        return True
-
-    async def _delay_retry(self, seconds: float) -> None:
-        self._retry_due = asyncio.Event()
-        asyncio.get_running_loop().call_later(seconds, self._retry_due.set)
-        await self._retry_due.wait()
+    def _take_ticket(self) -> Ticket | None:
+        if self._task.path:
+            return None  # A Dedicated sub-agent's worker belongs to its top agent's turn.
+        purpose = Purpose.OPEN_TURN if self._is_answer or self._delivery.is_dispatched else Purpose.NEW_TURN
+        wake = partial(asyncio.get_running_loop().call_soon_threadsafe, self._woken.set)
+        return self._workers.enter(self._instance, purpose, wake)
 
     async def _run(self) -> None:
         try:
@@ -191,8 +201,9 @@ class TaskReader:
                 update = final.task if final.HasField("task") else final.status_update
                 update.metadata[protocol.NOTICES_KEY] = [notice]
             protocol.set_event_number(final, self._appender.last + 1)
+            retryable = self._is_retryable(final)
             await self._log.finish(
-                self._appender, final, self._instance, self._task.path, retryable=self._retryable
+                self._appender, final, self._instance, self._task.path, retryable=retryable
             )
         except LeaseLostError:
             pass  # Another replica has taken over the task.
@@ -200,16 +211,20 @@ class TaskReader:
             _STORE_FAILURES.report(error)
         finally:
             self._appender.closed = True
+            if self._ticket:
+                self._workers.leave(self._ticket)
 
     async def _prepare(self) -> None:
         """Wait until no replica is suspending the instance, and look up the task before this one."""
         tasks = self._log.tasks
-        while not self._dispatched and await asyncio.to_thread(tasks.is_suspending, self._instance.id):
-            await asyncio.sleep(self._limits.poll_interval)
+        if not self._delivery.is_dispatched:
+            while await asyncio.to_thread(tasks.is_suspending, self._instance.id):
+                await asyncio.sleep(self._limits.poll_interval)
         self._previous = await asyncio.to_thread(tasks.find_previous, self._instance.id, self._task)
         if self._previous is not None:
             # An update restores a crashed actor from its snapshot.
-            self._reverted = self._previous.revision != self._task.revision or _was_lost(self._previous)
+            was_updated = self._previous.revision != self._task.revision
+            self._may_have_lost_turns = was_updated or _was_lost(self._previous)
 
     async def _read_with_retries(self) -> StreamResponse:
         """Store the actor's events until the task ends, reconnecting after temporary failures.
@@ -217,12 +232,11 @@ class TaskReader:
         Return the event that ends or pauses the task, which the caller must store.
         """
         await self._prepare()
-        backoff, give_up_at = Backoff(0.05, 2.0), None
-        while not self._stop or (self._dispatched and time.monotonic() < self._stop_by):
-            self._responded = False
-            failure, keeps_waiting = _OUT_OF_ORDER, False
+        backoff = Backoff(0.05, 2.0)
+        while not self._stop or (self._delivery.is_dispatched and time.monotonic() < self._stop_by):
+            failure, received_before = _OUT_OF_ORDER, self._received_events
             try:
-                if final := await self._attach():
+                if final := await self._attach_when_worker_is_free():
                     return final
             except TimeoutError:
                 break
@@ -230,28 +244,50 @@ class TaskReader:
                 failure = Failure("ACTOR_UNAVAILABLE", error.message, error.hint)
                 if not isinstance(error, DriverUnavailableError):
                     return self._failed(failure)
-                # The failed call may have reverted the actor.
-                self._may_send, self._reverted = not self._dispatched, True
-                # A refused message can be sent again, but giving up on an answer would lose the paused turn.
-                keeps_waiting = isinstance(error, PoolFullError) and len(self._history) > 1
+                self._note_revert()  # The failed call may have reverted the actor.
             except AioRpcError as error:
                 # The error's text is omitted because it may contain internal addresses.
                 message = f"the call to the agent failed with {error.code().name}"
                 failure = Failure("ACTOR_UNAVAILABLE", message, _LOG_HINT)
                 if error.code() in _PERMANENT_CODES:
                     return self._failed(failure)
-                if self._responded:  # Routers limit the duration of healthy streams.
-                    give_up_at = None
+                if self._received_events > received_before:  # Routers limit the duration of healthy streams.
+                    self._give_up_at = self._silent_since = None
                     backoff.reset()
                 if await self._restart_if_silent():
-                    give_up_at = None
-            give_up_at = give_up_at or time.monotonic() + self._limits.reconnect_timeout
-            if keeps_waiting:
-                give_up_at = None
-            elif time.monotonic() >= give_up_at:
+                    self._give_up_at = None
+            self._give_up_at = self._give_up_at or time.monotonic() + self._limits.reconnect_timeout
+            if time.monotonic() >= self._give_up_at:
                 return self._give_up(failure)
-            await self._delay_retry(backoff.next_delay())
+            await asyncio.sleep(backoff.next_delay())
         return self._stopped()
+
+    async def _attach_when_worker_is_free(self) -> StreamResponse | None:
+        """Call `_attach`, and wait in the queue each time that the instance gets no workers."""
+        queue_deadline = asyncio.get_running_loop().time() + self._limits.queue_timeout
+        while True:
+            self._woken.clear()
+            try:
+                return await self._attach()
+            except PoolFullError as error:
+                if self._ticket is None:
+                    raise
+                self._note_revert()
+                self._give_up_at = self._silent_since = None  # Waiting in the queue is no outage.
+                try:
+                    # A refused message can be sent again, but giving up on an answer loses the paused turn.
+                    async with asyncio.timeout_at(None if self._is_answer else queue_deadline):
+                        if not self._stop:
+                            await self._woken.wait()
+                except TimeoutError:
+                    message = f"no worker became free within the server's `--queue-timeout`: {error.message}"
+                    return self._give_up(Failure("ACTOR_UNAVAILABLE", message, error.hint))
+                if self._stop:
+                    return self._stopped()
+
+    def _note_revert(self) -> None:
+        self._delivery = observe(self._delivery, Observation.MAYBE_REVERTED)
+        self._may_have_lost_turns = True
 
     async def _restart_if_silent(self) -> bool:
         """Suspend an actor that has been unreachable for too long, once per outage. Return whether it was.
@@ -259,9 +295,10 @@ class TaskReader:
         Substrate reports an actor as running after its process has exited, until a suspend fails. Unlike a
         revert, a suspend loses nothing if only the router was down. The next connection starts the actor.
         """
-        if self._responded or self._silent_since is None:
+        if self._silent_since is None:
             self._silent_since = time.monotonic()
-        max_silence = self._limits.restart_busy_after if self._dispatched else self._limits.restart_after
+        limits = self._limits
+        max_silence = limits.restart_busy_after if self._delivery.is_dispatched else limits.restart_after
         if self._stop or time.monotonic() - self._silent_since < max_silence:
             return False
         self._silent_since = float("inf")
@@ -277,9 +314,9 @@ class TaskReader:
         not confirm a cancellation in time.
         """
         # A stop does not interrupt `connect`, or the actor could wake after its instance was suspended.
-        async with self._actors.connect(self._instance, self._task.path) as connection:
+        async with self._actors.connect(self._instance, self._task.path, self._ticket) as connection:
             if connection.reverted:
-                self._may_send, self._reverted = not self._dispatched, True
+                self._note_revert()
             async with asyncio.timeout(None) as timeout:
                 forwarding = asyncio.create_task(self._forward_stop(connection.client, timeout))
                 try:
@@ -293,7 +330,7 @@ class TaskReader:
                     forwarding.cancel()
 
     async def _resume_or_send(self, client: ActorClient) -> StreamResponse | None:
-        if self._dispatched:
+        if self._delivery.is_dispatched:
             # Requesting the last event again shows that the actor is alive, even if it has nothing new.
             stream = client.subscribe(self._task.id, self._appender.last - 1, await self._issue_token())
             try:
@@ -301,19 +338,31 @@ class TaskReader:
             except AioRpcError as error:
                 if error.code() is not StatusCode.NOT_FOUND:
                     raise
-            if not self._may_send:
+            if not self._delivery.may_send:
                 return self._failed(_TASK_LOST)
         await self._catch_up(client)
         if self._stop:
             return self._stopped()
         previous = self._previous.id if self._previous else ""
-        stream = client.send(self._history[-1], await self._issue_token(), self._appender.last - 1, previous)
+        stream = client.send(
+            self._build_message(), await self._issue_token(), self._appender.last - 1, previous
+        )
         try:
             return await self._copy(stream, resumed=False)
         except AioRpcError as error:
-            if error.code() is not StatusCode.NOT_FOUND or len(self._history) == 1:
+            if error.code() is not StatusCode.NOT_FOUND or not self._is_answer:
                 raise
         return self._failed(_TASK_LOST)  # The message answers a question that the actor has forgotten.
+
+    def _build_message(self) -> a2a_pb2.Message:
+        """Return the message for the actor, which must not take a parent agent's text for an approval."""
+        message = self._history[-1]
+        if self._is_answer and approvals.requested_calls(self._history[-2]):
+            parts = approvals.users_parts(message)
+            message = copy.deepcopy(message)
+            del message.parts[:]
+            message.parts.extend(parts)
+        return message
 
     async def _catch_up(self, client: ActorClient) -> None:
         """Give the actor the turns that it lost, including a question that this task's message answers."""
@@ -328,7 +377,7 @@ class TaskReader:
         except AioRpcError as error:
             if error.code() is not StatusCode.UNIMPLEMENTED:
                 raise
-            if self._reverted:
+            if self._may_have_lost_turns:
                 self._lost_turns += await mark_lost_turns(client, tasks, self._instance.id, self._previous)
 
     async def _issue_token(self) -> str:
@@ -338,11 +387,10 @@ class TaskReader:
         """
         if not self._token:
             token = new_member_token(secrets.token_bytes)
-            if not await asyncio.to_thread(
-                self._log.tasks.dispatch, self._task.key, self._log.lease, token.digest
-            ):
+            arguments = self._task.key, self._log.lease, token.digest, self._limits.turn_timeout
+            if not await asyncio.to_thread(self._log.tasks.dispatch, *arguments):
                 raise LeaseLostError
-            self._token, self._dispatched = token.text, True
+            self._token, self._delivery = token.text, observe(self._delivery, Observation.DISPATCHED)
         return self._token
 
     async def _copy(
@@ -351,7 +399,8 @@ class TaskReader:
         appender = self._appender
         async with aclosing(stream):
             async for event in stream:
-                self._responded, self._may_send = True, False
+                self._delivery = observe(self._delivery, Observation.REPLIED)
+                self._received_events += 1
                 number, expected = protocol.event_number(event), appender.last + 1
                 if 0 < number < expected:
                     continue
@@ -416,12 +465,22 @@ class TaskReader:
                 return
             await asyncio.sleep(self._limits.poll_interval)
 
+    @property
+    def _may_be_repeated(self) -> bool:
+        """Whether repeating the message ID may start a new task, if this one never reaches the actor."""
+        # The sender of a first message has no context ID yet, and retries with the same message ID.
+        is_new_message = not self._is_answer and not self._task.path
+        return self._instance.is_from_message and is_new_message and not self._delivery.is_dispatched
+
     def _give_up(self, failure: Failure) -> StreamResponse:
         """Build the final event of a task whose actor stayed unavailable, as when no worker became free."""
-        # The sender of a first message has no context ID yet, and retries with the same message ID.
-        is_new_message = len(self._history) == 1 and not self._task.path
-        self._retryable = self._instance.is_from_message and is_new_message and not self._dispatched
-        return self._failed(replace(failure, reason=Reason.NOT_DELIVERED) if self._retryable else failure)
+        return self._failed(
+            replace(failure, reason=Reason.NOT_DELIVERED) if self._may_be_repeated else failure
+        )
+
+    def _is_retryable(self, final: StreamResponse) -> bool:
+        failure = protocol.read_failure(final.status_update.status) if self._may_be_repeated else None
+        return failure is not None and failure.reason == Reason.NOT_DELIVERED
 
     def _failed(self, failure: Failure) -> StreamResponse:
         return protocol.status_event(self._task.id, self._instance.id, a2a_pb2.TASK_STATE_FAILED, failure)

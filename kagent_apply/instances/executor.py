@@ -34,7 +34,7 @@ from kagent_apply.instances.steps import (
     instance_name,
     leased_operation,
 )
-from kagent_apply.instances.workers import MakeRoom
+from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.model.errors import DriverError, DriverRejectedError, Reason
 from kagent_apply.model.instance import (
     Failure,
@@ -80,7 +80,7 @@ class OperationExecutor:
     submit: Submit
     on_event: OnEvent
     drain_tasks: DrainTasks
-    make_room: MakeRoom
+    workers: WorkerPool
     steps: dict[Operation, Callable[[StepContext], Instance]] = field(default_factory=STEPS.copy)
     """The function that executes each kind of operation."""
     stop: Event = field(default_factory=Event)
@@ -244,7 +244,7 @@ class OperationExecutor:
             self.on_event,
             run.preempted.is_set,
             self.drain_tasks,
-            self.make_room,
+            self.workers,
         )
         try:
             return self.steps[leased_operation(lease)](context)

@@ -8,6 +8,7 @@ from typing import Final
 
 from kagent_apply.background import FailureLog, PeriodicJob
 from kagent_apply.instances.service import Operations
+from kagent_apply.instances.steps import instance_name
 
 _LOGGER: Final = logging.getLogger(__name__)
 _FAILURES: Final = FailureLog("cannot delete an idle instance")
@@ -27,12 +28,12 @@ class IdleDeleter:
 
     def delete_idle(self, now: datetime) -> None:
         """Delete the instances that are idle at the time `now`."""
-        store, since, after = self._operations.executor.store, now - timedelta(seconds=self._seconds), ""
-        while not self.job.stopped.is_set() and (found := store.find_idle(since, after)):
-            creator, name = found
-            after = name.id
+        store, since = self._operations.executor.store, now - timedelta(seconds=self._seconds)
+        instance = None
+        while not self.job.stopped.is_set() and (instance := store.find_idle(since, instance)):
+            name = instance_name(instance)
             with _FAILURES:
-                self._operations.delete(creator, name, _DELETE_SECONDS, idle_since=since)
+                self._operations.delete(instance.creator, name, _DELETE_SECONDS, idle_since=since)
                 _LOGGER.info(
                     "deleted idle instance", extra={"namespace": name.namespace, "instance": name.id}
                 )

@@ -33,7 +33,7 @@ from kagent_apply.instances.lease import Clock, OperationLimits, system_clock
 from kagent_apply.instances.steps import DrainTasks, instance_name
 from kagent_apply.instances.updates import begin_update, check_update
 from kagent_apply.instances.waiting import Waiter, await_claim, await_operation, start_waiter
-from kagent_apply.instances.workers import MakeRoom
+from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.model.checkpoint import as_fork
 from kagent_apply.model.errors import DriverError, Reason, StatusCode
 from kagent_apply.model.instance import (
@@ -86,7 +86,7 @@ class Operations:
         limits: OperationLimits | None = None,
         on_event: OnEvent = lambda _event: None,
         drain_tasks: DrainTasks = lambda _instance: True,
-        make_room: MakeRoom = lambda _member: False,
+        workers: WorkerPool | None = None,
         catch_up: Callable[[datetime], None] | None = None,
         clock: Clock | None = None,
         submit: Submit | None = None,
@@ -106,7 +106,7 @@ class Operations:
             submit=submit or self._submit,
             on_event=on_event,
             drain_tasks=drain_tasks,
-            make_room=make_room,
+            workers=workers or WorkerPool(),
         )
         self._loops = BackgroundLoops(self.executor)
 

@@ -29,7 +29,7 @@ from kagent_apply.errors import ApplyError
 from kagent_apply.instances.errors import checkpoints_unsupported_error, templates_not_ready_error
 from kagent_apply.instances.events import OnEvent, OperationEvent, Phase, PhaseResult, emit_event
 from kagent_apply.instances.lease import Clock, HeldLease, LeaseLostError, OperationLimits
-from kagent_apply.instances.workers import MakeRoom, making_room, start_together
+from kagent_apply.instances.workers import ActorGroup, WorkerPool
 from kagent_apply.model import lifecycle
 from kagent_apply.model.errors import (
     ActorGoneError,
@@ -215,7 +215,7 @@ class StepContext:
     on_event: OnEvent
     is_preempted: Callable[[], bool]
     drain_tasks: DrainTasks
-    make_room: MakeRoom
+    workers: WorkerPool
 
     @property
     def instance(self) -> Instance:
@@ -277,6 +277,12 @@ class StepContext:
             raise
         self._emit(phase, started, PhaseResult.DONE)
         return reply
+
+    def check_interrupted(self) -> None:
+        """Renew the lease. Raise if it is lost, the server is stopping, or a deletion is waiting."""
+        self.lease.rpc_timeout(self.limits.rpc_timeout)
+        if self.is_preempted():
+            raise DriverUnavailableError("the instance is being deleted", "check the instance's state")
 
     def wait_for_earlier_calls(self) -> None:
         """Wait until the previous lease holder's Substrate calls must have finished or timed out."""
@@ -526,11 +532,11 @@ def _start_actors(context: StepContext, actors: Actors) -> None:
 
     def release(path: str) -> None:
         call = partial(context.driver.suspend, actors[path])
-        _call_existing(context, members[path], Phase.SUSPEND, call)
+        actors[path] = _call_existing(context, members[path], Phase.SUSPEND, call)
 
-    start_with_room = making_room(start, context.revision, context.make_room)
+    group = ActorGroup(context.revision, actors, start, release, context.limits.concurrent_starts)
     try:
-        start_together(actors, start_with_room, release, context.clock, context.limits.concurrent_starts)
+        context.workers.start_for_operation(context.instance, group, context.check_interrupted)
     except PoolFullError as error:
         # Only Substrate's administrators can list workers, so a small pool looks the same as a busy one.
         if (context.clock.utc() - context.instance.updated_at).total_seconds() < _MAX_POOL_WAIT_SECONDS:

@@ -1,4 +1,9 @@
-"""An HTTP listener that hosts an ASGI application with uvicorn on the server's event loop."""
+"""An HTTP listener that hosts an ASGI application with uvicorn on the server's event loop.
+
+uvicorn's public server has no timeout for slow requests, passes no client certificate to the application, and
+cannot limit unfinished TLS handshakes. This module therefore accepts connections itself and extends uvicorn's
+protocol class, which is why pyproject.toml limits uvicorn's version.
+"""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from sqlalchemy import Connection, bindparam, delete, func, insert, literal, select, union_all, update
+from sqlalchemy import Connection, bindparam, case, delete, func, insert, literal, select, union_all, update
 
 from kagent_apply.model.instance import State
 from kagent_apply.store.schema import COUNT, HISTORY_REFERENCE, INSTANCE, TASK, PlainText
@@ -25,6 +25,21 @@ _RANGES: Final = union_all(
 
 IN_HISTORY: Final = (TASK.c.instance == _RANGES.c.instance) & (TASK.c.key <= _RANGES.c.last_task)
 """An SQL condition that matches the tasks that an instance ran or inherited. Bind its ID as `instance_id`."""
+
+_BEFORE: Final = bindparam("task_key", type_=COUNT)
+_EARLIER: Final = TASK.alias("earlier")
+_LAST_IN_RANGE: Final = (
+    select(func.max(_EARLIER.c.key))
+    .where(
+        _EARLIER.c.instance == _RANGES.c.instance,
+        _EARLIER.c.path == bindparam("member"),
+        _EARLIER.c.key < case((_RANGES.c.last_task < _BEFORE, _RANGES.c.last_task + 1), else_=_BEFORE),
+    )
+    .correlate(_RANGES)
+    .scalar_subquery()
+)
+PREVIOUS_TASK: Final = select(func.max(_LAST_IN_RANGE)).select_from(_RANGES).scalar_subquery()
+"""The key of the last task before `task_key` at the path `member`, found without reading the earlier ones."""
 
 _DELETE_REFERENCES: Final = (
     delete(HISTORY_REFERENCE)

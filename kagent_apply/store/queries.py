@@ -12,6 +12,7 @@ from functools import cache
 from typing import Any, Final
 
 from sqlalchemy import (
+    Boolean,
     Column,
     ColumnElement,
     Connection,
@@ -19,6 +20,7 @@ from sqlalchemy import (
     Table,
     TextClause,
     bindparam,
+    case,
     delete,
     exists,
     insert,
@@ -40,7 +42,10 @@ from kagent_apply.model.requests import Page
 from kagent_apply.store.interface import LeaseRequest, TaskOpenError
 from kagent_apply.store.schema import (
     CHECKPOINT,
+    HAS_OPERATION,
     INSTANCE,
+    IS_ACTIVE,
+    IS_AWAKE,
     LISTING,
     MUTABLE_COLUMNS,
     PREPARED_MEMBER,
@@ -94,7 +99,7 @@ _SAME_VERSION: Final = (
 )
 RELEASE_OPERATIONS: Final = (
     update(INSTANCE)
-    .where(INSTANCE.c.operation.is_not(None), INSTANCE.c.holder.is_not(None))
+    .where(HAS_OPERATION, INSTANCE.c.holder.is_not(None))
     .values({"holder": None, "held_until": Now()})
 )
 
@@ -110,7 +115,7 @@ _REPLACE: Final = (
         {
             **{name: bindparam(name) for name in MUTABLE_COLUMNS},
             **_LEASE_COLUMNS,
-            "active_at": Now(),
+            "active_at": case((bindparam("is_awake", type_=Boolean), Now())),
             "version": INSTANCE.c.version + 1,
         }
     )
@@ -147,6 +152,9 @@ def replace_instance(
 ) -> Instance | None:
     """Update an instance by compare-and-swap. Return the new version, or None on conflict."""
     values = {**_version_values(before), **mutable_values(after), **_lease_values(lease_request)}
+    # Only its first task starts the actors of an instance that a message has created.
+    is_unstarted = before.status.state is State.CREATING and after.is_from_message
+    values["is_awake"] = after.status.state is State.READY and not is_unstarted
     statement = _TOMBSTONE if after.status.state is State.DELETED else _REPLACE
     return (
         _next_version(before, after, lease_request)
@@ -172,7 +180,7 @@ def renew_lease(connection: Connection, instance: Instance, lease_request: Lease
 def release_all_leases(connection: Connection) -> None:
     """Release every replica's leases on operations and tasks."""
     connection.execute(RELEASE_OPERATIONS)
-    connection.execute(update(TASK).where(TASK.c.ended_at.is_(None)).values(holder=None, held_until=0))
+    connection.execute(update(TASK).where(IS_ACTIVE).values(holder=None, held_until=0))
 
 
 def _next_version(before: Instance, after: Instance, lease_request: LeaseRequest | None) -> Instance:
@@ -231,6 +239,19 @@ def list_instances(
     keys = sort_short_lists_first(connection, matching_keys(namespace, creator, match_labels), page.after)
     rows = connection.execute(page_statement(len(keys)), page_values(keys, page)).mappings()
     return [read_instance(row) for row in rows]
+
+
+def list_awake(
+    connection: Connection, namespace: str, creator: str | None, match_labels: Mapping[str, str], page: Page
+) -> Sequence[Instance]:
+    """Do what `list_instances` does, but only for the instances that hold or wait for workers."""
+    # There are few. If the database filtered and sorted them, it might scan another index instead.
+    found = []
+    for instance in map(read_instance, connection.execute(SELECT_INSTANCE.where(IS_AWAKE)).mappings()):
+        is_in_scope = instance.agent.namespace == namespace and creator in (None, instance.creator)
+        if is_in_scope and instance.id > page.after and match_labels.items() <= instance.labels.items():
+            found.append(instance)
+    return sorted(found, key=lambda instance: instance.id)[: page.limit + 1]
 
 
 def sort_short_lists_first(connection: Connection, keys: Sequence[bytes], after: str) -> Sequence[bytes]:

@@ -17,7 +17,6 @@ from sqlalchemy import (
     Executable,
     bindparam,
     case,
-    exists,
     func,
     insert,
     or_,
@@ -30,19 +29,22 @@ from kagent_apply.model.instance import (
     AgentName,
     Instance,
     LifecycleStatus,
-    State,
     admits_messages,
 )
 from kagent_apply.store.database import Database
-from kagent_apply.store.history import IN_HISTORY
+from kagent_apply.store.history import IN_HISTORY, PREVIOUS_TASK
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.queries import SELECT_INSTANCE
 from kagent_apply.store.schema import (
     INSTANCE,
+    IS_ACTIVE,
+    IS_AWAKE,
     LISTING,
     SECONDS,
     TASK,
     TASK_EVENT,
+    WAITING_STATES,
+    Contains,
     Now,
     listing_key,
     message_key,
@@ -53,8 +55,9 @@ from kagent_apply.store.schema import (
 _RENEW_FRACTION: Final = 0.7
 """A lease is renewed when less than this fraction of it remains."""
 
-_WAITING_STATES: Final = (6, 8)
-"""A2A's TASK_STATE_INPUT_REQUIRED and TASK_STATE_AUTH_REQUIRED."""
+
+_WORKING: Final = 2
+"""A2A's TASK_STATE_WORKING."""
 
 
 class Stop(StrEnum):
@@ -122,6 +125,13 @@ class IdleInstance(NamedTuple):
     used_at: float
 
 
+class CallerLoad(NamedTuple):
+    """The number of a caller's running turns, and the Unix time since which one waits to start, if any."""
+
+    running: int
+    waiting_since: float | None
+
+
 class CallerTasks(NamedTuple):
     """Selects the tasks of all instances of one agent that one caller created."""
 
@@ -160,7 +170,7 @@ class MemberTask:
 
 
 _OPEN: Final = TASK.c.ended_at.is_(None)
-_WAITING: Final = or_(*(TASK.c.state == state for state in _WAITING_STATES)) & TASK.c.stop.is_(None)
+_WAITING: Final = or_(*(TASK.c.state == state for state in WAITING_STATES)) & TASK.c.stop.is_(None)
 """An SQL condition for tasks that wait for user input. They have no lease; `held_until` is the pause time."""
 _HELD: Final = _OPEN & (TASK.c.holder == bindparam("owner"))
 _BY_KEY: Final = TASK.c.key == bindparam("task_key")
@@ -179,11 +189,7 @@ _SELECT: Final = select(
 _FIND: Final = _SELECT.where(
     IN_HISTORY, TASK.c.path == bindparam("member"), TASK.c.id == bindparam("task_id")
 )
-_FIND_PREVIOUS: Final = (
-    _SELECT.where(IN_HISTORY, TASK.c.path == bindparam("member"), TASK.c.key < bindparam("task_key"))
-    .order_by(TASK.c.key.desc())
-    .limit(1)
-)
+_FIND_PREVIOUS: Final = _SELECT.where(TASK.c.key == PREVIOUS_TASK)
 _FIND_MESSAGE: Final = _SELECT.add_columns(TASK.c.message_digest).where(
     TASK.c.message_key == bindparam("message_key")
 )
@@ -202,7 +208,10 @@ _INSERT: Final = (
 )
 _MARK_ACTIVE: Final = update(INSTANCE).where(_THE_INSTANCE).values(active_at=Now())
 _UPDATE_HELD: Final = update(TASK).where(_BY_KEY, _HELD)
-_DISPATCH: Final = _UPDATE_HELD.values(held_until=_LEASE_END)
+_DISPATCH: Final = _UPDATE_HELD.values(
+    held_until=_LEASE_END,
+    deadline=func.coalesce(TASK.c.deadline, Now() + bindparam("timeout", type_=SECONDS)),
+)
 _FINISH: Final = _UPDATE_HELD.values(ended_at=Now()).returning(TASK.c.instance, TASK.c.id)
 _LOCK_RUNNING: Final = (
     select(TASK.c.key)
@@ -220,16 +229,24 @@ _EVENTS: Final = (
 _LAST_NUMBERS: Final = select(
     TASK.c.key, select(func.max(TASK_EVENT.c.number)).where(TASK_EVENT.c.task == TASK.c.key).scalar_subquery()
 ).where(_IN_KEYS)
+_ACTIVE_HERE: Final = IS_ACTIVE & (TASK.c.holder == bindparam("owner"))
 _STOPPING: Final = select(TASK.c.key, TASK.c.stop).where(
-    _HELD, or_(TASK.c.stop.is_not(None), TASK.c.deadline <= Now())
+    _ACTIVE_HERE, or_(TASK.c.stop.is_not(None), TASK.c.deadline <= Now())
 )
+_RENEWAL_DUE: Final = TASK.c.held_until <= Now() + bindparam("remaining", type_=SECONDS)
 _LEASE_DUE: Final = select(TASK.c.key).where(
-    _OPEN,
-    ~_WAITING,
-    or_(
-        TASK.c.held_until <= Now(),
-        _HELD & (TASK.c.held_until <= Now() + bindparam("remaining", type_=SECONDS)),
-    ),
+    IS_ACTIVE, or_(TASK.c.held_until <= Now(), (TASK.c.holder == bindparam("owner")) & _RENEWAL_DUE)
+)
+_IS_TURN: Final = IS_ACTIVE & (TASK.c.parent == "")
+_BUSY: Final = select(TASK.c.instance).where(_IS_TURN, TASK.c.caller == bindparam("caller"))
+_TURNS_ELSEWHERE: Final = (
+    select(
+        TASK.c.caller,
+        func.count(TASK.c.token_digest),
+        func.min(case((TASK.c.token_digest.is_(None), TASK.c.status_micros))),
+    )
+    .where(_IS_TURN, TASK.c.holder != bindparam("owner"))
+    .group_by(TASK.c.caller)
 )
 _IS_SUSPENDING: Final = select(INSTANCE.c.id).where(_THE_INSTANCE, _SUSPENDING)
 
@@ -242,15 +259,16 @@ _LAST_TURN_AT: Final = (
     .scalar_subquery()
 )
 _USED_AT: Final = case((INSTANCE.c.active_at < _LAST_TURN_AT, _LAST_TURN_AT), else_=INSTANCE.c.active_at)
-_HAS_QUESTION: Final = exists().where(_OWN_TASK, _OPEN, _WAITING)
+# These are scalar subqueries, because PostgreSQL may answer EXISTS by reading all open tasks.
+_OWN_OPEN_TASK: Final = select(TASK.c.held_until).where(_OWN_TASK, _OPEN).limit(1)
+_ASKED_AT: Final = _OWN_OPEN_TASK.where(_WAITING).scalar_subquery()
 _IDLE: Final = select(
     *INSTANCE.c["id", "namespace", "harness", "agent_template", "revision"], _USED_AT.label("used_at")
 ).where(
-    INSTANCE.c.revision_key.is_not(None),  # Excludes deleted instances by using the index.
-    INSTANCE.c.state == State.READY.value,
+    IS_AWAKE,
+    INSTANCE.c.active_at.is_not(None),  # Lowers PostgreSQL's estimate, which decides whether to use its JIT.
     INSTANCE.c.operation.is_(None),
-    INSTANCE.c.active_at.is_not(None),
-    ~exists().where(_OWN_TASK, _OPEN, ~_WAITING),
+    _OWN_OPEN_TASK.where(~_WAITING).scalar_subquery().is_(None),
 )
 _UPDATE_INSTANCE: Final = update(INSTANCE).where(_THE_INSTANCE)
 _LEASE_IDLE: Final = _UPDATE_INSTANCE.values(suspending_until=_LEASE_END)
@@ -280,6 +298,21 @@ class TaskStore:
         path, key = (task.path, task.key) if task else ("", 2**63 - 1)
         rows = self._read(_FIND_PREVIOUS, instance_id=instance_id, member=path, task_key=key)
         return StoredTask(*rows[0]) if rows else None
+
+    def search_results(self, instance_id: str, text: str) -> list[StoredTask]:
+        """List the top agent's finished tasks whose result contains `text` anywhere, newest first."""
+        query = _SELECT.where(IN_HISTORY, TASK.c.path == "", Contains(TASK.c.result, text.encode()))
+        rows = self._read(query, instance_id=instance_id)
+        return sorted((StoredTask(*row) for row in rows), reverse=True)
+
+    def list_busy(self, caller: str) -> set[str]:
+        """Return the IDs of a caller's instances whose top agent runs a turn or waits for a worker."""
+        return {instance_id for (instance_id,) in self._read(_BUSY, caller=caller)}
+
+    def count_turns_elsewhere(self, holder: str) -> dict[str, CallerLoad]:
+        """Return the turns that replicas other than `holder` are running or queueing, by caller."""
+        rows = self._read(_TURNS_ELSEWHERE, owner=holder)
+        return {caller: CallerLoad(running, micros and micros / 1e6) for caller, running, micros in rows}
 
     def find_open(self, key: int) -> MemberTask | None:
         """Look up an open task by key."""
@@ -322,11 +355,15 @@ class TaskStore:
             filters.append(TASK.c.status_micros >= matching.status_micros)
             if matching.state:
                 filters.append(TASK.c.state == matching.state)
+            if matching.state == _WORKING:  # Clients poll for these.
+                filters.append(IS_ACTIVE)
         query = _SELECT.where(*filters).order_by(TASK.c.key.desc()).limit(limit)
         if before:
             position = select(TASK.c.key).where(TASK.c.id == before).correlate(None)
             query = query.where(TASK.c.key < position.scalar_subquery())
         tasks = [StoredTask(*row) for row in self._read(query, instance_id=scope)]
+        if not before and len(tasks) < limit:
+            return tasks, len(tasks)
         return tasks, self._read(select(func.count()).where(*filters), instance_id=scope)[0][0]
 
     def events(self, key: int, after: int = 0, limit: int = 2**31 - 1) -> list[bytes]:
@@ -343,14 +380,17 @@ class TaskStore:
         """Return the sequence number of each task's latest event, by task key. Omit deleted tasks."""
         return {row[0]: row[1] for row in self._read(_LAST_NUMBERS, keys=keys)}
 
-    def dispatch(self, key: int, lease: LeaseRequest, token_digest: bytes) -> bool:
+    def dispatch(
+        self, key: int, lease: LeaseRequest, token_digest: bytes, timeout: float | None = None
+    ) -> bool:
         """Record that a task's message is about to be sent to the actor.
 
-        `token_digest` is stored to authenticate the actor's calls to sub-agents during the task. Return False
-        if this replica no longer holds the task's lease.
+        `token_digest` is stored to authenticate the actor's calls to sub-agents during the task. Unless the
+        task already has a deadline, it must end or pause within `timeout` seconds. Return False if this
+        replica no longer holds the task's lease.
         """
         values = {"owner": lease.holder, "seconds": lease.seconds, "token_digest": token_digest}
-        return self._write(_DISPATCH, task_key=key, **values)
+        return self._write(_DISPATCH, task_key=key, timeout=timeout, **values)
 
     def append(self, holder: str, events: Sequence[Event], statuses: Mapping[int, Status]) -> set[int]:
         """Store new events and statuses, and return the keys of the tasks whose events were stored.
@@ -426,7 +466,9 @@ class TaskStore:
             statement = (
                 update(TASK)
                 .where(TASK.c.key == event.task, _WAITING, ~taken)
-                .values(holder=lease.holder, held_until=Now() + lease.seconds, token_digest=None)
+                .values(
+                    holder=lease.holder, held_until=Now() + lease.seconds, token_digest=None, deadline=None
+                )
             )
             if not connection.execute(statement, status._asdict()).rowcount:
                 return False
@@ -479,7 +521,7 @@ class TaskStore:
 
     def release(self, holder: str) -> None:
         """Release all task leases of `holder`, so that other replicas can take over immediately."""
-        self._write(update(TASK).where(_HELD).values(holder=None, held_until=0), owner=holder)
+        self._write(update(TASK).where(_ACTIVE_HERE).values(holder=None, held_until=0), owner=holder)
 
     def list_idle(self, idle_seconds: float = 0, approval_seconds: float = 0) -> list[IdleInstance]:
         """List the instances that have been idle for `idle_seconds`, in the order in which to suspend them.
@@ -490,8 +532,8 @@ class TaskStore:
         query = _IDLE.where(
             ~_SUSPENDING,
             Now() - idle_seconds >= _USED_AT,
-            ~_HAS_QUESTION.where(TASK.c.held_until > Now() - approval_seconds),
-        ).order_by(_HAS_QUESTION, "used_at")
+            Now() - approval_seconds >= func.coalesce(_ASKED_AT, 0),
+        ).order_by(_ASKED_AT.is_not(None), "used_at")
         rows = self.database.read(lambda connection: connection.execute(query).mappings().all())
         return [IdleInstance(row["id"], read_agent(row), row["revision"], row["used_at"]) for row in rows]
 
@@ -512,7 +554,11 @@ class TaskStore:
 
     def renew_idle(self, instance_id: str, lease_seconds: float) -> None:
         """Extend the lease that lets this replica suspend an instance's idle actors."""
-        self._write(_LEASE_IDLE, instance_id=instance_id, seconds=lease_seconds)
+        self._write(
+            _LEASE_IDLE.where(INSTANCE.c.suspending_until.is_not(None)),
+            instance_id=instance_id,
+            seconds=lease_seconds,
+        )
 
     def release_idle(self, idle: IdleInstance, *, suspended: bool) -> None:
         """Release the lease of `claim_idle`. Unless all actors were `suspended`, the idle time restarts."""
@@ -562,7 +608,7 @@ def _admit(
     if new.parent and not connection.execute(_LOCK_PARENT, {**instance, "parent": new.parent}).first():
         return Conflict.PARENT_ENDED
     if other := connection.execute(_FIND_OPEN, {**instance, "member": new.path}).first():
-        return Conflict.WAITING if other.state in _WAITING_STATES else Conflict.BUSY
+        return Conflict.WAITING if other.state in WAITING_STATES else Conflict.BUSY
     if new.refused:
         return Conflict.REFUSED
     values = {
@@ -570,6 +616,7 @@ def _admit(
         "instance": new.instance,
         "path": new.path,
         "parent": new.parent,
+        "caller": row["creator"],
         "revision": row["revision"],
         "message_digest": new.message_digest,
         "timeout": new.timeout,

@@ -28,6 +28,11 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: Many turns fail. Search the log for `task failed`.
+    - alert: KagentApplyLongWaitForWorker
+      expr: max(kagent_apply_longest_wait_seconds) > 120
+      labels: {severity: warning}
+      annotations:
+        summary: Turns wait for workers. `kagent-apply list --all-creators --active` shows who has them.
     - alert: KagentApplyDatabaseErrors
       expr: rate(kagent_apply_store_errors_total[5m]) > 0
       labels: {severity: warning}

@@ -212,7 +212,7 @@ def test_server_accepts_the_settings(container: Any, settings: dict[str, Any]) -
 
 
 def test_component_grants_only_the_documented_permissions(cluster: list[Any]) -> None:
-    granted: set[tuple[str, ...]] = set()
+    granted: set[tuple[str, str]] = set()
     for rule in _one(cluster, "ClusterRole")["rules"]:
         granted.update(product(rule["verbs"], rule["resources"]))
     listed = (

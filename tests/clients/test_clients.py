@@ -68,9 +68,10 @@ def assert_separate_conversations(replies: list[str]) -> None:
 
 def test_google_adk(environment: dict[str, str]) -> None:
     (snippet,) = code_blocks(read_page("docs/guides/frameworks.md"), "python")
-    as_agent, as_tool = run_client("google-adk", environment, snippet.text)
+    as_agent, as_tool, as_sub_agent = run_client("google-adk", environment, snippet.text)
     assert_one_conversation(as_agent)
     assert_separate_conversations(as_tool)
+    assert_one_conversation(as_sub_agent)  # Its parent says `approve` in every turn, to no effect.
 
 
 @pytest.mark.parametrize("name", ["a2a-0.3", pytest.param("agent-framework", marks=LARGE)])

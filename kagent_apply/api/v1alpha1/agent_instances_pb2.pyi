@@ -28,6 +28,15 @@ class AgentInstanceOperation(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     AGENT_INSTANCE_OPERATION_SUSPEND: _ClassVar[AgentInstanceOperation]
     AGENT_INSTANCE_OPERATION_RESUME: _ClassVar[AgentInstanceOperation]
     AGENT_INSTANCE_OPERATION_DELETE: _ClassVar[AgentInstanceOperation]
+
+class AgentInstanceActivity(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    AGENT_INSTANCE_ACTIVITY_UNSPECIFIED: _ClassVar[AgentInstanceActivity]
+    AGENT_INSTANCE_ACTIVITY_RUNNING: _ClassVar[AgentInstanceActivity]
+    AGENT_INSTANCE_ACTIVITY_WAITING: _ClassVar[AgentInstanceActivity]
+    AGENT_INSTANCE_ACTIVITY_NEEDS_INPUT: _ClassVar[AgentInstanceActivity]
+    AGENT_INSTANCE_ACTIVITY_IDLE: _ClassVar[AgentInstanceActivity]
+    AGENT_INSTANCE_ACTIVITY_PAUSED: _ClassVar[AgentInstanceActivity]
 AGENT_INSTANCE_STATE_UNSPECIFIED: AgentInstanceState
 AGENT_INSTANCE_STATE_CREATING: AgentInstanceState
 AGENT_INSTANCE_STATE_READY: AgentInstanceState
@@ -40,6 +49,12 @@ AGENT_INSTANCE_OPERATION_CREATE: AgentInstanceOperation
 AGENT_INSTANCE_OPERATION_SUSPEND: AgentInstanceOperation
 AGENT_INSTANCE_OPERATION_RESUME: AgentInstanceOperation
 AGENT_INSTANCE_OPERATION_DELETE: AgentInstanceOperation
+AGENT_INSTANCE_ACTIVITY_UNSPECIFIED: AgentInstanceActivity
+AGENT_INSTANCE_ACTIVITY_RUNNING: AgentInstanceActivity
+AGENT_INSTANCE_ACTIVITY_WAITING: AgentInstanceActivity
+AGENT_INSTANCE_ACTIVITY_NEEDS_INPUT: AgentInstanceActivity
+AGENT_INSTANCE_ACTIVITY_IDLE: AgentInstanceActivity
+AGENT_INSTANCE_ACTIVITY_PAUSED: AgentInstanceActivity
 
 class Failure(_message.Message):
     __slots__ = ("reason", "message")
@@ -50,7 +65,7 @@ class Failure(_message.Message):
     def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ...) -> None: ...
 
 class AgentInstance(_message.Message):
-    __slots__ = ("id", "namespace", "creator", "harness", "agent_template", "prepared_revision", "a2a_authority", "state", "operation", "failure", "created_at", "updated_at", "labels")
+    __slots__ = ("id", "namespace", "creator", "harness", "agent_template", "prepared_revision", "a2a_authority", "state", "operation", "failure", "created_at", "updated_at", "labels", "activity")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -71,6 +86,7 @@ class AgentInstance(_message.Message):
     CREATED_AT_FIELD_NUMBER: _ClassVar[int]
     UPDATED_AT_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
+    ACTIVITY_FIELD_NUMBER: _ClassVar[int]
     id: str
     namespace: str
     creator: str
@@ -84,7 +100,8 @@ class AgentInstance(_message.Message):
     created_at: _timestamp_pb2.Timestamp
     updated_at: _timestamp_pb2.Timestamp
     labels: _containers.ScalarMap[str, str]
-    def __init__(self, id: _Optional[str] = ..., namespace: _Optional[str] = ..., creator: _Optional[str] = ..., harness: _Optional[_Union[_common_pb2.ResourceReference, _Mapping]] = ..., agent_template: _Optional[_Union[_common_pb2.ResourceReference, _Mapping]] = ..., prepared_revision: _Optional[str] = ..., a2a_authority: _Optional[str] = ..., state: _Optional[_Union[AgentInstanceState, str]] = ..., operation: _Optional[_Union[AgentInstanceOperation, str]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., updated_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., labels: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    activity: AgentInstanceActivity
+    def __init__(self, id: _Optional[str] = ..., namespace: _Optional[str] = ..., creator: _Optional[str] = ..., harness: _Optional[_Union[_common_pb2.ResourceReference, _Mapping]] = ..., agent_template: _Optional[_Union[_common_pb2.ResourceReference, _Mapping]] = ..., prepared_revision: _Optional[str] = ..., a2a_authority: _Optional[str] = ..., state: _Optional[_Union[AgentInstanceState, str]] = ..., operation: _Optional[_Union[AgentInstanceOperation, str]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., updated_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., labels: _Optional[_Mapping[str, str]] = ..., activity: _Optional[_Union[AgentInstanceActivity, str]] = ...) -> None: ...
 
 class CreateAgentInstanceRequest(_message.Message):
     __slots__ = ("namespace", "harness", "agent_template", "request_id")
@@ -119,7 +136,7 @@ class GetAgentInstanceResponse(_message.Message):
     def __init__(self, agent_instance: _Optional[_Union[AgentInstance, _Mapping]] = ...) -> None: ...
 
 class ListAgentInstancesRequest(_message.Message):
-    __slots__ = ("namespace", "match_labels", "all_creators", "page")
+    __slots__ = ("namespace", "match_labels", "all_creators", "page", "active", "with_activity")
     class MatchLabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -131,11 +148,15 @@ class ListAgentInstancesRequest(_message.Message):
     MATCH_LABELS_FIELD_NUMBER: _ClassVar[int]
     ALL_CREATORS_FIELD_NUMBER: _ClassVar[int]
     PAGE_FIELD_NUMBER: _ClassVar[int]
+    ACTIVE_FIELD_NUMBER: _ClassVar[int]
+    WITH_ACTIVITY_FIELD_NUMBER: _ClassVar[int]
     namespace: str
     match_labels: _containers.ScalarMap[str, str]
     all_creators: bool
     page: _common_pb2.PageRequest
-    def __init__(self, namespace: _Optional[str] = ..., match_labels: _Optional[_Mapping[str, str]] = ..., all_creators: _Optional[bool] = ..., page: _Optional[_Union[_common_pb2.PageRequest, _Mapping]] = ...) -> None: ...
+    active: bool
+    with_activity: bool
+    def __init__(self, namespace: _Optional[str] = ..., match_labels: _Optional[_Mapping[str, str]] = ..., all_creators: _Optional[bool] = ..., page: _Optional[_Union[_common_pb2.PageRequest, _Mapping]] = ..., active: _Optional[bool] = ..., with_activity: _Optional[bool] = ...) -> None: ...
 
 class ListAgentInstancesResponse(_message.Message):
     __slots__ = ("agent_instances", "page")

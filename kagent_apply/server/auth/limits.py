@@ -10,6 +10,7 @@ from typing import Final
 
 from kagent_apply.errors import ApplyError
 from kagent_apply.server.auth.model import Clock
+from kagent_render.common.diagnostics.wording import plural
 
 _RETRY_AFTER_SECONDS: Final = 1.0
 """The suggested retry delay when a concurrency limit is reached."""
@@ -50,7 +51,8 @@ class RequestLimiter:
         """
         with self._lock:
             if self._concurrent is not None and self._in_flight[subject] >= self._concurrent:
-                message = "you have too many requests in progress"
+                limit = plural(self._concurrent, "request")
+                message = f"you have reached the limit of {limit} in progress (`--max-rpcs-per-caller`)"
                 raise LimitExceededError(message, "retry when one of them finishes", _RETRY_AFTER_SECONDS)
             if self._per_second is not None:
                 self._take_token(subject, self._per_second)
@@ -70,5 +72,6 @@ class RequestLimiter:
             self._next_sweep = now + _BURST_SECONDS
         full_at = max(now, self._full_at.get(subject, now))
         if (wait := full_at - now - (burst - 1) / per_second) > _ROUNDING_SECONDS:
-            raise LimitExceededError("rate limit exceeded", "retry later", wait)
+            message = f"you have exceeded the rate limit of {per_second:g} per second (`--rate-limit`)"
+            raise LimitExceededError(message, "retry later", wait)
         self._full_at[subject] = full_at + 1 / per_second

@@ -24,6 +24,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from kagent_apply.background import run_in_thread
+from kagent_apply.instances.workers import PoolUsage
 from kagent_apply.model.instance import AgentName, State
 from kagent_apply.revisions.status import PairStatus, Revisions
 
@@ -35,7 +36,11 @@ _LONG_BUCKETS: Final = (0.01, 0.05, 0.2, 1, 5, 20, 60)
 
 
 COUNT_CACHE_SECONDS: Final = 15.0
-"""How long instance counts are reused between scrapes."""
+"""How long instance counts are reused between scrapes, at least."""
+
+_COUNT_CACHE_FACTOR: Final = 500
+"""Counts are also reused for this many times as long as they took, so a large store is counted less often."""
+_MAX_COUNT_CACHE_SECONDS: Final = 600.0
 
 _COUNT_TIMEOUT_SECONDS: Final = 1.0
 """How long a scrape waits for instance counts from the store before it returns only the other metrics."""
@@ -210,7 +215,7 @@ class _StoreMetrics(Collector, ABC, Generic[_Key]):
         self._clock = clock
         self._lock = threading.Lock()
         self._query: Future[Mapping[_Key, int]] | None = None
-        self._queried_at = 0.0
+        self._expires_at = 0.0
 
     def collect(self) -> Iterator[Metric]:
         """Yield the gauge, or nothing if the store does not respond."""
@@ -226,10 +231,17 @@ class _StoreMetrics(Collector, ABC, Generic[_Key]):
     def _start_query(self) -> Future[Mapping[_Key, int]]:
         """Return a future for the store's instance counts, reusing a recent or still running query."""
         with self._lock:
-            now = self._clock()
-            if self._query is None or (self._query.done() and now - self._queried_at >= COUNT_CACHE_SECONDS):
-                self._query, self._queried_at = run_in_thread(self._count, "counts"), now
+            if self._query is None or (self._query.done() and self._clock() >= self._expires_at):
+                self._query = run_in_thread(self._run_query, "counts")
             return self._query
+
+    def _run_query(self) -> Mapping[_Key, int]:
+        started = self._clock()
+        self._expires_at = started + COUNT_CACHE_SECONDS
+        counts = self._count()
+        reuse = min(_MAX_COUNT_CACHE_SECONDS, (self._clock() - started) * _COUNT_CACHE_FACTOR)
+        self._expires_at = started + max(COUNT_CACHE_SECONDS, reuse)
+        return counts
 
 
 class InstanceMetrics(_StoreMetrics[State]):
@@ -331,4 +343,24 @@ class AuditMetrics(Collector):
         """Yield the `kagent_apply_audit_write_failures` counter."""
         yield CounterMetricFamily(
             f"{PREFIX}_audit_write_failures", "Audit records that could not be written.", value=self.lost()
+        )
+
+
+@dataclass(frozen=True, slots=True, eq=False)  # The registry hashes collectors by identity.
+class PoolMetrics(Collector):
+    """Reports how this replica's turns use the workers."""
+
+    read: Callable[[], PoolUsage]
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield the numbers of running and waiting turns, the longest wait, and the evictions."""
+        usage = self.read()
+        for name, description, value in (
+            ("running_turns", "Turns that have their workers.", usage.running_turns),
+            ("waiting_turns", "Turns that wait for a worker.", usage.waiting_turns),
+            ("longest_wait_seconds", "How long the oldest of them has waited.", usage.longest_wait_seconds),
+        ):
+            yield GaugeMetricFamily(f"{PREFIX}_{name}", description, value=value)
+        yield CounterMetricFamily(
+            f"{PREFIX}_evictions", "Instances paused to give their workers to another.", value=usage.evictions
         )

@@ -21,12 +21,14 @@ COMMON = {
 INSTANCES = {
     "Failure": "reason=1 message=2",
     "AgentInstance": "id=1 namespace=2 creator=3 harness=4 agent_template=5 prepared_revision=6"
-    " a2a_authority=7 state=8 operation=9 failure=10 created_at=11 updated_at=12 labels=13",
+    " a2a_authority=7 state=8 operation=9 failure=10 created_at=11 updated_at=12 labels=13"
+    " activity=1000",
     "CreateAgentInstanceRequest": "namespace=1 harness=2 agent_template=3 request_id=4",
     "CreateAgentInstanceResponse": _REPLY,
     "GetAgentInstanceRequest": _IDENTITY,
     "GetAgentInstanceResponse": _REPLY,
-    "ListAgentInstancesRequest": "namespace=1 match_labels=2 all_creators=3 page=4",
+    "ListAgentInstancesRequest": "namespace=1 match_labels=2 all_creators=3 page=4 active=1000"
+    " with_activity=1001",
     "ListAgentInstancesResponse": "agent_instances=1 page=2",
     "SuspendAgentInstanceRequest": _IDENTITY,
     "SuspendAgentInstanceResponse": _REPLY,
@@ -59,6 +61,7 @@ FIELDS = [
 ENUMS = {
     "AgentInstanceState": "UNSPECIFIED CREATING READY SUSPENDED FAILED DELETING DELETED",
     "AgentInstanceOperation": "UNSPECIFIED CREATE SUSPEND RESUME DELETE",
+    "AgentInstanceActivity": "UNSPECIFIED RUNNING WAITING NEEDS_INPUT IDLE PAUSED",
     "CheckpointState": "UNSPECIFIED CREATING READY FAILED DELETING",
 }
 FOUND = {

@@ -36,12 +36,13 @@ def test_list_prints_table(fakes: Fakes) -> None:
     store_instances(fakes, instance(1), instance(2, State.FAILED), instance(3, creator="bob"))
     fakes.revisions.listed = [PairStatus(instance().agent, instance().revision, "", "")]
     assert call("list", *IN).out == (
-        "ID                                    HARNESS         AGENT   REVISION      STATE   AGE\n"
-        "00000000-0000-4000-8000-000000000001  python-runtime  triage  000000000000  READY   3h\n"
-        "00000000-0000-4000-8000-000000000002  python-runtime  triage  000000000000  FAILED  3h\n"
+        "ID                                    HARNESS         AGENT   REVISION      STATE   ACTIVITY  AGE\n"
+        "00000000-0000-4000-8000-000000000001  python-runtime  triage  000000000000  READY   paused    3h\n"
+        "00000000-0000-4000-8000-000000000002  python-runtime  triage  000000000000  FAILED  -         3h\n"
     )
     assert call("list", *IN, "--all-creators").out.splitlines()[3] == (
-        "00000000-0000-4000-8000-000000000003  python-runtime  triage  000000000000  READY   bob      3h"
+        "00000000-0000-4000-8000-000000000003  python-runtime  triage  000000000000"
+        "  READY   paused    bob      3h"
     )
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
 import pytest
 from google.protobuf.timestamp_pb2 import Timestamp
@@ -61,8 +62,28 @@ def make_instance(**labels: str) -> agent_instances_pb2.AgentInstance:
 
 def test_instance_table_fits_80_columns() -> None:
     shown = format_instances([make_instance()], NOW, screen(80), creators=False)
-    assert shown.splitlines()[1].split() == [make_instance().id, "incident-coordinator", "SUSPENDED", "3m"]
+    assert shown.splitlines()[1].split() == [make_instance().id, "incident-coordinator", "SUSPENDED", "-"]
     assert max(map(len, shown.splitlines())) <= 80
+
+
+def test_operators_table_fits_80_columns_with_long_names() -> None:
+    resuming, asking = make_instance(), make_instance()
+    resuming.operation = agent_instances_pb2.AGENT_INSTANCE_OPERATION_RESUME
+    asking.state = agent_instances_pb2.AGENT_INSTANCE_STATE_READY
+    asking.activity = agent_instances_pb2.AGENT_INSTANCE_ACTIVITY_NEEDS_INPUT
+    asking.creator = "system:serviceaccount:payments:batch"
+
+    def show(*instances: agent_instances_pb2.AgentInstance, **options: Any) -> list[str]:
+        lines = format_instances(instances, NOW, screen(80), creators=True, **options).splitlines()
+        assert max(map(len, lines)) <= 80
+        return lines
+
+    assert show(asking, namespaces=True)[1].split() == [
+        *("agent-team", "ab85ff08", "incident…ordinator", "READY", "needs", "input", "system:se…nts:batch")
+    ]
+    asking.namespace = "名" * 30
+    assert "SUSPENDED (RESUME)" in show(resuming, asking, namespaces=True, notes={asking.id: "outdated"})[1]
+    assert len(show()) == 1
 
 
 def test_one_line_per_label() -> None:

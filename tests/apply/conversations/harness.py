@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 from uuid import uuid4
 
 import grpc
@@ -20,6 +20,8 @@ from kagent_apply.conversations.actors import ActorConnection, Actors
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.conversations.reader import TaskLimits
+from kagent_apply.instances.idle import IdleLimits, IdleSuspender
+from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.sql import open_store
@@ -124,10 +126,18 @@ class Harness:
 
     async def replica(self, **limits: Any) -> Conversations:
         quick = replace(TaskLimits(poll_interval=0.01, lease_seconds=120, stop_timeout=120), **limits)
-        gateway = Conversations(self.tasks, self.store, cast("Actors", self), quick)
+        gateway = Conversations(self.tasks, self.store, cast("Actors", self), WorkerPool(), quick)
         await gateway.start()
         self.stack.push_async_callback(gateway.close)
         return gateway
+
+    def pause_idle(self, **limits: Any) -> Mock:
+        """Start pausing idle instances, and return the mock that suspends their actors."""
+        suspend = Mock(side_effect=lambda _instance, path: self.suspended.append(path))
+        idle = IdleSuspender(self.tasks, Mock(suspend=suspend), IdleLimits(lease_seconds=120, **limits))
+        idle.start()
+        self.stack.callback(idle.close, 60)
+        return suspend
 
     async def restart(self, **limits: Any) -> None:
         await self.gateway.close()
@@ -154,7 +164,9 @@ class Harness:
         return self.actors[read_header(context, protocol.ACTOR_HEADER)]
 
     @asynccontextmanager
-    async def connect(self, _instance: Instance, path: str) -> AsyncIterator[ActorConnection]:
+    async def connect(
+        self, _instance: Instance, path: str, _ticket: object
+    ) -> AsyncIterator[ActorConnection]:
         await self.substrate_ready.wait()
         if self.error:
             raise self.error

@@ -28,7 +28,8 @@ async def test_waiting_task_survives_restarts_and_suspension(h: Harness) -> None
     assert outcome(task) == "INPUT_REQUIRED"
     assert await rejection(h.ask("hello")) == "INPUT_REQUIRED"
     assert h.tasks.drain(h.instance.id)
-    await h.restart(idle_timeout=0.1)
+    await h.restart()
+    h.pause_idle(idle_timeout=0.1)
     await until(lambda: "" in h.suspended)
     h.actors[""] = h.snapshot()
 

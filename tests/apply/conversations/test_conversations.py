@@ -8,11 +8,12 @@ import time
 from collections.abc import AsyncIterator
 from operator import methodcaller
 from typing import Any
-from unittest.mock import Mock, patch
+from unittest.mock import patch
 
 import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 from a2a.types.a2a_pb2 import ListTasksRequest, StreamResponse
+from sqlalchemy import select
 
 from kagent_apply.conversations.conversations import LOST_KEY
 from kagent_apply.conversations.errors import ConversationError
@@ -351,9 +352,9 @@ async def test_canceled_approval_is_not_mistaken_for_a_loss(h: Harness) -> None:
 @with_harness
 async def test_waiting_approval_keeps_its_actor_awake(h: Harness) -> None:
     task = await h.ask("ask delete")
-    await h.restart(idle_timeout=0.05, approval_seconds=600)
+    h.pause_idle(idle_timeout=0.05, approval_seconds=600)
     with patch.object(TaskStore, "list_idle", side_effect=h.tasks.list_idle) as checks:
-        await until(lambda: checks.call_count > 10)
+        await until(lambda: checks.call_count > 3)
     assert not h.suspended
     await h.gateway.cancel(h.instance, task.id)
     await until(lambda: "" in h.suspended)
@@ -362,9 +363,10 @@ async def test_waiting_approval_keeps_its_actor_awake(h: Harness) -> None:
 @with_harness
 async def test_slow_suspension_delays_no_other_instance(h: Harness) -> None:
     insert_ready(h.store)
-    with patch.object(h, "suspend", new=Mock(side_effect=lambda *_: h.engine.gate.wait())) as suspend:
-        await h.restart(idle_timeout=0.05)
-        await until(lambda: suspend.call_count == 2)
+    released, suspend = threading.Event(), h.pause_idle(idle_timeout=0.05)
+    h.stack.callback(released.set)
+    suspend.side_effect = lambda *_: released.wait()
+    await until(lambda: suspend.call_count == 2)
 
 
 @with_harness
@@ -400,7 +402,7 @@ async def test_delivered_events_leave_memory_and_can_still_be_replayed(h: Harnes
 @with_harness
 async def test_sub_agents_are_suspended_only_with_their_root(h: Harness) -> None:
     await h.begin("wait")
-    await h.replica(idle_timeout=0.1)
+    h.pause_idle(idle_timeout=0.1)
     assert not h.tasks.list_idle()
     h.engine.gate.set()
     await until(lambda: h.suspended == ["", CHILD] and not h.tasks.is_suspending(h.instance.id))
@@ -431,3 +433,32 @@ async def test_message_waits_for_an_idle_suspension(h: Harness) -> None:
     h.tasks.release_idle(idle, suspended=True)
     assert outcome(await h.wait(task.id)) == "COMPLETED"
     assert h.tasks.list_idle(), "the woken actors would never be suspended"
+
+
+@with_harness
+async def test_turn_that_runs_too_long_is_stopped_and_the_conversation_continues(h: Harness) -> None:
+    await h.restart(turn_timeout=0.1)
+    assert outcome(await h.ask("wait")) == "FAILED DEADLINE_EXCEEDED"
+    assert h.engine.canceled == ["wait"]
+    await h.restart()
+    assert reply_text(await h.ask("next")) == "next"
+
+
+@with_harness
+async def test_time_limit_of_a_turn_excludes_waiting_for_a_worker_or_an_answer(h: Harness) -> None:
+    def read_deadlines() -> list[float | None]:
+        return list(
+            h.store.database.read(lambda connection: connection.scalars(select(TASK.c.deadline)).all())
+        )
+
+    await h.restart(turn_timeout=3600)
+    h.substrate_ready.clear()
+    task = await h.gateway.send(h.instance, message("ask delete"))
+    assert read_deadlines() == [None]
+    h.substrate_ready.set()
+    assert outcome(await h.wait(task.id)) == "INPUT_REQUIRED"
+    assert read_deadlines() != [None]
+    h.store.database.write(methodcaller("execute", TASK.update().values(deadline=0)))  # The user took hours.
+    await h.gateway.send(h.instance, message("approve", task_id=task.id))
+    assert outcome(await h.wait(task.id)) == "COMPLETED"
+    assert read_deadlines() != [0]

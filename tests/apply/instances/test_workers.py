@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -17,11 +18,13 @@ from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
 from kagent_apply.backends.substrate.backend import open_driver
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.conversations.actors import Actors
+from kagent_apply.instances.actors import InstanceActors
 from kagent_apply.instances.errors import OperationError
-from kagent_apply.instances.lease import HeldLease, OperationLimits, system_clock
+from kagent_apply.instances.lease import HeldLease, OperationLimits
+from kagent_apply.instances.queue import Purpose
 from kagent_apply.instances.service import Operations
 from kagent_apply.instances.steps import instance_name
-from kagent_apply.instances.workers import start_together
+from kagent_apply.instances.workers import ActorGroup, WorkerPool
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError, PoolFullError, StatusCode
 from kagent_apply.model.instance import Instance, Operation, State
@@ -33,6 +36,7 @@ from tests.apply.backends.substrate.harness import DOCUMENT, TEMPLATE, make_harn
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.real_server import wait_for
 from tests.apply.instances.scenario import AGENT, CREATOR, MemoryRevisions, Scenario
+from tests.apply.store import builders
 from tests.apply.store.builders import with_state
 
 EACH_API = pytest.mark.parametrize("server", [V1Control, V1Alpha1Control])
@@ -233,40 +237,18 @@ def test_actor_whose_transition_was_interrupted_is_released(state: ActorState) -
         name=ActorName("team", state), uid="1", template_namespace="team", actor_template="t", state=state
     )
     suspended: list[str] = []
-    clock = replace(system_clock(), jitter=lambda: 0.0)
+    actors = {"child": replace(root, state=ActorState.SUSPENDED), "": root}
+    group = ActorGroup(revision(member(DOCUMENT)), actors, start, suspended.append)
     with pytest.raises(PoolFullError):
-        start_together(
-            {"child": replace(root, state=ActorState.SUSPENDED), "": root}, start, suspended.append, clock
-        )
+        WorkerPool().start_for_operation(builders.instance(), group, check=lambda: None)
     assert suspended == [""]
-
-
-def test_waiting_instances_do_not_split_the_free_workers() -> None:
-    control = V1Control()
-    scenario = _scenario(control, make_harness(control).driver)
-    operations = scenario.process()
-    control.workers = 0
-    for number in range(2):
-        with pytest.raises(OperationError):
-            _create(operations, number)
-
-    def retry_the_other_instance(_reply: object) -> None:
-        control.changed.clear()
-        with suppress(OperationError):
-            _create(operations, 1)
-
-    control.workers = 2
-    control.calls.clear()
-    control.changed["ResumeActor"] = retry_the_other_instance
-    assert _create(operations, 0).status.state is State.READY
-    assert control.calls.count("ResumeActor") == 2
 
 
 def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
     control = V1Control()
     with _over_grpc(control) as scenario, ThreadPoolExecutor(4) as threads:
-        instances = [_create(scenario.process(), number) for number in range(4)]
-        actors = Actors(scenario.store, lambda _: scenario.driver, lambda _: False, timeout=TIMEOUT)
+        instances, workers = [_create(scenario.process(), number) for number in range(4)], WorkerPool()
+        actors = Actors(InstanceActors(scenario.store, lambda _: scenario.driver, timeout=TIMEOUT), workers)
 
         async def suspend(selected: list[Instance]) -> None:
             for instance in selected:
@@ -274,11 +256,16 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
                 await actors.suspend(instance, "child")
 
         async def call_sub_agent(instance: Instance) -> bool:
-            try:
-                async with actors.connect(instance, ""), actors.connect(instance, "child"):
-                    return True
-            except PoolFullError:
-                return False
+            woken = threading.Event()
+            ticket = workers.enter(instance, Purpose.NEW_TURN, woken.set)
+            for attempt in range(2):
+                with suppress(PoolFullError):
+                    async with actors.connect(instance, "", ticket), actors.connect(instance, "child", None):
+                        return True
+                if attempt == 0:
+                    assert await asyncio.to_thread(woken.wait, TIMEOUT)
+            workers.leave(ticket)
+            return False
 
         run_on_loop(suspend(instances))
         _collide(control)
@@ -292,8 +279,8 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
 def test_actor_is_not_replaced_once_an_operation_has_begun() -> None:
     control = V1Control()
     with _over_grpc(control) as scenario:
-        instance = _create(scenario.process())
-        actors = Actors(scenario.store, lambda _: scenario.driver, lambda _: False, timeout=TIMEOUT)
+        instance, workers = _create(scenario.process()), WorkerPool()
+        actors = Actors(InstanceActors(scenario.store, lambda _: scenario.driver, timeout=TIMEOUT), workers)
         before = set(control.actors)
 
         def begin_operation(*_: object) -> bool:
@@ -303,7 +290,7 @@ def test_actor_is_not_replaced_once_an_operation_has_begun() -> None:
             return True
 
         async def connect() -> None:
-            async with actors.connect(instance, ""):
+            async with actors.connect(instance, "", None):
                 pass
 
         # `prepare` runs after the replacement has read the instance, and before it deletes the old actor.

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from tests.apply.server.fakes import Fakes
+from tests.apply.server.pool import Pool, open_pool
 from tests.apply.server.serving import Client, serving
 
 
@@ -27,3 +29,9 @@ def fakes(shared: tuple[Fakes, Client]) -> Fakes:
 @pytest.fixture
 def client(shared: tuple[Fakes, Client]) -> Client:
     return shared[1]
+
+
+@pytest.fixture
+def pool(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pool]:
+    with open_pool(tmp_path, monkeypatch) as opened:
+        yield opened

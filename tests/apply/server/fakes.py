@@ -11,6 +11,7 @@ from typing import Any, cast
 from unittest.mock import Mock
 
 from kagent_apply.model.instance import (
+    Activity,
     AgentName,
     Instance,
     InstanceName,
@@ -80,6 +81,9 @@ class MemoryStore:
             if match_labels.items() <= item.labels.items() and item.status.state is not State.DELETED
         ]
         return found[: page.limit + 1]
+
+    def activities(self, instances: Sequence[Instance]) -> Mapping[str, Activity]:
+        return {item.id: Activity.PAUSED for item in instances if item.status.state is State.READY}
 
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
         self.ping()
@@ -260,7 +264,7 @@ class Fakes:
             self.tokens,
             self.policy,
             self.records,
-            conversations=Mock(spec=[]),
+            conversations=Mock(spec=["list_busy"]),
             checkpoints=Mock(spec=[]),
             now=lambda: NOW,
             new_id=lambda: uuid(99),

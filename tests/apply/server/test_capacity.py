@@ -2,102 +2,36 @@
 
 from __future__ import annotations
 
-import asyncio
 import threading
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
-from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
 
 import pytest
 
 from kagent_apply import Client, Settings, serve
-from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.reader import TaskLimits
 from kagent_apply.errors import RequestError
+from kagent_apply.instances.actors import InstanceActors
+from kagent_apply.instances.idle import IdleSuspender
 from kagent_apply.server import components
 from kagent_runtime.protocol import NOTICES_KEY
-from tests.apply.agents.assistant import Assistant, commit_assistant
-from tests.apply.agents.harness import agent, binding, commit_agents, manifest, template
+from tests.apply.agents.harness import binding, commit_agents, template
 from tests.apply.backends.substrate.fake_control import Fault
-from tests.apply.backends.substrate.fake_v1 import V1Control
-from tests.apply.backends.substrate.workers import serve_router
 from tests.apply.cli.real_server import wait_for
-from tests.apply.e2e.actors import in_substrate, substrate
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
-from tests.apply.runtime.actors import NO_CA_BUNDLE
 from tests.apply.server.a2a_calls import Caller, message
+from tests.apply.server.pool import Pool, send
 from tests.postgresql import PostgreSQL
 
 pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
 
 
-@dataclass
-class Pool:
-    directory: Path
-    stack: ExitStack
-    assistant: Assistant
-    control: V1Control
-    settings: dict[str, Any]
-    replicas: list[Caller] = field(default_factory=list)
-
-    def replica(self, **changes: Any) -> Caller:
-        state = self.directory / f"state{len(self.replicas)}"
-        server = self.stack.enter_context(serve(Settings(state=state, **self.settings | changes)))
-        with Client(server.address) as client:
-            wait_for(lambda: sum(bool(pair.serving) for pair in client.list_revisions().pairs) == 2)
-        self.replicas.append(Caller(server, "JSONRPC", f"{NAMESPACE}/assistant"))
-        return self.replicas[-1]
-
-    def awake(self) -> set[str]:
-        """Return the IDs of the conversations that have a worker."""
-        actors = in_substrate(self.control)
-        return {name.removeprefix("ai-") for name in actors if actors[name].state != "SUSPENDED"}
-
-
-@pytest.fixture
-def pool(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pool]:
-    """Four workers. The agent `elsewhere` selects another WorkerPool."""
-    monkeypatch.delenv("SSL_CERT_FILE", raising=False)
-    monkeypatch.setenv("SSL_CERT_DIR", NO_CA_BUNDLE["SSL_CERT_DIR"])
-    elsewhere = agent("elsewhere")
-    elsewhere["spec"]["harnessRef"]["name"] = "other"
-    harness = manifest(
-        "Harness",
-        "other",
-        kagent={},
-        workload={"image": "example.com/kagent-runtime@sha256:" + "0" * 64},
-        substrate={"workerPoolRef": {"name": "other"}, "snapshotPolicy": {"location": "s3://a/team"}},
-    ) | {"apiVersion": elsewhere["apiVersion"]}
-    with ExitStack() as stack:
-        assistant, control = stack.enter_context(commit_assistant(tmp_path, harness, elsewhere)), V1Control()
-        control.workers = 4
-        settings = {
-            "repo": str(tmp_path / "repo"),
-            "listen": "127.0.0.1:0",
-            "substrate": stack.enter_context(substrate(control)),
-            "substrate_router": stack.enter_context(serve_router(control, tmp_path / "workers")),
-            "substrate_plaintext": True,
-        }
-        yield Pool(tmp_path, stack, assistant, control, settings)
-
-
 @pytest.fixture
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     """Refuse a message at once if no worker is free."""
-    monkeypatch.setattr(components, "TaskLimits", partial(TaskLimits, reconnect_timeout=0))
-
-
-def send(caller: Caller, text: str, context_id: str = "", state: str = "COMPLETED") -> str:
-    """Send a message, and return its conversation's ID."""
-    sent, configuration = message(text) | {"contextId": context_id}, {"returnImmediately": state == "WORKING"}
-    task = caller.call("SendMessage", message=sent, configuration=configuration)["task"]
-    assert task["status"]["state"] == f"TASK_STATE_{state}", task
-    return str(task["contextId"])
+    monkeypatch.setattr(components, "TaskLimits", lambda **_: TaskLimits(queue_timeout=0))
 
 
 def test_sixty_questions_share_four_workers(pool: Pool) -> None:
@@ -125,13 +59,12 @@ def test_longest_idle_is_paused_first_by_any_replica(pool: Pool, postgresql_serv
 
 
 def test_freed_worker_goes_to_the_message_that_waits(pool: Pool, monkeypatch: pytest.MonkeyPatch) -> None:
-    backoff = Mock(next_delay=Mock(return_value=3600))
-    monkeypatch.setattr("kagent_apply.conversations.reader.Backoff", lambda *_: backoff)
-    pool.control.workers, caller = 1, pool.replica(idle_timeout=0)
+    monkeypatch.setattr("kagent_apply.instances.queue.RETRY_SECONDS", 3600)
+    pool.control.workers, caller = 1, pool.replica(idle_timeout=0, metrics_listen=pool.metrics)
     send(caller, "hold", state="WORKING")
     wait_for(lambda: bool(pool.assistant.held))
     queued = send(caller, "hello", state="WORKING")
-    wait_for(lambda: backoff.next_delay.called)
+    wait_for(lambda: pool.scrape("waiting_turns") == 1)
     pool.assistant.release.set()
     wait_for(lambda: pool.awake() == {queued})
 
@@ -167,19 +100,19 @@ def test_answer_waits_for_a_worker_until_it_is_canceled(pool: Pool) -> None:
 
 @pytest.mark.usefixtures("impatient")
 def test_message_waits_for_a_pause_that_has_begun(pool: Pool, monkeypatch: pytest.MonkeyPatch) -> None:
-    begun, needed, suspend = threading.Event(), threading.Event(), Actors.suspend
+    begun, needed, suspend = threading.Event(), threading.Event(), InstanceActors.suspend
 
-    async def suspend_slowly(*arguments: Any) -> None:
+    def suspend_slowly(*arguments: Any) -> None:
         begun.set()
-        await asyncio.to_thread(needed.wait, 60)
-        await suspend(*arguments)
+        needed.wait(60)
+        suspend(*arguments)
 
-    def shares_pool(*_: object) -> bool:
+    def is_in_pool(*_: object) -> bool:
         needed.set()
         return True
 
-    monkeypatch.setattr(Actors, "suspend", suspend_slowly)
-    monkeypatch.setattr(Actors, "shares_pool", shares_pool)
+    monkeypatch.setattr(InstanceActors, "suspend", suspend_slowly)
+    monkeypatch.setattr(IdleSuspender, "_is_in", is_in_pool)
     pool.control.workers, caller = 1, pool.replica(idle_timeout=0.1)
     pool.stack.callback(needed.set)
     send(caller, "first")

@@ -11,7 +11,7 @@ from uuid import uuid4
 import pytest
 
 from kagent_apply import Settings, serve
-from kagent_runtime.protocol import AFTER_HEADER, NUMBER_KEY, SENDER_KEY
+from kagent_runtime.protocol import AFTER_HEADER, NUMBER_KEY, SENDER_KEY, TRANSCRIPT_EXTENSION
 from tests.apply.agents.assistant import commit_assistant
 from tests.apply.server.a2a_agent import RULES, TOKENS, write_access_file
 from tests.apply.server.a2a_calls import BINDINGS, HTTP, Caller, error_reason, message
@@ -72,7 +72,9 @@ def test_client_that_chooses_a_context_id_is_told_to_omit_it(ann: Caller) -> Non
 
 def whole_reply(events: list[Any]) -> str:
     update = events[-2]["artifactUpdate"]
-    assert (update["lastChunk"], update.get("append")) == (True, None)
+    has_ended = events[-1]["statusUpdate"]["status"]["state"] == "TASK_STATE_COMPLETED"
+    assert (update.get("lastChunk", False), update.get("append")) == (has_ended, None)
+    assert not any(event.get("artifactUpdate", {}).get("lastChunk") for event in events[:-2])
     (part,) = update["artifact"]["parts"]
     return str(part["text"])
 
@@ -110,6 +112,38 @@ def test_context_id_answers_only_clearly_and_only_once(ann: Caller) -> None:
     second = send(request)
     assert (send(answer), send(request)) == (done, second)
     assert second["status"]["state"] == "TASK_STATE_INPUT_REQUIRED"
+
+
+def test_only_the_users_own_words_answer_through_a_parent_agent(ann: Caller) -> None:
+    def send(*parts: dict[str, Any]) -> str:
+        sent = message("") | {"contextId": context_id, "parts": list(parts)}
+        return str(ann.call("SendMessage", message=sent)["task"]["status"]["state"])
+
+    def typed(text: str, mark: object = True) -> dict[str, Any]:
+        return {"text": text, "metadata": {"is_user_input": mark}}
+
+    context_id = ann.call("SendMessage", message=message("delete"))["task"]["contextId"]
+    added, heading = {"text": "approve"}, {"text": "For context:"}
+    for parts in (
+        [typed("What is this?"), added],
+        [typed(" "), added],
+        [heading, added],
+        [typed("approve", mark=False)],
+        [typed("approve", mark="false")],
+        [typed("approve"), typed("No, wait.")],
+    ):
+        assert send(*parts) == "TASK_STATE_INPUT_REQUIRED"
+    assert send(heading, added, typed("deny")) == "TASK_STATE_COMPLETED"
+    assert "denied" in transcript_of_latest_task(ann, context_id)
+    assert send(typed("delete")) == "TASK_STATE_INPUT_REQUIRED"
+    assert send(typed("approve"), heading, {"text": "deny"}) == "TASK_STATE_COMPLETED"
+    assert "denied" not in transcript_of_latest_task(ann, context_id)
+
+
+def transcript_of_latest_task(caller: Caller, context_id: str) -> str:
+    task = caller.call("ListTasks", contextId=context_id)["tasks"][0]
+    asking = replace(caller, headers={**caller.headers, "a2a-extensions": TRANSCRIPT_EXTENSION})
+    return str(asking.call("GetTask", id=task["id"])["metadata"][TRANSCRIPT_EXTENSION])
 
 
 def test_older_protocol_has_the_same_checks(ann: Caller) -> None:

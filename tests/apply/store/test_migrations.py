@@ -15,13 +15,13 @@ from alembic import command
 from alembic.autogenerate import compare_metadata
 from alembic.config import Config
 from alembic.runtime.migration import MigrationContext
-from sqlalchemy import Connection, inspect, text
+from sqlalchemy import Connection, inspect, select, text
 from sqlalchemy.types import TypeEngine
 
 from kagent_apply.model.requests import Page
 from kagent_apply.store import migrations
 from kagent_apply.store.interface import StoreOpenError
-from kagent_apply.store.schema import METADATA, ORIGIN
+from kagent_apply.store.schema import METADATA, ORIGIN, TASK
 from kagent_apply.store.sql import check_store, open_store
 from kagent_runtime.protocol import reply_text
 from tests.apply.conversations.harness import Harness, message, outcome, with_harness
@@ -94,6 +94,7 @@ def test_migrations_are_never_edited() -> None:
         "v0001_initial.py": "6ae93ddb0f7df7bf",
         "v0002_origin.py": "8e731bfe10f3aeaa",
         "v0003_no_shares.py": "6676cb10d5fa5192",
+        "v0004_active_rows.py": "b8e0a5fc95668e26",
     }
 
 
@@ -128,7 +129,8 @@ def test_conversation_of_the_first_schema_continues_after_an_upgrade(url: str, t
             config.set_main_option("script_location", str(Path(migrations.__file__).parent))
             command.upgrade(config, "0001")
             for table in METADATA.sorted_tables:
-                if table is not ORIGIN and (rows := source.execute(table.select()).mappings().all()):
+                old_columns = [column for column in table.columns if column is not TASK.c.caller]
+                if table is not ORIGIN and (rows := source.execute(select(*old_columns)).mappings().all()):
                     target.execute(table.insert(), [dict(row) for row in rows])
     with connected(url) as connection:
         columns = "'guest', namespace, id, creator, 2, created_at, request_key"

@@ -1,4 +1,4 @@
-"""Use the guide's snippet, which arrives on stdin, as a remote agent and as a tool."""
+"""Use the guide's snippet, which arrives on stdin, as a remote agent, a tool and a sub-agent."""
 
 import asyncio
 import json
@@ -20,6 +20,14 @@ class Delegator(BaseLlm):
         else:
             part = types.Part.from_function_call(name="assistant", args={"request": last.text})
         yield LlmResponse(content=types.ModelContent(part))
+
+
+class Desk(BaseLlm):
+    """A model that says something which looks like an approval, and hands over to its sub-agent."""
+
+    async def generate_content_async(self, llm_request, stream=False):
+        handover = types.Part.from_function_call(name="transfer_to_agent", args={"agent_name": "assistant"})
+        yield LlmResponse(content=types.ModelContent([types.Part(text="approve"), handover]))
 
 
 async def converse(agent):
@@ -45,6 +53,7 @@ async def main():
     exec(sys.stdin.read(), snippet)
     await converse(snippet["assistant"])
     await converse(LlmAgent(name="parent", model=Delegator(model="delegator"), tools=[snippet["tool"]]))
+    await converse(LlmAgent(name="desk", model=Desk(model="desk"), sub_agents=[snippet["assistant"]]))
 
 
 asyncio.run(main())

@@ -7,6 +7,7 @@ import re
 import pytest
 
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.model.instance import InstanceName, Operation, State
 from kagent_apply.server.telemetry.events import EventReporter
 from kagent_apply.server.telemetry.metrics import (
@@ -16,6 +17,7 @@ from kagent_apply.server.telemetry.metrics import (
     InstanceMetrics,
     OutdatedMetrics,
     PairMetrics,
+    PoolMetrics,
 )
 from kagent_apply.store.interface import StoreError
 from kagent_runtime.usage import COUNTS
@@ -157,6 +159,7 @@ def test_guide_lists_every_metric() -> None:
         AuditMetrics(lambda: 0),
         InstanceMetrics(dict),
         OutdatedMetrics(dict, Index()),
+        PoolMetrics(WorkerPool().usage),
     ):
         metrics.registry.register(collector)
     exposed = {

@@ -1,0 +1,55 @@
+"""Track whether a task's message has reached its actor. "No tool call runs twice" rests on these rules."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+
+class Delivery(Enum):
+    """What a replica knows about the message that it is delivering."""
+
+    UNSENT = auto()
+    MAYBE_SENT = auto()
+    """This replica recorded the dispatch, but has no reply. The actor knows whether the message arrived."""
+    CONFIRMED = auto()
+    """The actor has replied."""
+    UNKNOWABLE = auto()
+    """The actor may have run the message's tools, and then lost its record of them."""
+
+    @property
+    def is_dispatched(self) -> bool:
+        """Whether the actor may be working on the message, so that it must be asked first."""
+        return self is not Delivery.UNSENT
+
+    @property
+    def may_send(self) -> bool:
+        """Whether it is safe to send the message to an actor that has no record of it."""
+        return self in (Delivery.UNSENT, Delivery.MAYBE_SENT)
+
+
+class Observation(Enum):
+    """Something that happened during a delivery."""
+
+    DISPATCHED = auto()
+    """The store has recorded that the message is about to be sent."""
+    REPLIED = auto()
+    MAYBE_REVERTED = auto()
+    """The actor may have returned to an earlier snapshot."""
+
+
+def initial_delivery(*, dispatched: bool) -> Delivery:
+    """Return the state of a stored task. If an earlier reader dispatched it, anything may have happened."""
+    return Delivery.UNKNOWABLE if dispatched else Delivery.UNSENT
+
+
+def observe(delivery: Delivery, observation: Observation) -> Delivery:
+    """Return the next state. No observation leads back to a state in which the message may be sent."""
+    match delivery, observation:
+        case _, Observation.REPLIED:
+            return Delivery.CONFIRMED
+        case Delivery.UNSENT, Observation.DISPATCHED:
+            return Delivery.MAYBE_SENT
+        case Delivery.MAYBE_SENT, Observation.MAYBE_REVERTED:
+            return Delivery.UNKNOWABLE
+        case _:
+            return delivery

@@ -1,0 +1,72 @@
+"""Find and suspend the actors of instances outside an operation, such as between two turns."""
+
+from __future__ import annotations
+
+import json
+from functools import lru_cache
+from typing import Final
+
+from kagent_apply.backends.container import read_container
+from kagent_apply.backends.driver import (
+    Actor,
+    ActorDriver,
+    ActorName,
+    ActorState,
+    DriverLookup,
+    Match,
+    compare_actor,
+)
+from kagent_apply.model.errors import ActorGoneError
+from kagent_apply.model.instance import AgentName, Instance, InstanceName, Member, PreparedRevision
+from kagent_apply.store.sql import SqlStore
+
+_READ_SECONDS: Final = 60.0
+_CACHED_REVISIONS: Final = 256
+
+
+class InstanceActors:
+    """Looks up the revisions, drivers and actors of instances. Thread-safe, and every method may block.
+
+    Attributes:
+        timeout: The seconds allowed for starting or suspending one actor.
+        revision: Returns an agent's revision by digest. Raises ActorGoneError if no instance has it.
+    """
+
+    def __init__(
+        self, store: SqlStore, drivers: DriverLookup, *, timeout: float, has_pools: bool = True
+    ) -> None:
+        """`has_pools` is false if all actors share one limit, whichever WorkerPool they select."""
+        self.store, self.drivers, self.timeout = store, drivers, timeout
+        self.revision = lru_cache(_CACHED_REVISIONS)(self._read_revision)
+        self._has_pools = has_pools
+
+    def name_pool(self, revision: PreparedRevision) -> str:
+        """Return a name that is equal for revisions whose actors use the same workers."""
+        if not self._has_pools:
+            return ""
+        return json.dumps(read_container(revision.members[0].manifest).worker_labels, sort_keys=True)
+
+    def reread(self, instance: Instance) -> Instance:
+        """Return the stored version of an instance, which may have got a new actor."""
+        return self.store.instance(InstanceName(instance.agent.namespace, instance.id)) or instance
+
+    def suspend(self, instance: Instance, path: str) -> None:
+        """Suspend the actor at a sub-agent path, if it exists. Raises DriverError."""
+        driver = self.drivers(self.revision(instance.agent, instance.revision).target)
+        instance = self.reread(instance)
+        if actor := find_own_actor(driver, instance, instance.member(path)):
+            driver.suspend(actor, self.timeout)
+
+    def _read_revision(self, agent: AgentName, digest: str) -> PreparedRevision:
+        revision = self.store.revision(agent, digest)
+        if revision is None:
+            raise ActorGoneError("the instance was deleted", "create a new instance")
+        return revision
+
+
+def find_own_actor(driver: ActorDriver, instance: Instance, member: Member) -> Actor | None:
+    """Read a member's actor. Return None if it is gone, or if another one has taken its name."""
+    actor = driver.actor(ActorName(instance.agent.namespace, member.actor), _READ_SECONDS)
+    if actor is None or actor.state is ActorState.DELETING or compare_actor(member, actor) is Match.FOREIGN:
+        return None
+    return actor

@@ -1,0 +1,187 @@
+"""Test that callers share the workers, and what the operator sees of that. Substrate is a fake."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from typing import Any
+
+import pytest
+
+from kagent_apply import Client
+from kagent_apply.errors import RequestError
+from tests.apply.cli.calling import call
+from tests.apply.cli.real_server import wait_for
+from tests.apply.e2e.conftest import token, tokens_file
+from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.apply.server.a2a_calls import Caller, RejectedError, message
+from tests.apply.server.pool import Pool, as_caller, send
+from tests.postgresql import PostgreSQL
+
+pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
+
+
+def start_server(pool: Pool, **settings: Any) -> tuple[Caller, Caller]:
+    """Start a replica, and return two callers."""
+    server = pool.replica(tokens=tokens_file(pool.directory / "tokens.yaml"), idle_timeout=0, **settings)
+    return as_caller(server, 0), as_caller(server, 1)
+
+
+def count_tasks(caller: Caller, state: str) -> int:
+    return int(caller.call("ListTasks", status=f"TASK_STATE_{state}").get("totalSize", 0))
+
+
+def connect(pool: Pool, caller: Caller, number: int) -> Client:
+    (path := pool.directory / f"token-{number}").write_text(token(number))
+    return pool.stack.enter_context(Client(caller.server.address, token_file=path))
+
+
+def test_free_worker_goes_to_the_caller_with_the_fewest_turns(pool: Pool) -> None:
+    batch, oncall = start_server(pool, metrics_listen=pool.metrics)
+    for number in range(50):
+        send(batch, f"slow {number}", state="WORKING")
+    send(oncall, "slow question", state="WORKING")
+    wait_for(lambda: (len(pool.assistant.held), pool.scrape("waiting_turns")) == (4, 47))
+    assert (pool.scrape("running_turns"), pool.scrape("evictions_total")) == (4, 0)
+    assert pool.scrape("longest_wait_seconds") > 0
+
+    pool.assistant.steps.release()
+    wait_for(lambda: len(pool.assistant.held) == 5)
+    assert (pool.assistant.held[-1], pool.scrape("evictions_total")) == ("slow question", 1)
+
+    pool.assistant.steps.release(50)
+    wait_for(lambda: (count_tasks(batch, "COMPLETED"), count_tasks(oncall, "COMPLETED")) == (50, 1))
+    wait_for(lambda: pool.scrape("running_turns") == pool.scrape("waiting_turns") == 0)
+
+
+def test_creation_gets_its_turn_in_the_queue(pool: Pool) -> None:
+    pool.control.workers = 1
+    batch, oncall = start_server(pool, metrics_listen=pool.metrics)
+    for number in range(3):
+        send(batch, f"slow {number}", state="WORKING")
+    wait_for(lambda: (len(pool.assistant.held), pool.scrape("waiting_turns")) == (1, 2))
+    (queue,) = batch.server._components.dependencies.operations.executor.workers._queues.values()
+    with ThreadPoolExecutor(1) as thread:
+        created = thread.submit(
+            connect(pool, oncall, 1).create, NAMESPACE, harness=HARNESS, template="assistant"
+        )
+        wait_for(lambda: len(queue.waiting.copy() | queue.starting.copy()) == 3)
+        pool.assistant.steps.release()
+        assert created.result().id
+
+
+@pytest.mark.parametrize("backend", ["substrate", "local"])
+def test_caller_over_its_limit_is_refused_and_leaves_nothing(pool: Pool, backend: str) -> None:
+    if backend == "local":
+        pool.settings = {name: pool.settings[name] for name in ("repo", "listen")}
+        pool.settings["secrets"] = pool.directory / "secrets.yaml"
+    batch, oncall = start_server(pool, max_rpcs_per_caller=2)
+    finished = message("hello")
+    idle = batch.call("SendMessage", message=finished)["task"]
+    asking = send(batch, "delete", state="INPUT_REQUIRED")
+    running = [message("slow 1"), message("slow 2")]
+    detach = {"returnImmediately": True}
+    tasks = [batch.call("SendMessage", message=sent, configuration=detach)["task"] for sent in running]
+
+    for context_id, text in ("", "hello"), (idle["contextId"], "hello"), (asking, "approve"):
+        assert (
+            batch.reason("SendMessage", message=message(text) | {"contextId": context_id}) == "LIMIT_EXCEEDED"
+        )
+    client = connect(pool, batch, 0)
+    assert len(client.list_instances(NAMESPACE).agent_instances) == 4
+    with pytest.raises(RequestError, match=r"2 unfinished turns \(`--max-rpcs-per-caller`") as caught:
+        client.send(NAMESPACE, idle["contextId"], "hello")
+    assert caught.value.retryable
+
+    # Other callers, repeated messages, reading and canceling start no turn of this caller.
+    send(oncall, "hello")
+    assert batch.call("SendMessage", message=finished)["task"]["id"] == idle["id"]
+    assert batch.call("SendMessage", message=running[0], configuration=detach)["task"]["id"] == tasks[0]["id"]
+    batch.call("CancelTask", id=tasks[0]["id"])
+    send(batch, "approve", asking)
+
+
+def test_simultaneous_first_messages_do_not_exceed_the_limit(pool: Pool) -> None:
+    batch, _ = start_server(pool, max_rpcs_per_caller=4)
+    for number in range(3):
+        send(batch, f"slow {number}", state="WORKING")
+
+    def try_to_send(text: str) -> None:
+        with suppress(RejectedError):
+            send(batch, text, state="WORKING")
+
+    with ThreadPoolExecutor(4) as threads:
+        list(threads.map(try_to_send, ["slow"] * 4))
+    assert len(connect(pool, batch, 0).list_instances(NAMESPACE).agent_instances) == 4
+
+
+@pytest.mark.server
+def test_limit_and_running_turns_count_across_replicas(
+    pool: Pool, postgresql_server: PostgreSQL, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kagent_apply.instances.queue.DEFER_SECONDS", 3600)  # However busy the machine is.
+    pool.control.workers, store = 2, postgresql_server.fresh_database()
+    batch, _ = start_server(pool, store=store, max_rpcs_per_caller=4, metrics_listen=pool.metrics)
+    batch_elsewhere, oncall = start_server(pool, store=store, max_rpcs_per_caller=4)
+    for number in range(4):
+        send(batch, f"slow {number}", state="WORKING")
+    wait_for(lambda: (len(pool.assistant.held), pool.scrape("waiting_turns")) == (2, 2))
+    assert batch_elsewhere.reason("SendMessage", message=message("hello")) == "LIMIT_EXCEEDED"
+
+    send(oncall, "slow question", state="WORKING")
+    workers = batch.server._components.dependencies.operations.executor.workers
+    wait_for(lambda: bool(workers._remote) and not any(queue.starting for queue in workers._queues.values()))
+    pool.assistant.steps.release()
+    wait_for(lambda: len(pool.assistant.held) == 3)
+    assert pool.assistant.held[-1] == "slow question"
+
+
+def test_message_fails_once_the_queue_timeout_has_passed(pool: Pool) -> None:
+    pool.control.workers, caller = 1, pool.replica(queue_timeout=1, idle_timeout=0)
+    conversation = send(caller, "hello")
+    send(caller, "hold", state="WORKING")
+    wait_for(lambda: bool(pool.assistant.held))
+    task = caller.call(
+        "SendMessage",
+        message=message("late") | {"contextId": conversation},
+        configuration={"returnImmediately": True},
+    )["task"]
+    wait_for(lambda: "--queue-timeout" in str(caller.call("GetTask", id=task["id"])["status"]))
+    pool.assistant.release.set()
+    wait_for(lambda: not count_tasks(caller, "WORKING"))
+    send(caller, "again", conversation)
+
+
+def test_turn_timeout_frees_the_worker_for_the_next_turn(pool: Pool) -> None:
+    pool.control.workers, caller = 1, pool.replica(turn_timeout=1, idle_timeout=0)
+    stopped = send(caller, "hold", state="FAILED")
+    assert "DEADLINE_EXCEEDED" in str(caller.call("ListTasks"))
+
+    def is_answered() -> bool:  # On a busy machine, a quick turn can take a second too.
+        task = caller.call("SendMessage", message=message("hello") | {"contextId": stopped})["task"]
+        return bool(task["status"]["state"] == "TASK_STATE_COMPLETED")
+
+    wait_for(is_answered)
+
+
+def test_list_shows_who_runs_waits_or_is_paused(pool: Pool) -> None:
+    pool.control.workers, caller = 1, pool.replica(idle_timeout=0, metrics_listen=pool.metrics)
+
+    def list_activities(*flags: str) -> dict[str, str]:
+        done = call("list", "--server", caller.server.address, "-o", "json", *flags)
+        return {
+            instance["id"]: instance["activity"].removeprefix("AGENT_INSTANCE_ACTIVITY_")
+            for instance in done.json.get("agentInstances", [])
+        }
+
+    paused = send(caller, "hello")
+    assert list_activities() == list_activities("--active") == {paused: "IDLE"}
+    asking = send(caller, "delete", state="INPUT_REQUIRED")
+    running = send(caller, "hold", state="WORKING")
+    wait_for(lambda: bool(pool.assistant.held))
+    waiting = send(caller, "hello", state="WORKING")
+    active = {running: "RUNNING", waiting: "WAITING"}
+    assert list_activities() == active | {paused: "PAUSED", asking: "NEEDS_INPUT"}
+    assert list_activities("--active") == active
+    assert list_activities("--active", "--limit=1") == {running: "RUNNING"}
+    assert list_activities("--active", "--label=other=label") == {}
