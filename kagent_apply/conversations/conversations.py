@@ -12,6 +12,7 @@ from contextlib import aclosing
 from dataclasses import replace
 from typing import Any, Final
 from uuid import uuid4
+from weakref import WeakValueDictionary
 
 from a2a.types import a2a_pb2
 from a2a.types.a2a_pb2 import AgentCard, ListTasksRequest, ListTasksResponse, Message, StreamResponse, Task
@@ -98,6 +99,7 @@ class Conversations:
         self._log = EventLog(tasks, LeaseRequest(workers.replica, self._limits.lease_seconds), on_end)
         self._scheduler = Scheduler(self._log, actors, workers, self._limits)
         self._listing = ThreadPoolExecutor(_LISTING_THREADS, "list-tasks")
+        self._listing_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     async def start(self) -> None:
         """Start the background work that runs tasks, including unfinished tasks from other replicas."""
@@ -292,8 +294,11 @@ class Conversations:
             matching = Status(request.status, request.status_timestamp_after.ToMicroseconds())
         except ValueError:
             raise _invalid("`status_timestamp_after` is out of range", "use a valid timestamp") from None
-        threads = self._listing if isinstance(scope, CallerTasks) else None
-        return await asyncio.get_running_loop().run_in_executor(threads, self._list, scope, request, matching)
+        if isinstance(scope, Instance):
+            return await asyncio.to_thread(self._list, scope, request, matching)
+        # One request at a time, or a caller with a long history could keep the others from listing.
+        async with self._listing_locks.setdefault(scope.creator, asyncio.Lock()):
+            return await asyncio.wrap_future(self._listing.submit(self._list, scope, request, matching))
 
     async def card(self, instance: Instance, *, path: str = "") -> AgentCard:
         """Return an agent's A2A agent card (its name, description and skills) from its ActorTemplate."""

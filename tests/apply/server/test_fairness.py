@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, suppress
+from functools import partial
 from typing import Any
 
 import pytest
 
 from kagent_apply import Client
 from kagent_apply.errors import RequestError
+from kagent_apply.store.tasks import TaskStore
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import wait_for
 from tests.apply.e2e.conftest import token, tokens_file
@@ -185,3 +188,27 @@ def test_list_shows_who_runs_waits_or_is_paused(pool: Pool) -> None:
     assert list_activities("--active") == active
     assert list_activities("--active", "--limit=1") == {running: "RUNNING"}
     assert list_activities("--active", "--label=other=label") == {}
+
+
+def test_slow_task_lists_hold_up_no_turn_and_no_other_caller(
+    pool: Pool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    batch, oncall = start_server(pool)
+    counting, released, page = [], threading.Event(), TaskStore.page
+
+    def count_slowly(store: TaskStore, scope: Any, *arguments: Any, **options: Any) -> Any:
+        if scope.creator == "caller-0":
+            counting.append(scope)
+            released.wait()
+        return page(store, scope, *arguments, **options)
+
+    tasks = batch.server._components.dependencies.conversations._tasks
+    monkeypatch.setattr(type(tasks), "page", staticmethod(partial(count_slowly, TaskStore(tasks.database))))
+    with ThreadPoolExecutor(40) as threads, ExitStack() as stack:
+        stack.callback(released.set)
+        for _ in range(40):  # More than the server has threads or database connections.
+            threads.submit(batch.call, "ListTasks")
+        wait_for(lambda: bool(counting))
+        send(batch, "hello")
+        send(oncall, "hello")
+        assert (count_tasks(oncall, "COMPLETED"), len(counting)) == (1, 1)

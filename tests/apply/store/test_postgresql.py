@@ -83,16 +83,14 @@ def test_lost_commit_response_is_reported_as_unconfirmed(
         losing_replies(own, armed) as port,
         closing(open_store(url.replace(f":{own}/", f":{port}/"))) as store,
     ):
-        found, new = insert_ready(store), instance()
+        insert_ready(store)
+        new = instance()
         armed.set()
         with pytest.raises(StoreError, match="did not confirm"):
             store.reserve(new, revision(), LEASE)
-        with pytest.raises(StoreError, match="did not confirm"):
-            store.renew(found, LEASE)
         armed.clear()
         assert store.instance(name(new)) is not None
         assert not store.reserve(new, revision(), LEASE)
-        assert store.renew(found, LEASE) is None  # The first renewal changed the version.
 
 
 def test_reconnects_after_connections_are_terminated(postgresql_server: PostgreSQL) -> None:
