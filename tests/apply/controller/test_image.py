@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import signal
 import subprocess
+import tomllib
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -23,16 +24,17 @@ from tests.apply.e2e.actors import substrate
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
 from tests.ports import free_port
 from tests.postgresql import PostgreSQL
+from tests.support import REPOSITORY
 
 MAX_PACKAGES = 75
-MODEL_SDKS = {"anthropic", "google-genai", "openai", "pydantic-ai-slim"}
+UNWANTED = {"anthropic", "boto3", "google-genai", "openai", "oras", "pydantic-ai-slim"}
 
 
-def test_lock_is_small_and_has_no_model_sdk() -> None:
+def test_lock_is_small_and_has_no_model_sdk_or_registry_client() -> None:
     lines = (service_image.IMAGE / "requirements.lock").read_text().splitlines()
     pins = [line for line in lines if re.match(r"\S+==", line) and "sys_platform ==" not in line]
     assert len(pins) <= MAX_PACKAGES
-    assert MODEL_SDKS.isdisjoint(line.partition("==")[0] for line in pins)
+    assert UNWANTED.isdisjoint(line.partition("==")[0] for line in pins)
 
 
 def test_containerfile_copies_the_packages_that_the_tests_use() -> None:
@@ -45,6 +47,15 @@ def test_every_module_of_the_service_can_be_imported(tmp_path: Path) -> None:
     python, environment = service_image.install(tmp_path)
     command = [str(python), str(service_image.IMAGE / "precompile.py"), "kagent_apply"]
     subprocess.run(command, env=environment, cwd=tmp_path, check=True)
+
+
+def _forbidden_modules() -> set[str]:
+    """Return what the service's import contract forbids. The contract misses lazy imports by name."""
+    contracts = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["tool"]["importlinter"][
+        "contracts"
+    ]
+    contract = next(item for item in contracts if item.get("source_modules") == ["kagent_apply"])
+    return {*contract["forbidden_modules"], "kagent_local", "kagent_review"}
 
 
 def _script(request: ModelRequest) -> Reply:
@@ -101,6 +112,7 @@ def test_whole_life_of_a_tree_with_a_skill(
 
     assert "Traceback" not in server.log_text
     imported = (tmp_path / "image/modules.txt").read_text().split()
+    assert _forbidden_modules().isdisjoint(imported)
     assert {name for name in imported if name.startswith("kagent_runtime.")} == {
         f"kagent_runtime.{name}" for name in ("approvals", "errors", "protocol", "usage")
     }
