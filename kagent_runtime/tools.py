@@ -7,6 +7,7 @@ import json
 import posixpath
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final, Literal
@@ -207,6 +208,13 @@ def _read_verified(config: SkillConfig, directory: Path) -> dict[str, bytes]:
 
 
 def _skill_description(files: Mapping[str, bytes]) -> str:
-    """Return the `description` in the front matter of SKILL.md, which kagent-render has already validated."""
-    front_matter = re.split(rb"(?m)^---[ \t]*$", b"\n".join(files[_SKILL_FILE].splitlines()), maxsplit=2)[1]
-    return " ".join(yaml.load(front_matter, yaml.BaseLoader)["description"].split())  # noqa: S506 - only strings
+    """Return the `description` in the front matter of SKILL.md, which kagent-render has already found."""
+    text = b"\n".join(files[_SKILL_FILE].splitlines()).decode("utf-8-sig")
+    front_matter = re.split(r"(?m)^---[^\S\n]*$", text, maxsplit=2)[1]
+    # A published skill's front matter may not be YAML. Then the field is read alone, or taken literally.
+    entries = re.findall(r"(?m)^description:.*(?:\n(?:[ \t].*|- .*|$))*", front_matter)
+    entry = entries[-1] if entries else ""
+    for candidate in (front_matter, entry):
+        with suppress(yaml.YAMLError, RecursionError, TypeError, KeyError, AttributeError):
+            return " ".join(yaml.load(candidate, yaml.BaseLoader)["description"].split())  # noqa: S506 - only strings
+    return " ".join(entry.partition(":")[2].split())

@@ -38,7 +38,6 @@ from kagent_render.compiler.lock.io import (
     check_object_name,
     read_lock_file,
 )
-from kagent_render.compiler.lock.members import NOT_SHOWN
 from kagent_render.compiler.lock.model import LockSchema, SortedMap, SortedStrings, sorted_by
 from kagent_render.compiler.lock.staleness import (
     FORMAT_CHANGED,
@@ -47,7 +46,7 @@ from kagent_render.compiler.lock.staleness import (
     api_version_cause,
     field_causes,
 )
-from kagent_render.manifests.credentials import redact_credentials
+from kagent_render.manifests.credentials import NOT_SHOWN, redact_credentials
 from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, PlatformAgent, PluginEnvVar
 
 SCHEMA: Final = LockSchema(version=2, revision=1)

@@ -18,6 +18,7 @@ import tempfile
 import unicodedata
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import astuple
 from pathlib import Path
 from typing import Final
 
@@ -27,12 +28,12 @@ from kagent_render.common.fs import ReadError
 from kagent_render.common.net import SizeLimits
 from kagent_render.manifests.hub import ArtifactSource
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
+from kagent_render.manifests.packages.package import Package, PackageFile, Survey, tree_digest
 from kagent_render.manifests.source_identity import format_source, source_identity
 from kagent_render.sources.files.readers import WorkTree
 
 _ENTRY_NAME: Final = "entry.json"
-_FORMAT_VERSION: Final = 2
+_FORMAT_VERSION: Final = 3
 """Part of every cache key. Increment it if a fetcher starts returning different files for a source."""
 
 
@@ -52,7 +53,8 @@ class DiskCache:
             entry = json.loads(reader.read(_ENTRY_NAME))
             expected = entry["treeDigest"]
             files = _read_content(reader, _content_name(expected)).files
-            package = Package(files, dict(entry["links"]), tuple(entry["outside"]))
+            survey = Survey(*map(tuple, entry["survey"])) if entry["survey"] else None
+            package = Package(files, dict(entry["links"]), tuple(entry["outside"]), survey=survey)
         except (ReadError, AttributeError, KeyError, TypeError, ValueError):
             raise _corruption_error(source, location, "its files cannot be read") from None
         if (found := tree_digest(package)) != expected:
@@ -101,6 +103,7 @@ def _write_entry(directory: Path, package: Package) -> None:
     if tree_digest(_read_content(WorkTree(directory), _content_name(digest))) != digest:
         raise OSError("the file system did not preserve the names or modes of the cached files")
     entry = {"treeDigest": digest, "links": dict(package.links), "outside": package.outside}
+    entry["survey"] = astuple(package.survey) if package.survey else ()
     (directory / _ENTRY_NAME).write_text(json.dumps(entry))
 
 

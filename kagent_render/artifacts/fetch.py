@@ -21,7 +21,8 @@ from kagent_render.common.net import FetchContext
 from kagent_render.common.values import group_by
 from kagent_render.manifests.hub import ArtifactSource, Origin
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.packages.package import Package
+from kagent_render.manifests.packages.locations import suggest_skill_path
+from kagent_render.manifests.packages.package import Package, survey_paths
 from kagent_render.manifests.source_identity import abbreviate_hashes, format_origin, format_source
 
 Outcome = Package | ArtifactError
@@ -171,6 +172,7 @@ def _fetch_paths(
             return dict.fromkeys(sources, error)
         separate = [_fetch_paths(fetcher, origin, [source], context) for source in sources]
         return {source: outcome for found in separate for source, outcome in found.items()}
+    package = dataclasses.replace(package, survey=package.survey or survey_paths(package.files))
     return {source: _select_path(package, source) for source in sources}
 
 
@@ -178,10 +180,12 @@ def _select_path(package: Package, source: ArtifactSource) -> Outcome:
     subtree = package.subtree(source.path)
     if subtree.files or subtree.outside or not source.path:
         return subtree
+    assert package.survey is not None
+    name = source.path.removesuffix("/SKILL.md").rstrip("/").rpartition("/")[2]
     return ArtifactError(
         Reason.ARTIFACT_NOT_FOUND,
         f"{format_origin(source.origin)} has no directory `{sanitize_text(source.path)}`",
-        hint="set `source.path` to a directory in the artifact",
+        hint=suggest_skill_path(package.survey, name),
     )
 
 

@@ -11,6 +11,7 @@ import tempfile
 import unicodedata
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -22,6 +23,7 @@ from kagent_render.artifacts.archive.tree import (
     parse_entry_path,
     parse_link_target,
 )
+from kagent_render.artifacts.survey import CommitListing
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.net import FetchContext, SizeLimits
@@ -37,6 +39,8 @@ from kagent_render.sources.git.objects import TreeEntry, is_object_id, iter_tree
 
 _MAX_BLOB_REQUESTS: Final = 10  # each level of symbolic links needs another request
 _MAX_LOOKUPS: Final = 1_000_000
+_MAX_SURVEY: Final = 200_000
+_MAX_LOCAL_SURVEY: Final = 10_000  # Not cached, so it must be quick. kagent refuses a larger commit anyway.
 _SUPPORTED_MODES: Final = frozenset({stat.S_IFDIR, stat.S_IFLNK, 0o100644, 0o100664, 0o100755})
 _SUMMARIES: Final = {
     Reason.ARTIFACT_FETCH_FAILED: "could not be fetched",
@@ -92,7 +96,8 @@ def read_commit(repository: Path, commit: str, path: str) -> Package:
     limits = SizeLimits()
     with closing(open_objects(repository)) as objects:
         root = parse_commit(commit, objects.read(commit, "commit")[1]).tree
-        return _checkout(_TreeWalker(objects, root, limits).collect([path]), objects, limits)
+        package = _checkout(_TreeWalker(objects, root, limits).collect([path]), objects, limits)
+        return replace(package, survey=CommitListing(objects, root, _MAX_LOCAL_SURVEY).survey())
 
 
 def _fetch_package(clone: Clone, paths: Sequence[str], limits: SizeLimits) -> Package:
@@ -104,16 +109,20 @@ def _fetch_package(clone: Clone, paths: Sequence[str], limits: SizeLimits) -> Pa
     clone.fetch(blobs="" in paths)
     with closing(clone.open_objects()) as objects:
         root = parse_commit(clone.target, objects.read(clone.target, "commit")[1]).tree
+        listing = CommitListing(objects, root, _MAX_SURVEY)
         for _ in range(_MAX_BLOB_REQUESTS):
             entries = _TreeWalker(objects, root, limits).collect(paths)
             missing = {
                 entry.id for entry in entries.values() if not entry.is_directory and entry.id not in objects
             }
+            missing |= listing.list_missing_links()
             if not missing:
-                return _checkout(entries, objects, limits)
+                break
             clone.fetch_blobs(missing)
-        clone.fetch_all_blobs()
-        return _checkout(_TreeWalker(objects, root, limits).collect(paths), objects, limits)
+        else:
+            clone.fetch_all_blobs()
+            entries = _TreeWalker(objects, root, limits).collect(paths)
+        return replace(_checkout(entries, objects, limits), survey=listing.survey())
 
 
 def _checkout(entries: Mapping[str, TreeEntry], objects: Objects, limits: SizeLimits) -> Package:

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from kagent_render.artifacts.oci.fetcher import OciFetcher
 from kagent_render.artifacts.s3 import S3Fetcher
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import redact_url, sanitize_text
 from kagent_render.common.net import FetchContext
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import OciSource, S3Source
+from kagent_render.manifests.hub import GitSource, OciSource, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.oci_errors import OciError
 from kagent_render.sources.git.access import GitConnection, is_http_url, read_user_settings
 from kagent_render.sources.git.errors import GitFetchError
-from kagent_render.sources.git.fetch import list_refs
+from kagent_render.sources.git.fetch import list_refs, read_default_branch
 from kagent_render.sources.git.objects import expand_ref
 
 
@@ -36,21 +39,12 @@ class PinResolver:
 
     def git_commit(self, url: str, ref: str) -> str:
         """Return the full commit ID of a branch or tag. A branch wins over a tag of the same name."""
-        if not is_http_url(url):
-            raise ArtifactError(
-                Reason.INVALID_SPEC,
-                "the Git URL must be an HTTP or HTTPS URL without credentials",
-                "use `https://HOST/PATH`; to fetch over SSH, add an `insteadOf` rule to your Git settings",
-            )
         try:
             names = expand_ref(ref)
         except ValueError as error:
             raise ArtifactError(Reason.INVALID_SPEC, str(error), "use a name such as `main`") from None
-        try:
-            refs = list_refs(GitConnection(url, read_user_settings()), names, FetchContext())
-        except GitFetchError as error:
-            message = f"cannot list the refs of `{redact_url(url)}`: {error.message}"
-            raise ArtifactError(error.reason, message, error.hint) from None
+        with _connect(url) as access:
+            refs = list_refs(access, names, FetchContext())
         for name in names:
             if name in refs:
                 return refs.get(f"{name}^{{}}", refs[name])  # `^{}` is the commit of an annotated tag
@@ -60,6 +54,38 @@ class PinResolver:
             "list the repository's branches and tags with `git ls-remote`",
         )
 
+    def default_branch(self, url: str) -> str:
+        """Return the name of a Git repository's default branch."""
+        with _connect(url) as access:
+            return read_default_branch(access, FetchContext())
+
+    def list_tags(self, origin: OciSource | GitSource) -> list[str]:
+        """Return all tags of an image's repository or a Git repository."""
+        if isinstance(origin, GitSource):
+            with _connect(origin.url) as access:
+                refs = list_refs(access, ["refs/tags/*"], FetchContext())
+            return [name.removeprefix("refs/tags/") for name in refs if not name.endswith("^{}")]
+        try:
+            return self._oci.list_tags(origin.reference, FetchContext())
+        except OciError as error:
+            raise error.with_source(origin) from None
+
     def s3_version(self, source: S3Source) -> str:
         """Return the ID of an object's latest version. The version in `source` is ignored."""
         return self._s3.resolve_version(source, FetchContext())
+
+
+@contextmanager
+def _connect(url: str) -> Iterator[GitConnection]:
+    """Prepare to list a repository's refs, and turn a failure to do so into an ArtifactError."""
+    if not is_http_url(url):
+        raise ArtifactError(
+            Reason.INVALID_SPEC,
+            "the Git URL must be an HTTP or HTTPS URL without credentials",
+            "use `https://HOST/PATH`; to fetch over SSH, add an `insteadOf` rule to your Git settings",
+        )
+    try:
+        yield GitConnection(url, read_user_settings())
+    except GitFetchError as error:
+        message = f"cannot list the refs of `{redact_url(url)}`: {error.message}"
+        raise ArtifactError(error.reason, message, error.hint) from None

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 import sys
+from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,7 @@ from ruamel.yaml.comments import CommentedMap
 from ruamel.yaml.error import YAMLError
 
 from kagent_render.artifacts.own_repository import OwnRepository
+from kagent_render.artifacts.resolve import PinResolver
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.render import print_results, render_roots
@@ -26,37 +28,57 @@ from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.manifests.hub import SAME_COMMIT, AgentBinding, AgentTemplate
 from kagent_render.manifests.index import list_templates
 from kagent_render.manifests.objects import get_field
-from kagent_render.manifests.packages.skill import SKILL_FILE, parse_front_matter
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.published import choose_name, read_front_matter
+from kagent_render.manifests.packages.skill import SKILL_FILE
+from kagent_render.pipeline.fetch import build_fetch_context
 from kagent_render.pipeline.options import Options
 from kagent_render.pipeline.results import ProjectReport, exit_code_for
+from kagent_render.pipeline.roots import Root
 from kagent_render.pipeline.working_copy import read_skill_directory
 from kagent_render.project import Project
 from kagent_render.sources.files.edits import FileEdit, write_edits
 from kagent_render.sources.files.readers import WorkTree
 from kagent_render.sources.files.rewrite import Replacement, add_styles, format_document, rewrite_documents
+from kagent_render.upgrade.published import choose_skills, find_skills, pin_address
 from kagent_render.upgrade.run import upgrade_projects
 
 
 @click.command(cls=Command)
-@click.argument("directory", type=click.Path(exists=True, file_okay=False, path_type=Path))
+@click.argument("source")
 @click.argument("template", default="")
+@click.option(
+    "--skill", "wanted", multiple=True, metavar="NAME", help="Which of several skills to add. Repeatable."
+)
+@click.option(
+    "--ref", default="", metavar="REF", help="The Git branch or tag to follow, if not the default branch."
+)
 @shared_options(path_option)
-def command(options: CliOptions, directory: Path, template: str) -> None:
-    """Give an agent the skill in a DIRECTORY of this repository, then pin and render it.
+def command(options: CliOptions, source: str, template: str, wanted: tuple[str, ...], ref: str) -> None:
+    """Give an agent a skill, then pin and render it.
 
-    TEMPLATE is NAME or NAMESPACE/NAME. Omit it if the project has one top-level AgentTemplate.
+    SOURCE is a Git URL, the URL of a directory on GitHub or GitLab, an OCI reference, or a directory of this
+    repository. TEMPLATE is NAME or NAMESPACE/NAME. Omit it if the project has one top-level AgentTemplate.
     """
     report = Project.open(options.path).check(Options(offline=True))
     chosen = _choose_template(report, template)
-    needs_commit = _clones_skills(report, chosen)
-    entry = _describe_skill(directory, report.root.repository, needs_commit=needs_commit)
-    edit = _append_skill(report.root.directory, chosen, entry)
+    needs_commit = False
+    if os.path.isdir(source):  # noqa: PTH112 (`Path.is_dir` raises an error for a long URL)
+        if wanted or ref:
+            raise RenderError(
+                "`--skill` and `--ref` are not for a directory", "pass the skill's own directory"
+            )
+        needs_commit = _clones_skills(report, chosen)
+        entries = [_describe_skill(Path(source), report.root.repository, needs_commit=needs_commit)]
+    else:
+        entries, ref = _describe_published(source, ref, wanted, report.root, options)
+    edit = _append_skills(report.root.directory, chosen, entries, ref, needs_commit=needs_commit)
     with ExitStack() as rollback:
         write_edits([edit])
         rollback.callback(write_edits, [FileEdit(edit.path, edit.after or b"", edit.before)])
         if needs_commit:
             with show_progress(options) as progress:
-                result = upgrade_projects(options, [entry["name"]], progress, dry_run=False)
+                result = upgrade_projects(options, [entries[0]["name"]], progress, dry_run=False)
             if result.written:
                 rollback.pop_all()
             sys.exit(print_upgrade(result, options))
@@ -65,6 +87,22 @@ def command(options: CliOptions, directory: Path, template: str) -> None:
             rollback.pop_all()
     print_results(reports, options, stopped=stopped, exit_code=False)
     sys.exit(exit_code_for(diagnostic for rendered in reports for diagnostic in rendered.diagnostics))
+
+
+def _describe_published(
+    address: str, ref: str, wanted: Sequence[str], root: Root, options: CliOptions
+) -> tuple[list[dict[str, Any]], str]:
+    """Return the items of `spec.skills` for the skills at an address, and the Git ref that they follow."""
+    assert root.config is not None
+    try:
+        with show_progress(options) as progress:
+            progress("Looking for skills")
+            publication = pin_address(address, ref, PinResolver(root.config))
+            skills = find_skills(publication, build_fetch_context(root, root.config, options, progress))
+    except ArtifactError as error:
+        raise RenderError(error.message, error.hint) from None
+    chosen = choose_skills(skills, wanted)
+    return [publication.describe(skills[directory], directory) for directory in chosen], publication.ref
 
 
 def _clones_skills(report: ProjectReport, template: AgentTemplate) -> bool:
@@ -80,9 +118,10 @@ def _clones_skills(report: ProjectReport, template: AgentTemplate) -> bool:
 
 def _describe_skill(directory: Path, repository: Path | None, *, needs_commit: bool) -> dict[str, Any]:
     """Return the item of `spec.skills` for a directory. With `needs_commit`, it names the branch to pin."""
-    name = directory.resolve().name
+    fields = {}
     with suppress(RenderError):  # `read_skill_directory` explains what is wrong.
-        name = str(parse_front_matter(WorkTree(directory).read(SKILL_FILE)).get("name", name))
+        fields = read_front_matter(WorkTree(directory).read(SKILL_FILE))
+    name = choose_name(fields, directory.resolve().name)
     read_skill_directory(name, directory)
     if repository not in directory.resolve().parents:
         raise RenderError(f"`{directory}` is not inside the project's Git repository", "move it there")
@@ -112,17 +151,27 @@ def _choose_template(report: ProjectReport, wanted: str) -> AgentTemplate:
         hint = "run `kagent-render check`; for a kagent 0.x Agent, edit `spec.skills.gitRefs`"
         raise RenderError("the project has no valid AgentTemplate", hint)
     if len(names) != 1:
-        hint = f"after the directory, name {format_choices(sorted(names or by_name))}"
+        hint = f"after the source, name {format_choices(sorted(names or by_name))}"
         raise RenderError("cannot tell which AgentTemplate gets the skill", hint)
     return by_name[names[0]]
 
 
-def _append_skill(project: Path, template: AgentTemplate, entry: dict[str, Any]) -> FileEdit:
-    name, ref = entry["name"], template.document.ref
-    step = "render" if entry["source"]["git"]["commit"] == SAME_COMMIT else f"upgrade {name}"
-    if any(skill.name == name for skill in template.skills):
-        hint = f"to pin an edit, run `kagent-render {step}`"
-        raise RenderError(f"`{template.name}` already has a skill named `{name}`", hint)
+def _append_skills(
+    project: Path,
+    template: AgentTemplate,
+    entries: Sequence[dict[str, Any]],
+    follows: str,
+    *,
+    needs_commit: bool,
+) -> FileEdit:
+    """Add items to a template's skills. `follows` is the branch or tag to name after each commit."""
+    ref = template.document.ref
+    step = f"upgrade {entries[0]['name']}" if needs_commit else "render"
+    for skill in template.skills:
+        if any(entry["name"] == skill.name for entry in entries):
+            update = "render" if skill.source.is_in_tree else f"upgrade {skill.name}"
+            hint = f"to pin an edit, run `kagent-render {update}`"
+            raise RenderError(f"`{template.name}` already has a skill named `{skill.name}`", hint)
 
     def append(value: Any) -> Replacement | None:
         namespace = get_field(value, "metadata", "namespace") or ref.namespace
@@ -133,7 +182,7 @@ def _append_skill(project: Path, template: AgentTemplate, entry: dict[str, Any])
         # The prompt is long and usually last, so a new list goes before it.
         if "skills" not in spec and "systemPrompt" in spec:
             spec.insert(list(spec).index("systemPrompt"), "skills", [])
-        spec["skills"] = [*(spec.get("skills") or ()), add_styles(entry)]
+        spec["skills"] = [*(spec.get("skills") or ()), *(_add_comment(entry, follows) for entry in entries)]
         return Replacement([value])
 
     path = Path(os.path.normpath(project / template.document.path))
@@ -142,5 +191,15 @@ def _append_skill(project: Path, template: AgentTemplate, entry: dict[str, Any])
         after = rewrite_documents(before.decode(), append).encode()
         if after != before and path.suffix != ".json":
             return FileEdit(path, before, after)
-    hint = f"add this by hand, and run `kagent-render {step}`:\n{format_document({'skills': [entry]})}"
+    hint = f"add this by hand, and run `kagent-render {step}`:\n{format_document({'skills': list(entries)})}"
     raise RenderError(f"cannot edit `{template.name}` in `{template.document.path}`", hint)
+
+
+def _add_comment(entry: dict[str, Any], follows: str) -> Any:
+    styled = add_styles(entry)
+    if follows:
+        # As in `upgrade`, the commit is quoted only if it looks like a number.
+        git = CommentedMap(url=styled["source"]["git"]["url"], commit=entry["source"]["git"]["commit"])
+        git.yaml_add_eol_comment(follows, "commit", column=0)
+        styled["source"]["git"] = git
+    return styled

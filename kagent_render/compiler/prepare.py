@@ -260,7 +260,7 @@ def _find_record(harness: Harness, records: Sequence[CapabilityRecord], policy: 
 
 def _find_delivery(graph: PairGraph, records: Sequence[CapabilityRecord], policy: Policy) -> Delivery:
     if (harness := graph.candidate.harness) is None:  # The agent fails, but its skills are still checked.
-        return Delivery.DOWNLOAD if policy.stock_runtimes else Delivery.COPY
+        return Delivery.CONTROLLER if policy.stock_runtimes else Delivery.COPY
     return choose_delivery(harness, _find_record(harness, records, policy), policy)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator
+from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
@@ -20,8 +21,13 @@ from kagent_render.manifests.config import (
     TARGETS,
     RenderConfig,
 )
-from kagent_render.manifests.hub import Harness
+from kagent_render.manifests.hub import KAGENT_V1, Harness
 from kagent_render.manifests.index import ObjectIndex
+
+_OLD_API_HINT: Final = (
+    f"use a kagent-runtime image; to keep this one, first set `apiVersion: {KAGENT_V1}` on all kagent "
+    "objects, and create an Agent for each Harness and template"
+)
 
 
 def build_policy(config: RenderConfig) -> Policy:
@@ -167,8 +173,11 @@ def _check_settings(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
         *((TargetSetting.ARGS, word, ("workload", "args", i)) for i, word in enumerate(harness.args)),
     ):
         if text and (problem := target_api.setting_problem(setting, text)):
+            # The usual hint names a target that refuses this API.
+            is_stranded = problem is ateapi_v1.STOCK_IMAGE_PROBLEM and not harness.is_v1
+            hint = _OLD_API_HINT if is_stranded else problem.hint
             yield harness.document.diagnostic(
-                Reason.INVALID_SPEC, ("spec", *field), problem.message, hint=problem.hint
+                Reason.INVALID_SPEC, ("spec", *field), problem.message, hint=hint
             )
 
 

@@ -44,6 +44,9 @@ class Delivery(Enum):
     DOWNLOAD = "download"
     """It downloads the source itself. A copy could then show reviewers something other than what runs."""
 
+    CONTROLLER = "controller"
+    """The same, but kagent's controller gives it whole plugins, so it also starts their MCP servers."""
+
 
 class Request(NamedTuple):
     """The skills that a template selects from an artifact, and how its runtime gets them."""
@@ -65,7 +68,9 @@ Requests = Mapping[ArtifactSource, Collection[Request]]
 
 def choose_delivery(harness: Harness, record: CapabilityRecord, policy: Policy) -> Delivery:
     """Return how the runtime of a Harness gets its skills. Only kagent-runtime is given copies."""
-    if policy.stock_runtimes or record.runtime_name != "kagent-runtime":
+    if policy.stock_runtimes:
+        return Delivery.CONTROLLER
+    if record.runtime_name != "kagent-runtime":
         return Delivery.DOWNLOAD
     if STOCK_IMAGE.search(effective_image(harness, policy)):
         return Delivery.DOWNLOAD
@@ -159,10 +164,10 @@ class _ArtifactPinner:
         outcome = self._lookup(source, (*field, "source"), Request((name,), False, self._delivery))
         content = None
         if isinstance(outcome, Package):
-            from kagent_render.manifests.packages.skill import read_skill
+            from kagent_render.manifests.packages.selection import select_skill
 
             content = SkillFiles(outcome, Package({}))
-            outcome, findings = read_skill(outcome, name)
+            outcome, findings = select_skill(outcome, name, is_downloaded=self._delivery is not Delivery.COPY)
             self._report_findings(source, findings, field, ())
         if outcome is not None:
             self._select(name, source, outcome.skills[name], (*field, "name"), content)
@@ -174,13 +179,20 @@ class _ArtifactPinner:
         outcome = self._lookup(source, (*field, "source"), Request(selected, True, self._delivery))
         contents = {}
         if isinstance(outcome, Package):
-            from kagent_render.manifests.packages.plugin import MANIFEST_FILE, read_plugin
+            from kagent_render.manifests.packages.plugin import MANIFEST_FILE
+            from kagent_render.manifests.packages.selection import select_plugin
 
             for name in selected:
                 contents[name] = SkillFiles(
                     outcome.directory(skill_directory(name)), outcome.select(MANIFEST_FILE)
                 )
-            outcome, findings = read_plugin(outcome, selected)
+            outcome, findings = select_plugin(
+                outcome,
+                source.path,
+                selected,
+                is_downloaded=self._delivery is not Delivery.COPY,
+                loads_servers=self._delivery is Delivery.CONTROLLER,
+            )
             self._report_findings(source, findings, (*field, "source"), (*field, "skills"))
         if outcome is None:
             return

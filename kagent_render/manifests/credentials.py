@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
 import math
 import re
@@ -16,6 +17,20 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.manifests.hub import KAGENT_V1
 from kagent_render.manifests.providers import fields_in_category
+
+NOT_SHOWN: Final = "(not shown)"
+
+# kagent 0.x manifests are not validated, so a URL may lack its scheme or contain a Flux variable.
+_URL: Final = re.compile(
+    r"""
+    (?P<scheme> \w+:// )?
+    (?: [^/?\#]* @ )?                                                       # user and password
+    (?P<host> (?: [\w.${}-]+ | \[ [\w:.%]+ \] ) (?: :\d+ | :\$\{\w+\} )? )
+    (?P<path> (?: /@? [^/?\#;&@]* )* )                                      # any other `@` may end a password
+    (?: [?\#;&] .* )?                                                       # query, fragment or parameters
+    """,
+    re.VERBOSE,
+)
 
 _KNOWN_FORMATS: Final = re.compile(
     r"""
@@ -98,6 +113,21 @@ def is_opaque_key(name: str) -> bool:
 def redact_credentials(text: str, replacement: str) -> str:
     """Replace private keys and recognizable tokens, such as GitHub's `ghp_...`, with `replacement`."""
     return _FULL_TOKEN.sub(replacement, _PRIVATE_KEY_BLOCK.sub(replacement, text))
+
+
+@functools.lru_cache(maxsize=1024)
+def public_url(url: str) -> str:
+    """Return a URL's scheme, host and path, or `NOT_SHOWN` if they cannot be told from a password."""
+    parts = _URL.fullmatch(url.strip())
+    if parts is None:
+        return NOT_SHOWN
+    segments = []
+    for segment in parts["path"].split("/"):
+        # Some hosted MCP servers take their key as a segment of the path. In URL-safe Base64, `-` and `_`
+        # can break it into short runs, but then it has capitals, unlike a Kubernetes name.
+        is_key = re.search("[A-Za-z0-9]{12}|[A-Z]", segment) and looks_like_credential("KEY", segment)
+        segments.append(NOT_SHOWN if is_key else segment)
+    return redact_credentials((parts["scheme"] or "") + parts["host"] + "/".join(segments), NOT_SHOWN)
 
 
 def redact_secrets(value: Any, known: Collection[str]) -> Any:

@@ -88,6 +88,8 @@ class McpTool(StrictModel):
     """MCP server that provides the tools."""
     tools: ToolNames
     """Names of the tools that the agent may use."""
+    require_approval: bool | None = None
+    """Whether the user must approve each call of these tools."""
 
 
 class ToolBinding(StrictModel):
@@ -204,4 +206,5 @@ def _convert_tool(tool: ToolBinding) -> hub.ToolBinding:
     if tool.agent is not None:
         return convert_agent_tool(tool.agent)
     assert tool.mcp is not None  # guaranteed by ToolBinding.rules
-    return hub.McpBinding(tool.mcp.server.kind, tool.mcp.server.name, tuple(tool.mcp.tools))
+    server = tool.mcp.server
+    return hub.McpBinding(server.kind, server.name, tuple(tool.mcp.tools), bool(tool.mcp.require_approval))

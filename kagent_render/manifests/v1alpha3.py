@@ -78,8 +78,8 @@ class McpTool(StrictModel):
 
     server: McpServerReference
     """MCP server that provides the tools."""
-    tools: ToolNames
-    """Names of the tools that the agent may use."""
+    tools: ToolNames | None = None
+    """Names of the tools that the agent may use. If omitted, it may use all of them."""
 
     moved_fields: ClassVar = {"requireApproval": _USE_V1}
 
@@ -187,4 +187,4 @@ def _convert_tool(tool: ToolBinding) -> hub.ToolBinding:
     if tool.agent is not None:
         return convert_agent_tool(tool.agent)
     assert tool.mcp is not None  # guaranteed by ToolBinding.rules
-    return hub.McpBinding(tool.mcp.server.kind, tool.mcp.server.name, tuple(tool.mcp.tools))
+    return hub.McpBinding(tool.mcp.server.kind, tool.mcp.server.name, tuple(tool.mcp.tools or ()))

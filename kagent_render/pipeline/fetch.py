@@ -77,7 +77,7 @@ class _ArtifactFinder:
             return self._working_copy.read_in_tree(source)
         if found := (self._options.originals or {}).get(source) or find_local(source, context):
             return found
-        if any(request.delivery is Delivery.DOWNLOAD for request in requests):
+        if any(request.delivery is not Delivery.COPY for request in requests):
             return None
         copy = self._read_copy(source, requests)
         if all(request.is_met_by(copy) for request in requests):

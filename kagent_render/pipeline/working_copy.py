@@ -27,16 +27,19 @@ from kagent_render.manifests import v0
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, GitSource, Skill
 from kagent_render.manifests.index import ObjectIndex, map_templates
 from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError
+from kagent_render.manifests.packages.locations import format_directories
 from kagent_render.manifests.packages.package import (
     LockedContent,
     Package,
     PackageFile,
     PinnedSelection,
     skill_directory,
+    survey_paths,
     tree_digest,
 )
 from kagent_render.manifests.packages.plugin import MANIFEST_FILE, select_plugin_files
-from kagent_render.manifests.packages.skill import SKILL_FILE, validate_skill
+from kagent_render.manifests.packages.published import check_published_skill
+from kagent_render.manifests.packages.skill import SKILL_FILE
 from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.roots import Root
@@ -46,7 +49,7 @@ from kagent_render.sources.git.objects import is_object_id
 
 
 def read_skill_directory(name: str, directory: Path) -> Package:
-    """Read an unpublished skill. Hidden files and symbolic links are left out.
+    """Read an unpublished skill. Hidden files are left out.
 
     Raises:
         RenderError: The directory is unreadable or does not contain a valid skill called `name`.
@@ -57,25 +60,53 @@ def read_skill_directory(name: str, directory: Path) -> Package:
         listing = reader.files()
         if listing.unreadable:
             raise listing.unreadable[0]
-        package = Package(
-            {path: _read_file(reader, path) for path in listing.paths if "/." not in f"/{path}"}
-        )
+        files = {path: _read_file(reader, path) for path in listing.paths if "/." not in f"/{path}"}
+        links = {
+            link.path: link.target for link in listing.skipped if link.target and "/." not in f"/{link.path}"
+        }
+        package = _build_package(directory.resolve().name, files, links)
+    except ArchiveError as error:
+        raise RenderError(
+            f"cannot use the skill in `{directory}`: {error.message}", "fix or remove that file"
+        ) from None
     except ReadError as error:
         hint = f"pass the path of the directory that contains `{SKILL_FILE}`"
+        if found := [str(path.parent) for path in sorted(directory.rglob(SKILL_FILE))]:
+            hint += f": {format_directories(found)}"
         raise RenderError(f"cannot read the skill in `{directory}`: {error}", hint) from None
-    for problem, advice in validate_skill(package, name):
+    for problem, advice in check_published_skill(package, name):
         raise RenderError(f"the skill in `{directory}` is invalid: {problem}", advice)
     return package
 
 
 def load_skill_directory(name: str, directory: Path) -> tuple[str, MemoryFiles]:
-    """Return the digest and files of an unpublished skill. Hidden files and symbolic links are left out.
+    """Return the digest and files of an unpublished skill. Hidden files are left out.
 
     Raises:
         RenderError: The directory is unreadable or does not contain a valid skill called `name`.
     """
     package = read_skill_directory(name, directory)
     return tree_digest(package), package.to_memory()
+
+
+def _build_package(directory: str, files: Mapping[str, PackageFile], links: Mapping[str, str]) -> Package:
+    """Resolve the links of a `directory`, in which their paths start. Raises ArchiveError for a broken one.
+
+    As in a download, a link that leaves the directory is listed in `outside`, which makes a skill invalid.
+    """
+    tree, outside = FileTree(SizeLimits()), []
+    for path, file in sorted(files.items()):
+        tree.add(parse_entry_path(path.encode()), file)
+    for path, target in sorted(links.items()):
+        name = parse_entry_path(path.encode())
+        parent = posixpath.dirname(_join(directory, name))
+        destination = posixpath.normpath(posixpath.join(parent, target))
+        if destination.partition("/")[0] in ("", "..") or not is_within(destination, directory):
+            outside.append(name)
+        else:
+            relative = posixpath.relpath(f"/{destination}", f"/{parent}")
+            tree.add_symbolic_link(name, relative.encode(errors="replace"))
+    return replace(tree.to_package(), outside=tuple(outside))
 
 
 def _read_file(reader: Reader, path: str) -> PackageFile:
@@ -110,6 +141,7 @@ class WorkingCopy:
     def read_in_tree(self, source: ArtifactSource) -> Package | ArtifactError:
         """Return the files of an in-tree skill or plugin, or the reason why they cannot be used."""
         checkout = self._root.checkout
+        hint = "set `path` to the skill's own directory, from the top of the repository, and `git add` it"
         # Such a skill would contain the lock that has its digest.
         if is_within(checkout.root, source.path):
             problem = "it contains the project"
@@ -117,11 +149,19 @@ class WorkingCopy:
             return replace(package, location=str(self._root.directory / checkout.to_project(source.path)))
         else:
             problem = self.problems.get(source.path, f"Git has no `{SKILL_FILE}` or `{MANIFEST_FILE}` there")
+            if source.path not in self.problems and (others := self._list_other_skills(source.path)):
+                hint = f"under `spec.skills`, set `path` to one of {format_directories(others)}"
         return ArtifactError(
             Reason.ARTIFACT_NOT_FOUND,
             f"cannot use the directory `{sanitize_text(source.path or '.')}`: {problem}",
-            hint="set `path` to the skill's own directory, from the top of the repository, and `git add` it",
+            hint=hint,
         )
+
+    def _list_other_skills(self, directory: str) -> list[str]:
+        """Return the repository's skills outside `directory` itself, those below it first."""
+        paths = self._files.files("", hidden=True, without=(".git",)).paths
+        others = [found for found in survey_paths(paths).skills if found != directory]
+        return sorted(others, key=lambda found: not is_within(found, directory))
 
     def read_skill(self, source: ArtifactSource, inner: str) -> Package | None:
         """Return the current files of a skill, or None if it is not a skill of this repository.
@@ -175,15 +215,11 @@ class WorkingCopy:
             paths = {*listing.paths, *links}
             if isinstance(self._files, WorkTree):
                 paths = self._own.select_publishable(directory, paths)
-            tree = FileTree(SizeLimits())
-            for path in sorted(paths):
-                name = parse_entry_path(path.removeprefix(f"{directory}/").encode())
-                if path not in links:
-                    tree.add(name, self._read_as_committed(path))
-                # As in a download, a link to a file outside the directory is left out.
-                elif not posixpath.normpath(posixpath.join(name, "..", links[path])).startswith(("..", "/")):
-                    tree.add_symbolic_link(name, links[path].encode(errors="replace"))
-            return tree.to_package()
+            names = {path: path.removeprefix(f"{directory}/") for path in paths}
+            files = {names[path]: self._read_as_committed(path) for path in paths if path not in links}
+            return _build_package(
+                directory, files, {names[path]: links[path] for path in paths if path in links}
+            )
         except (ReadError, ArchiveError) as error:
             self.problems[directory] = error.message
             return None

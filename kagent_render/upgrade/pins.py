@@ -117,6 +117,20 @@ class Pin:
         return GitSource(self._sibling("url"), ref) if ref else None
 
     @property
+    def tag(self) -> str:
+        """The image tag or Git ref in `tracks`, or "" if there is none."""
+        if isinstance(tracks := self.tracks, OciSource):
+            return tracks.reference.rpartition(":")[2]
+        return tracks.commit.removeprefix("refs/tags/") if isinstance(tracks, GitSource) else ""
+
+    @property
+    def has_tag_elsewhere(self) -> bool:
+        """Whether an image's digest is written apart from its tag, as in many Helm values."""
+        return self.is_image and any(
+            place.text[place.start : place.end] == self.version for place in self.occurrences
+        )
+
+    @property
     def directory(self) -> str:
         """The `path` of a Git source."""
         return str(get_field(self.document.value, *self.field[:-2], "path") or "").strip("/")
@@ -137,11 +151,17 @@ class Pin:
             location = self._sibling("url") or self._sibling("key")
         return names | {location, location.rpartition("/")[2].removesuffix(".git")}
 
-    def replacements(self, place: Occurrence, version: str) -> Iterator[tuple[int, int, str]]:
-        """Yield `(start, end, new text)` for each change that moves one occurrence to `version`."""
-        if isinstance(tracks := self.tracks, OciSource):
-            is_digest_only = place.text[place.start : place.end] == self.version
-            yield place.start, place.end, version if is_digest_only else f"{tracks.reference}@{version}"
+    def replacements(self, place: Occurrence, version: str, tag: str = "") -> Iterator[tuple[int, int, str]]:
+        """Yield `(start, end, new text)` for each change that moves one occurrence to `version`.
+
+        With `tag`, the pin also follows that tag from now on.
+        """
+        if isinstance(self.tracks, OciSource):
+            name = f"{self.tracks.reference.rpartition(':')[0]}:{tag or self.tag}"
+            if place.text[place.start : place.end] == self.version:
+                yield place.start, place.end, version
+            else:
+                yield place.start, place.end, name if self.is_in_lock else f"{name}@{version}"
             return
         # YAML would read an unquoted version such as `1700000000` as a number.
         is_plain = place.text[place.start - 1] not in "\"'"
@@ -149,7 +169,16 @@ class Pin:
         yield place.start, place.end, json.dumps(version) if needs_quotes else version
         if not self.version and not place.path.endswith(".json"):
             code = re.sub(r"\s+#.*", "", place.rest_of_line)
-            yield place.end + len(code), place.end + len(code), f"  # {self.value}"
+            yield place.end + len(code), place.end + len(code), f"  # {tag or self.value}"
+        elif tag and (comment := REF_COMMENT.search(place.rest_of_line)):
+            yield place.end + comment.start(1), place.end + comment.end(1), tag
+
+    def following(self, tag: str) -> OciSource | GitSource:
+        """Return what `tracks` would be if the pin followed another tag."""
+        if isinstance(tracks := self.tracks, GitSource):
+            return GitSource(tracks.url, tag)
+        assert isinstance(tracks, OciSource)
+        return OciSource(f"{tracks.reference.rpartition(':')[0]}:{tag}")
 
     def _sibling(self, key: str) -> str:
         return str(get_field(self.document.value, *self.field[:-1], key) or "")

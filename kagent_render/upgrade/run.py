@@ -11,9 +11,7 @@ from os.path import normpath
 from pathlib import Path
 from typing import Final
 
-from kagent_render.artifacts.fetch import run_parallel
 from kagent_render.artifacts.own_repository import OwnRepository
-from kagent_render.artifacts.resolve import PinResolver
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate, escalate_warnings
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural, suggest
@@ -22,11 +20,12 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, MemoryFiles
 from kagent_render.compiler.skills import Delivery, Request
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import SAME_COMMIT, ArtifactSource, GitSource, OciSource, Origin
+from kagent_render.manifests.hub import SAME_COMMIT, ArtifactSource, GitSource
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import LockedContent, Package
 from kagent_render.manifests.packages.plugin import select_plugin_files
+from kagent_render.manifests.packages.servers import MCP_FILE
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.pipeline.fetch import fetch_packages
 from kagent_render.pipeline.images import read_locked_digests
@@ -37,6 +36,7 @@ from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, tr
 from kagent_render.pipeline.working_copy import report_unpinned_edit
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.files.edits import EditedFiles, FileEdit, write_edits
+from kagent_render.upgrade.lookups import Lookups
 from kagent_render.upgrade.pins import Pin, find_pins
 
 _MAX_PASSES: Final = 5
@@ -48,20 +48,38 @@ One pass may not be enough, because a pin can be written in both a patch and its
 
 @dataclass(frozen=True, slots=True)
 class Update:
-    """An outdated pin. `current` is empty if the manifest has only a tag or branch so far."""
+    """An outdated pin. `current` is empty if the manifest has only a tag or branch so far.
+
+    `tag` is the newer release that `latest` belongs to, or empty if the pin keeps its tag.
+    """
 
     root: Root
     pin: Pin
     current: str
     latest: str
+    tag: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class NewerRelease:
+    """A release that a pin does not move to, because it follows an older tag."""
+
+    root: Root
+    pin: Pin
+    tag: str
 
 
 @dataclass(frozen=True, slots=True)
 class UpgradeResult:
-    """The outdated pins, one report for each project, and whether the files were changed."""
+    """The outdated pins, one report for each project, and whether the files were changed.
+
+    `is_blocked` says whether an error prevents all edits. A pin that cannot be looked up does not.
+    """
 
     updates: Sequence[Update]
     reports: Sequence[ProjectReport]
+    releases: Sequence[NewerRelease] = ()
+    is_blocked: bool = False
     written: bool = False
 
     @property
@@ -70,25 +88,34 @@ class UpgradeResult:
         return any(diagnostic.is_error for report in self.reports for diagnostic in report.diagnostics)
 
 
+@dataclass(frozen=True, slots=True)
+class _FailedLookup:
+    diagnostic: Diagnostic
+
+
+_Finding = Update | NewerRelease | _FailedLookup | Diagnostic
+
+
 def upgrade_projects(
-    options: RunOptions, names: Collection[str], progress: Progress, *, dry_run: bool
+    options: RunOptions, names: Collection[str], progress: Progress, *, dry_run: bool, latest: bool = False
 ) -> UpgradeResult:
     """Update the pinned versions in the projects at `options.path`, then render the projects.
 
-    If a pin cannot be resolved, or a project does not compile afterwards, the manifests are restored.
+    If a project does not compile afterwards, the manifests are restored.
 
     Args:
         options: Where the projects are and how to compile them.
         names: Limits the upgrade to the pins of these objects, skills or images. Empty means all pins.
         progress: Called with a description of each step.
         dry_run: Only find the outdated pins.
+        latest: Move each pin that follows a version tag to the newest release.
 
     Raises:
         RenderError: A name matches no pin, or a file cannot be written.
     """
-    finder = _UpdateFinder(options, names, progress)
+    finder = _UpdateFinder(options, names, progress, latest=latest)
     found = finder.find()
-    if dry_run or found.failed or not found.updates:
+    if dry_run or found.is_blocked or not found.updates:
         return found
     unlocked = frozenset(update.pin.value for update in found.updates if update.pin.is_in_lock)
     options = replace(options, unlocked_images=unlocked)
@@ -97,13 +124,17 @@ def upgrade_projects(
         roots = open_roots(options, nested=True)
         plans = [_plan(root, options, progress) for root in roots]
         if any(planned.plan is None for planned in plans):
-            return replace(found, reports=plans)
+            return replace(found, reports=_merge_reports(found.reports, plans))
         rollback.pop_all()
-    reports = []
-    for before, planned in zip(found.reports, plans, strict=True):
-        report = write_root(planned, progress)
-        reports.append(replace(report, diagnostics=deduplicate([*before.diagnostics, *report.diagnostics])))
-    return UpgradeResult(found.updates, reports, written=True)
+    reports = [write_root(planned, progress) for planned in plans]
+    return replace(found, reports=_merge_reports(found.reports, reports), written=True)
+
+
+def _merge_reports(earlier: Iterable[ProjectReport], later: Iterable[ProjectReport]) -> list[ProjectReport]:
+    return [
+        replace(report, diagnostics=deduplicate([*before.diagnostics, *report.diagnostics]))
+        for before, report in zip(earlier, later, strict=True)
+    ]
 
 
 def _plan(root: Root, options: RunOptions, progress: Progress) -> ProjectReport:
@@ -119,7 +150,7 @@ def _edit_manifests(updates: Sequence[Update], finder: _UpdateFinder, rollback: 
         rollback.callback(
             write_edits, [FileEdit(edit.path, edit.after or b"", edit.before) for edit in edits]
         )
-        updates = [update for update in finder.find().updates if not update.pin.is_in_lock]
+        updates = [update for update in finder.find().updates if update.tag or not update.pin.is_in_lock]
         if not updates:
             return
     raise RenderError(
@@ -131,9 +162,9 @@ def _edit_manifests(updates: Sequence[Update], finder: _UpdateFinder, rollback: 
 def _build_edits(updates: Iterable[Update]) -> Iterator[FileEdit]:
     changes: defaultdict[tuple[Path, str], dict[tuple[int, int], str]] = defaultdict(dict)
     for update in updates:
-        for place in () if update.pin.is_in_lock else update.pin.occurrences:
+        for place in update.pin.occurrences if update.tag or not update.pin.is_in_lock else ():
             path = Path(normpath(update.root.directory / place.path))
-            for start, end, text in update.pin.replacements(place, update.latest):
+            for start, end, text in update.pin.replacements(place, update.latest, update.tag):
                 changes[path, place.text][start, end] = text
     for (path, before), replacements in changes.items():
         after = before
@@ -145,22 +176,30 @@ def _build_edits(updates: Iterable[Update]) -> Iterator[FileEdit]:
 class _UpdateFinder:
     """Finds the outdated pins. Each tag, branch and S3 key is looked up once per project."""
 
-    def __init__(self, options: RunOptions, names: Collection[str], progress: Progress) -> None:
+    def __init__(
+        self, options: RunOptions, names: Collection[str], progress: Progress, *, latest: bool
+    ) -> None:
         self._options, self._names, self._progress = options, set(names), progress
-        self._latest: dict[tuple[Path, Origin], str | ArtifactError] = {}
+        self._wants_newest_release = latest
+        self._lookups: dict[Path, Lookups] = {}
         self._known_names: set[str] = set()
 
     def find(self) -> UpgradeResult:
         updates: list[Update] = []
-        reports = []
+        releases: list[NewerRelease] = []
+        reports, is_blocked = [], False
         for root in open_roots(self._options, nested=True):
             with translate_output_errors(root):
                 found = list(self._examine(root))
             updates += (result for result in found if isinstance(result, Update))
+            releases += (result for result in found if isinstance(result, NewerRelease))
             problems = deduplicate(result for result in found if isinstance(result, Diagnostic))
-            reports.append(ProjectReport(root, escalate_warnings(problems, strict=self._options.strict)))
-        result = UpgradeResult(updates, reports)
-        if not result.failed and (unknown := sorted(self._names - self._known_names)):
+            problems = escalate_warnings(problems, strict=self._options.strict)
+            is_blocked |= any(problem.is_error for problem in problems)
+            failures = deduplicate(result.diagnostic for result in found if isinstance(result, _FailedLookup))
+            reports.append(ProjectReport(root, [*problems, *failures]))
+        result = UpgradeResult(updates, reports, releases, is_blocked)
+        if not is_blocked and (unknown := sorted(self._names - self._known_names)):
             similar = suggest(unknown[0], sorted(self._known_names))
             usage = (
                 "pass the name of a skill, image or object with a pin; to select a directory, use `--path`"
@@ -170,7 +209,7 @@ class _UpdateFinder:
             )
         return result
 
-    def _examine(self, root: Root) -> Iterator[Update | Diagnostic]:
+    def _examine(self, root: Root) -> Iterator[_Finding]:
         written = root.checkout.documents(root.checkout.to_repository(CONFIG_FILE))
         pins = list(find_pins(root.checkout, written))
         config = root.config or _read_unpinned_config(root, pins)
@@ -193,39 +232,71 @@ class _UpdateFinder:
         pins = [pin for pin in pins if not self._names or self._names & pin.names]
         yield from self._compare(root, config, [pin for pin in pins if pin.value != SAME_COMMIT])
 
-    def _compare(
-        self, root: Root, config: RenderConfig, pins: Sequence[Pin]
-    ) -> Iterator[Update | Diagnostic]:
+    def _compare(self, root: Root, config: RenderConfig, pins: Sequence[Pin]) -> Iterator[_Finding]:
         own, checked_out = OwnRepository(root.repository), {}
         for pin in pins:
             if isinstance(ref := pin.tracks, GitSource) and own.is_source_of(GitSource(ref.url, pin.version)):
                 checked_out[id(pin)] = own.commit_to_pin(ref.commit, pin.directory)
-        self._look_up(
-            root, config, {pin.tracks for pin in pins if pin.tracks and not checked_out.get(id(pin))}
-        )
+        lookups = self._lookups.setdefault(root.directory, Lookups(config))
+        remote = [pin for pin in pins if pin.tracks and not checked_out.get(id(pin))]
+        self._progress(f"Looking up {plural(len(remote), 'version')}")
+        lookups.prefetch(remote, self._options.jobs)
         locked = read_locked_digests(root, config)
         for pin in pins:
-            report = partial(pin.document.diagnostic, field=pin.field, sensitive=True)
             current = locked.get(pin.value, "") if pin.is_in_lock else pin.version
             if pin.tracks is None:
                 yield _report_untracked(pin)
-                continue
-            head = checked_out.get(id(pin))
-            latest = head or self._latest[root.directory, pin.tracks]
-            if head and pin.directory and own.has_uncommitted(pin.directory):
-                name = get_field(pin.document.value, *pin.field[:-3], "name") or pin.document.ref.name
-                yield report_unpinned_edit(pin.document, pin.field, pin.directory, str(name))
-            if isinstance(latest, ArtifactError):
-                yield report(latest.reason, message=latest.message, hint=latest.hint)
-            elif latest == current or self._can_keep(root, config, pin, latest):
-                continue
-            elif pin.occurrences or pin.is_in_lock:
-                yield Update(root, pin, current, latest)
+            elif head := checked_out.get(id(pin)):
+                if pin.directory and own.has_uncommitted(pin.directory):
+                    name = get_field(pin.document.value, *pin.field[:-3], "name") or pin.document.ref.name
+                    yield report_unpinned_edit(pin.document, pin.field, pin.directory, str(name))
+                yield from self._move(Update(root, pin, current, head), config)
             else:
-                message = "cannot find this pin's text in any file; it may be assembled from variables"
-                yield report(
-                    Reason.PIN_NOT_UPGRADABLE, message=message, hint=f"set the pin to `{latest}` by hand"
-                )
+                yield from self._compare_remote(root, config, pin, current)
+
+    def _compare_remote(self, root: Root, config: RenderConfig, pin: Pin, current: str) -> Iterator[_Finding]:
+        assert pin.tracks is not None
+        lookups = self._lookups[root.directory]
+        version = lookups.find_version(pin.tracks)
+        if isinstance(version, ArtifactError):
+            # Without a version, the project would not compile.
+            yield _FailedLookup(_report_error(pin, version)) if current else _report_error(pin, version)
+            return
+        if current and version != current.lower() and lookups.was_tag_moved(pin, current.lower()):
+            yield _report_moved_tag(pin)
+        newer = lookups.find_newer_tag(pin)
+        if isinstance(newer, ArtifactError):
+            severity = Severity.ERROR if self._wants_newest_release else Severity.WARNING
+            problem = ArtifactError(
+                newer.reason, f"cannot look for a newer release: {newer.message}", newer.hint
+            )
+            yield _FailedLookup(replace(_report_error(pin, problem), severity=severity))
+        elif newer and self._wants_newest_release and not pin.has_tag_elsewhere:
+            version = lookups.find_version(pin.following(newer))
+            if isinstance(version, ArtifactError):
+                yield _FailedLookup(_report_error(pin, version))
+            else:
+                yield from self._move(Update(root, pin, current, version, newer), config)
+            return
+        elif newer:
+            yield NewerRelease(root, pin, newer)
+        yield from self._move(Update(root, pin, current, version), config)
+
+    def _move(self, update: Update, config: RenderConfig) -> Iterator[_Finding]:
+        """Yield an update if it changes anything, or the reason why it cannot be written."""
+        pin = update.pin
+        if not update.tag and (
+            update.latest == update.current or self._can_keep(update.root, config, pin, update.latest)
+        ):
+            return
+        if pin.occurrences or (pin.is_in_lock and not update.tag):
+            yield update
+            return
+        message = "cannot find this pin's text in any file; it may be assembled from variables"
+        hint = f"set the pin to `{update.latest}` by hand"
+        yield pin.document.diagnostic(
+            Reason.PIN_NOT_UPGRADABLE, pin.field, message, hint=hint, sensitive=True
+        )
 
     def _can_keep(self, root: Root, config: RenderConfig, pin: Pin, commit: str) -> bool:
         """Return whether a Git pin can stay, because its skills are the same in another commit.
@@ -245,7 +316,7 @@ class _UpdateFinder:
             for version in (pin.version, commit)
         ]
         is_plugin = isinstance(names, list)
-        delivery = Delivery.DOWNLOAD if config.locks_only else Delivery.COPY
+        delivery = Delivery.CONTROLLER if config.locks_only else Delivery.COPY
         request = Request(tuple(map(str, names)) if is_plugin else (), is_plugin, delivery)
         packages = fetch_packages(
             root, config, self._options, {source: [request] for source in sources}, self._progress
@@ -255,16 +326,10 @@ class _UpdateFinder:
             files = package.copy if isinstance(package, LockedContent) else package
             if not isinstance(files, Package) or not files.files:
                 return False
-            versions.append((select_plugin_files(files, request.names) if is_plugin else files).files)
+            # kagent also starts a plugin's MCP servers, which can run any of its files.
+            is_whole = not is_plugin or (config.locks_only and MCP_FILE in files.files)
+            versions.append((files if is_whole else select_plugin_files(files, request.names)).files)
         return versions[0] == versions[1]
-
-    def _look_up(self, root: Root, config: RenderConfig, origins: Iterable[Origin]) -> None:
-        missing = [origin for origin in origins if (root.directory, origin) not in self._latest]
-        self._progress(f"Looking up {plural(len(missing), 'version')}")
-        resolver = PinResolver(config)
-        versions = run_parallel([partial(_resolve, resolver, pin) for pin in missing], self._options.jobs)
-        for origin, version in zip(missing, versions, strict=True):
-            self._latest[root.directory, origin] = version
 
 
 def _rebuild(root: Root, config: RenderConfig, texts: Mapping[str, str]) -> Sequence[Document]:
@@ -283,21 +348,25 @@ def _rebuild(root: Root, config: RenderConfig, texts: Mapping[str, str]) -> Sequ
     return discover_sources(edited.reader, config, checkout=edited.checkout).documents
 
 
-def _resolve(resolver: PinResolver, origin: Origin) -> str | ArtifactError:
-    try:
-        if isinstance(origin, OciSource):
-            return resolver.image_digest(origin.reference)
-        if isinstance(origin, GitSource):
-            return resolver.git_commit(origin.url, origin.commit)
-        return resolver.s3_version(origin)
-    except ArtifactError as error:
-        return error
-
-
 def _read_unpinned_config(root: Root, pins: Iterable[Pin]) -> RenderConfig | None:
     """Read a RenderConfig whose only error is that some of its images have no digest yet."""
     edit = next(_build_edits(Update(root, pin, "", f"sha256:{'0' * 64}") for pin in pins if pin.tracks), None)
     return read_config(MemoryFiles({CONFIG_FILE: edit.after or b""}))[0] if edit else None
+
+
+def _report_error(pin: Pin, error: ArtifactError) -> Diagnostic:
+    return pin.document.diagnostic(error.reason, pin.field, error.message, hint=error.hint, sensitive=True)
+
+
+def _report_moved_tag(pin: Pin) -> Diagnostic:
+    return pin.document.diagnostic(
+        Reason.RELEASE_TAG_MOVED,
+        pin.field,
+        f"the release tag `{pin.tag}` no longer points to the pinned version",
+        hint="a release should never change; read the review, or ask the publisher why it did",
+        severity=Severity.WARNING,
+        sensitive=True,
+    )
 
 
 def _report_untracked(pin: Pin) -> Diagnostic:

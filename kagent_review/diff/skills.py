@@ -76,7 +76,10 @@ def _list_claims(project: RootSnapshot) -> Iterator[tuple[str, object]]:
     for outcome in project.preparation.pairs if project.preparation else ():
         for template in outcome.attempted.resolved.values() if outcome.attempted else ():
             for identity, selection in template.artifacts:
-                yield identity_key(identity), (selection.tree_digest, *sorted(selection.skills.items()))
+                yield (
+                    identity_key(identity),
+                    (selection.tree_digest, *selection.servers, *sorted(selection.skills.items())),
+                )
 
 
 def _download(

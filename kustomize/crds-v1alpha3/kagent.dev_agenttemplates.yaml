@@ -352,7 +352,7 @@ spec:
                           - kind
                           - name
                         tools:
-                          description: Names of the tools that the agent may use.
+                          description: Names of the tools that the agent may use. If omitted, it may use all of them.
                           type: array
                           items:
                             type: string
@@ -362,7 +362,6 @@ spec:
                           maxItems: 50
                       required:
                       - server
-                      - tools
                   x-kubernetes-validations:
                   - message: exactly one of `mcp` or `agent` must be specified
                     rule: "(has(self.mcp) ? 1 : 0) + (has(self.agent) ? 1 : 0) == 1"
@@ -823,6 +822,9 @@ spec:
                           x-kubernetes-list-type: set
                           minItems: 1
                           maxItems: 50
+                        requireApproval:
+                          description: Whether the user must approve each call of these tools.
+                          type: boolean
                       required:
                       - server
                       - tools

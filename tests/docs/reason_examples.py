@@ -25,6 +25,8 @@ from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.source_identity import format_origin
 from kagent_render.pipeline.agents import check_objects
 from kagent_render.pipeline.cache import cache_directory
+from kagent_render.upgrade.pins import Pin
+from kagent_render.upgrade.run import _report_moved_tag
 from tests.cached import cache_package, read_package
 from tests.docs.markdown import Block, code_blocks, read_page, sections
 from tests.render.artifacts.archive.archives import ordinary_tar
@@ -196,7 +198,14 @@ def _long_revision() -> Diagnostic:
     return next(check_objects(PairRef("team", "py", "a"), document, {"lock": b" " * 1_310_720}, Counter()))
 
 
+def _moved_release_tag() -> Diagnostic:
+    text = b"apiVersion: kagent.dev/v1alpha2\nkind: Harness\nmetadata: {namespace: team, name: a}\n"
+    (document,) = read_objects("agents/a.yaml", text)
+    return _report_moved_tag(Pin(document, ("spec", "workload", "image"), "example.com/runtime:v1.2.3", ()))
+
+
 _DIRECT_ERRORS: Mapping[Reason, Callable[[], ArtifactError | Diagnostic]] = {
+    Reason.RELEASE_TAG_MOVED: _moved_release_tag,
     Reason.REVISION_TOO_LARGE: _long_revision,
     Reason.ARTIFACT_FETCH_FAILED: lambda: _request_error(TimeoutError(), ORIGIN),
     Reason.ARTIFACT_NOT_FOUND: _missing_version,
@@ -318,7 +327,8 @@ def run_example(reason: Reason, root: Path) -> str:
     entry = read_entries(_EXAMPLES)[reason]
     if reason in _DIRECT_ERRORS:
         failure = _DIRECT_ERRORS[reason]()
-        item = {"severity": "error", "reason": failure.reason, "message": failure.message}
+        severity = failure.severity if isinstance(failure, Diagnostic) else "error"
+        item = {"severity": severity, "reason": failure.reason, "message": failure.message}
         return _format_diagnostic(item)
     _init_project(root)
     _write_example(_read_section_setup()[reason], root)

@@ -109,6 +109,7 @@ def actual_conditions(run: Run) -> dict[str, list[tuple[str, str, str]]]:
 
 
 ONE_PER_REASON = {fault.reason: fault for fault in CASES.values()}
+del ONE_PER_REASON["ArtifactDigestMismatch"]  # Without a lock, there is nothing to differ from.
 
 
 @pytest.mark.parametrize("fault", ONE_PER_REASON.values(), ids=ONE_PER_REASON)

@@ -63,6 +63,10 @@ class OciFetcher:
         image = parse_image(reference)
         return self._open_registry(image, context).resolve_digest(image)
 
+    def list_tags(self, reference: str, context: FetchContext) -> list[str]:
+        """Return the tags of an image's repository. Raises OciError on failure."""
+        return self._open_registry(parse_image(reference), context).list_tags()
+
     def _open_registry(self, reference: DigestReference | TaggedReference, context: FetchContext) -> Registry:
         from kagent_render.artifacts.oci.registry import Registry
 

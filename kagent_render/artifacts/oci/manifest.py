@@ -307,6 +307,8 @@ def _is_directory(layer: Descriptor) -> bool:
     """Return whether a layer with a title annotation is a directory packed by ORAS, not a single file.
 
     The ORAS CLI marks directories with an extra annotation. The ORAS Python client instead gives them the
-    media type of an image layer.
+    media type of an image layer, and tools for skills give them a tar type of their own.
     """
-    return layer.annotations.get(UNPACK) == "true" or layer.media_type == IMAGE_LAYER
+    media_type = layer.media_type or ""
+    is_own_tar = "skill" in media_type and tar_compression(media_type) is not None
+    return layer.annotations.get(UNPACK) == "true" or media_type == IMAGE_LAYER or is_own_tar

@@ -93,6 +93,7 @@ class CompiledPair:
                 for used in resolved.inputs
             ],
             [[identity, pin.tree_digest, pin.manifest] for identity, pin in resolved.artifacts],
+            [[server.name, server.digest] for _, pin in resolved.artifacts for server in pin.servers],
             [[skill.name, skill.digest] for skill in resolved.skills],
             [server.pin and server.pin.lines for server in resolved.servers.values()],
         ]

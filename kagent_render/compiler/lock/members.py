@@ -5,9 +5,7 @@ These entries name only what is safe to show. The lock's digests cover the rest,
 
 from __future__ import annotations
 
-import functools
-import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from kagent_render.common.formats.document import as_mapping
@@ -19,13 +17,14 @@ from kagent_render.compiler.approvals import (
 )
 from kagent_render.compiler.bundle import AgentConfiguration, Bundle
 from kagent_render.compiler.lock.model import LockedMember, LockedModel, LockedServer
-from kagent_render.manifests.credentials import looks_like_credential, redact_credentials
+from kagent_render.compiler.skills import PinnedArtifact
+from kagent_render.manifests.credentials import public_url
 from kagent_render.manifests.external import is_stand_in
 from kagent_render.manifests.hub import Variant
+from kagent_render.manifests.packages.package import PinnedSelection, PluginServer
 from kagent_render.manifests.providers import PROVIDERS, fields_in_category
 
 UNKNOWN: Final = "(unknown)"
-NOT_SHOWN: Final = "(not shown)"
 OWN_IMAGE_NOTE: Final = "its own image decides which models and tools it uses"
 
 _APPROVAL_TEXT: Final = {
@@ -40,35 +39,10 @@ _SHOWN_OPTIONS: Final = frozenset((*fields_in_category("tuning"), *fields_in_cat
     "region",
 }
 
-# kagent 0.x manifests are not validated, so a URL may lack its scheme or contain a Flux variable.
-_URL: Final = re.compile(
-    r"""
-    (?P<scheme> \w+:// )?
-    (?: [^/?\#]* @ )?                                                       # user and password
-    (?P<host> (?: [\w.${}-]+ | \[ [\w:.%]+ \] ) (?: :\d+ | :\$\{\w+\} )? )
-    (?P<path> (?: /@? [^/?\#;&@]* )* )                                      # any other `@` may end a password
-    (?: [?\#;&] .* )?                                                       # query, fragment or parameters
-    """,
-    re.VERBOSE,
-)
 
-
-@functools.lru_cache(maxsize=1024)
-def public_url(url: str) -> str:
-    """Return a URL's scheme, host and path, or `NOT_SHOWN` if they cannot be told from a password."""
-    parts = _URL.fullmatch(url.strip())
-    if parts is None:
-        return NOT_SHOWN
-    segments = []
-    for segment in parts["path"].split("/"):
-        # Some hosted MCP servers take their key as a segment of the path. In URL-safe Base64, `-` and `_`
-        # can break it into short runs, but then it has capitals, unlike a Kubernetes name.
-        is_key = re.search("[A-Za-z0-9]{12}|[A-Z]", segment) and looks_like_credential("KEY", segment)
-        segments.append(NOT_SHOWN if is_key else segment)
-    return redact_credentials((parts["scheme"] or "") + parts["host"] + "/".join(segments), NOT_SHOWN)
-
-
-def describe_member(agent: AgentConfiguration, bundle: Bundle) -> LockedMember:
+def describe_member(
+    agent: AgentConfiguration, bundle: Bundle, artifacts: Iterable[PinnedArtifact]
+) -> LockedMember:
     """Describe one agent of the bundle from which its runtime's configuration is built."""
     models = []
     if provider := agent.optional_provider:
@@ -84,6 +58,8 @@ def describe_member(agent: AgentConfiguration, bundle: Bundle) -> LockedMember:
     urls = {tool.server.server.ref: tool.server.server.url for tool in agent.mcp_tools}
     servers = [describe_server(ref.kind, ref.name or "", url, approvals) for ref, url in urls.items()]
 
+    for _, plugin in artifacts:
+        servers += (_describe_plugin_server(plugin, server) for server in plugin.servers)
     note = ""
     if is_stand_in(agent.template.document):
         note = "not in the project, so its models and tools are unknown"
@@ -121,3 +97,9 @@ def describe_server(
             # A diff shows only three lines of context, so each tool's line names its server.
             tools[f"{name}/{tool}"] = _APPROVAL_TEXT[approval]
     return LockedServer(kind, name, public_url(url) if url else UNKNOWN, all_tools, tools)
+
+
+def _describe_plugin_server(plugin: PinnedSelection, server: PluginServer) -> LockedServer:
+    assert plugin.manifest is not None
+    name, address = f"{plugin.manifest[0]}/{server.name}", server.url or f"stdio: {server.command}"
+    return LockedServer("Plugin", name, address, _APPROVAL_TEXT[APPROVAL_NOT_REQUIRED])

@@ -17,7 +17,7 @@ from pydantic import PlainSerializer, SerializerFunctionWrapHandler, StrictBool,
 
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.values import value_class
-from kagent_render.manifests.packages.package import PinnedSelection
+from kagent_render.manifests.packages.package import PinnedSelection, PluginServer
 
 SCHEMA_VERSION: Final = 3
 """Increased for incompatible format changes. Readers reject newer versions.
@@ -202,10 +202,14 @@ class LockedSkill:
 
 @value_class
 class LockedPluginManifest:
-    """The name and version of a plugin (a collection of skills), as given in its `plugin.json`."""
+    """The name and version of a plugin (a collection of skills), as given in its `plugin.json`.
+
+    `servers` are those in its `mcp.json`, if the runtime starts them.
+    """
 
     name: str
     version: str | None = None
+    servers: tuple[PluginServer, ...] = ()
 
 
 @value_class
@@ -225,8 +229,9 @@ class LockedArtifact:
     def to_selection(self) -> PinnedSelection:
         """Return its digests, in the form that the compiler uses."""
         manifest = (self.manifest.name, self.manifest.version) if self.manifest else None
+        digests = {skill.name: skill.digest for skill in self.skills}
         return PinnedSelection(
-            self.tree_digest, {skill.name: skill.digest for skill in self.skills}, manifest
+            self.tree_digest, digests, manifest, servers=self.manifest.servers if self.manifest else ()
         )
 
 

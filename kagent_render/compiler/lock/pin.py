@@ -12,7 +12,7 @@ from kagent_render.compiler.bundle import Bundle
 from kagent_render.compiler.credentials import CredentialBinding, credential_scope, egress_rules
 from kagent_render.compiler.env import EnvVar
 from kagent_render.compiler.lock.inputs import CompiledPair, SpecDigests, field_digests
-from kagent_render.compiler.lock.members import describe_member, public_url
+from kagent_render.compiler.lock.members import describe_member
 from kagent_render.compiler.lock.model import (
     Lock,
     LockedAdapter,
@@ -39,6 +39,7 @@ from kagent_render.compiler.targets.base import Manifest, TargetSetting
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.compiler.tree.tree import AgentNode
 from kagent_render.manifests.config import SNAPSHOT_LOCATION_GATE
+from kagent_render.manifests.credentials import public_url
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import Agent, OciSource, S3Source, SecretKeyRef
 from kagent_render.manifests.packages.oci_reference import registry_host
@@ -55,7 +56,8 @@ def pin_pair(compiled: CompiledPair, digests: SpecDigests, policy: Policy) -> Lo
     members, settings = [], {}
     for boundary, _ in compiled.boundaries:
         bundle = boundary.bundle
-        members += [describe_member(member, bundle) for member in bundle.agent.members()]
+        for member in bundle.agent.members():
+            members.append(describe_member(member, bundle, compiled.resolved[member.template.key].artifacts))
         for field, value in _used_settings(bundle, policy):
             text = value or ""  # `kubectl apply` would drop a null.
             may_have_credential = "://" in text and ("@" in text or "?" in text)
@@ -218,7 +220,7 @@ def _pin_artifacts(compiled: CompiledPair) -> tuple[LockedArtifact, ...]:
                 file = skill_path(node.path, name) if compiled.delivery is Delivery.COPY else ""
                 skills.append(LockedSkill(name, node.path, digest, file))
             existing = artifacts.get(key)
-            manifest = LockedPluginManifest(*pin.manifest) if pin.manifest else None
+            manifest = LockedPluginManifest(*pin.manifest, pin.servers) if pin.manifest else None
             before = existing.skills if existing else ()
             artifacts[key] = LockedArtifact(identity, pin.tree_digest, (*before, *skills), manifest=manifest)
     return tuple(artifacts.values())

@@ -8,7 +8,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.formats.json import canonical_json
@@ -134,6 +134,11 @@ VARIABLES: tuple[EnvVar, ...] = tuple(
 )
 """The environment variables that make TLS clients trust the egress gateway."""
 
+STOCK_IMAGE_PROBLEM: Final = SettingProblem(
+    "this is one of kagent's own runtime images, which cannot start without kagent's controller",
+    "set `target: kagent/v1` in `kagent-render.yaml`, or use a kagent-runtime image",
+)
+
 
 def build_manifest(actor: ActorTemplate, *, protect: bool) -> BuiltManifest:  # noqa: ARG001 - Target protocol
     """Build the manifest of a sandbox's ActorTemplate."""
@@ -175,10 +180,7 @@ def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) ->
 def setting_problem(setting: TargetSetting, text: str) -> SettingProblem | None:
     """Explain why this target rejects `text` as an image, worker pool or similar setting, or return None."""
     if setting is TargetSetting.IMAGE and STOCK_IMAGE.search(text):
-        return SettingProblem(
-            "this is one of kagent's own runtime images, which cannot start without kagent's controller",
-            "set `target: kagent/v1` in `kagent-render.yaml`, or use a kagent-runtime image",
-        )
+        return STOCK_IMAGE_PROBLEM
     return substrate_problem(setting, text)
 
 

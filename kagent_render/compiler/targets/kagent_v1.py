@@ -77,5 +77,6 @@ def check_api_version(resource: ManifestObject) -> Iterator[Diagnostic]:
             Reason.CAPABILITY_UNSUPPORTED,
             ("apiVersion",),
             f"kagent 1.0's controller does not read `{resource.ref.api_version}` objects",
-            hint=f"convert the object to `{KAGENT_V1}`, or use the target `{ateapi_v1.TARGET}`",
+            hint=f"set `apiVersion: {KAGENT_V1}`, and create an Agent for each Harness and template;"
+            f" or use the target `{ateapi_v1.TARGET}` with a kagent-runtime image",
         )

@@ -36,6 +36,34 @@ class PackageFile:
 
 
 @value_class
+class Survey:
+    """What a whole artifact holds, including the part outside `source.path`. Paths start at its top.
+
+    Attributes:
+        skills: The directories that have a `SKILL.md`.
+        plugins: The directories that have a `plugin.json`, except those of other formats.
+        broken_links: The links that dangle, loop or leave the artifact.
+    """
+
+    skills: tuple[str, ...] = ()
+    plugins: tuple[str, ...] = ()
+    broken_links: tuple[str, ...] = ()
+
+
+def survey_paths(paths: Iterable[str], broken_links: Iterable[str] = ()) -> Survey:
+    """Find the skills and plugins among the paths of an artifact's files."""
+    skills, plugins = [], []
+    for path in sorted(paths):
+        directory, _, name = path.rpartition("/")
+        if name == "SKILL.md":
+            skills.append(directory)
+        # Claude, Codex and Cursor keep their own formats in directories such as `.claude-plugin`.
+        elif name == "plugin.json" and not directory.rpartition("/")[2].startswith("."):
+            plugins.append(directory)
+    return Survey(tuple(skills), tuple(plugins), tuple(sorted(broken_links)))
+
+
+@value_class
 class Package:
     """An immutable tree of files, with links replaced by copies of their targets.
 
@@ -44,12 +72,14 @@ class Package:
         links: The resolved path of each file or directory that was reached through a link.
         outside: Paths omitted from `files` because they link to something outside this subtree.
         location: Where the package was read from, for messages.
+        survey: What else its artifact holds, if that is known.
     """
 
     files: Mapping[str, PackageFile]
     links: Mapping[str, str] = field(default_factory=dict)
     outside: tuple[str, ...] = ()
     location: str = field(default="", compare=False, repr=False)
+    survey: Survey | None = field(default=None, compare=False, repr=False)
     _paths: tuple[str, ...] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -81,6 +111,7 @@ class Package:
             },
             tuple(sorted(name[len(path) + 1 :] for name in outside)),
             self.location,
+            self.survey,
         )
 
     def select(self, *paths: str) -> Package:
@@ -156,6 +187,22 @@ def tree_digest(package: Package) -> str:
 
 
 @value_class
+class PluginServer:
+    """An MCP server in a plugin's `mcp.json`.
+
+    Attributes:
+        url: The address of a remote server, without credentials.
+        command: What the runtime starts instead, with its arguments.
+        digest: Digest of all its settings, such as headers and variables.
+    """
+
+    name: str
+    url: str = ""
+    command: str = ""
+    digest: str = field(kw_only=True)
+
+
+@value_class
 class PinnedSelection:
     """The digests of the skills that a template selects from one artifact.
 
@@ -164,12 +211,14 @@ class PinnedSelection:
         skills: Digest of each skill, by name.
         manifest: The plugin's name and version, or None for a standalone skill.
         location: Where the content was read from, for messages.
+        servers: The plugin's MCP servers, if the runtime starts them.
     """
 
     tree_digest: str
     skills: Mapping[str, str]
     manifest: tuple[str, str | None] | None = None
     location: str = ""
+    servers: tuple[PluginServer, ...] = ()
 
 
 @value_class

@@ -1,7 +1,7 @@
 """Load `plugin.json` and the selected skills from an Agent Plugins 1.0.0 package.
 
-Everything else in the package is ignored. In particular, loading `mcp.json` would let a plugin give an agent
-new tools and network access without review.
+kagent-runtime ignores everything else. In particular, loading `mcp.json` would let a plugin give an agent new
+tools and network access. kagent's own runtimes do load it, so for them its servers are pinned too.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import islice
 from typing import Any, Final, Literal, NamedTuple
 
@@ -18,9 +19,18 @@ from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.json import InvalidJsonError, read_json
-from kagent_render.manifests.packages.package import Package, PinnedSelection, skill_directory, tree_digest
+from kagent_render.manifests.packages.locations import suggest_plugin_path, suggest_skill_path
+from kagent_render.manifests.packages.package import (
+    Package,
+    PinnedSelection,
+    skill_directory,
+    survey_paths,
+    tree_digest,
+)
+from kagent_render.manifests.packages.servers import MCP_FILE, read_servers
 from kagent_render.manifests.packages.skill import (
     LFS_POINTER_HINT,
+    LINK_HINT,
     SKILL_FILE,
     ContentProblem,
     ContentResult,
@@ -30,7 +40,6 @@ from kagent_render.manifests.packages.skill import (
 )
 
 _SKILLS: Final = "skills"
-_MCP_FILE: Final = "mcp.json"
 _MAX_UNSELECTED_CHECKED: Final = 100  # problems in unselected skills are only informational
 _EXTENSION_NAMESPACE: Final = re.compile(r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
 
@@ -71,13 +80,13 @@ class PluginManifest(NamedTuple):
     version: str | None
 
 
-def read_plugin(package: Package, selected: Sequence[str]) -> ContentResult:
+def read_plugin(package: Package, selected: Sequence[str], *, loads_servers: bool = False) -> ContentResult:
     """Validate the plugin at the root of `package` and load the `selected` skills in order."""
-    manifest, findings = _load_manifest(package)
+    manifest, findings = _load_manifest(package, selected)
     if manifest is None:
         return ContentResult(None, findings)
     findings += (
-        *_report_ignored_components(package),
+        *_report_ignored_components(package, loads_servers=loads_servers),
         *_check_skills_directory(package),
         *_check_selected_skills(package, selected),
         *_check_unselected_skills(package, selected),
@@ -86,7 +95,8 @@ def read_plugin(package: Package, selected: Sequence[str]) -> ContentResult:
         return ContentResult(None, findings)
     skills = {name: tree_digest(package.directory(skill_directory(name))) for name in selected}
     digest = tree_digest(select_plugin_files(package, selected))
-    return ContentResult(PinnedSelection(digest, skills, manifest, package.location), findings)
+    servers = read_servers(package) if loads_servers else ()
+    return ContentResult(PinnedSelection(digest, skills, manifest, package.location, servers), findings)
 
 
 def select_plugin_files(package: Package, selected: Iterable[str]) -> Package:
@@ -94,26 +104,34 @@ def select_plugin_files(package: Package, selected: Iterable[str]) -> Package:
     return package.select(MANIFEST_FILE, *(skill_directory(name) for name in selected))
 
 
-def _load_manifest(package: Package) -> tuple[PluginManifest | None, tuple[ContentProblem, ...]]:
+def _load_manifest(
+    package: Package, selected: Sequence[str]
+) -> tuple[PluginManifest | None, tuple[ContentProblem, ...]]:
     file = package.files.get(MANIFEST_FILE)
     if file is not None:
         return read_manifest(file.data)
-    outside = MANIFEST_FILE in package.outside
-    problem = "links to a file outside the plugin" if outside else "is missing from the plugin's root"
-    return None, (
-        _invalid_problem(problem, "set `source.path` to the directory that contains `plugin.json`"),
-    )
+    problem = "is missing from the plugin's root"
+    if MANIFEST_FILE in package.outside:
+        problem = "links to a file outside the plugin"
+    survey = package.survey or survey_paths(package.files)
+    if f".claude-plugin/{MANIFEST_FILE}" in package.files:
+        problem, survey = "is missing, because the plugin has Claude's format", replace(survey, plugins=())
+    return None, (_invalid_problem(problem, suggest_plugin_path(survey, selected)),)
 
 
-def _report_ignored_components(package: Package) -> Iterator[ContentProblem]:
-    if _MCP_FILE in (*package.files, *package.outside) or package.has_directory(_MCP_FILE):
+def _report_ignored_components(package: Package, *, loads_servers: bool) -> Iterator[ContentProblem]:
+    if loads_servers and MCP_FILE in package.outside:
+        message = f"`{MCP_FILE}` links to a path outside the plugin, so its servers cannot be reviewed"
+        yield ContentProblem(Reason.PLUGIN_MANIFEST_INVALID, message, LINK_HINT)
+    has_file = MCP_FILE in (*package.files, *package.outside) or package.has_directory(MCP_FILE)
+    if has_file and not loads_servers:
         yield ContentProblem(
             Reason.PLUGIN_MANIFEST_IGNORED,
-            f"`{_MCP_FILE}` is ignored, so the plugin's MCP servers are not available",
+            f"`{MCP_FILE}` is ignored, so the plugin's MCP servers are not available",
             hint="bind an MCP server under `spec.tools` to use its tools",
             severity=Severity.INFO,
         )
-    directories = [name for name in package.children("") if name != _MCP_FILE]
+    directories = [name for name in package.children("") if name != MCP_FILE]
     extensions = [name for name in directories if _EXTENSION_NAMESPACE.fullmatch(name)]
     if extensions:
         listed = ", ".join(f"`{sanitize_text(name)}`" for name in extensions[:5])
@@ -163,15 +181,17 @@ def _check_selected_skills(package: Package, selected: Sequence[str]) -> Iterato
 def _report_missing_skill(package: Package, name: str, index: int) -> ContentProblem:
     if f"{skill_directory(name)}/{SKILL_FILE}" in package.outside:
         message = f"skill `{sanitize_text(name)}`: `{SKILL_FILE}` links to a path outside the plugin"
-        return ContentProblem(
-            Reason.SKILL_INVALID, message, hint="replace it with a regular file", skill_index=index
-        )
+        return ContentProblem(Reason.SKILL_INVALID, message, hint=LINK_HINT, skill_index=index)
     present = [child for child in package.children(_SKILLS) if _is_skill(package, child)]
     listed = ", ".join(f"`{sanitize_text(child)}`" for child in present[:10])
+    survey = package.survey or survey_paths(package.files)
+    is_elsewhere = any(directory.rpartition("/")[2] == name for directory in survey.skills)
     return ContentProblem(
         Reason.SKILL_NOT_FOUND,
         f"the plugin has no skill `{sanitize_text(name)}`",
-        hint=f"select one of the plugin's skills: {listed}" if present else "add a skill to the plugin",
+        hint=f"select one of the plugin's skills: {listed}"
+        if present and not is_elsewhere
+        else suggest_skill_path(survey, name),
         skill_index=index,
     )
 

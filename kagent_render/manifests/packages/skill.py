@@ -1,14 +1,15 @@
 """Validate a skill directory against the Agent Skills specification (https://agentskills.io).
 
 Front matter must use the same YAML subset that the reference validator accepts. Every scalar is a string, and
-flow style, anchors, tags and duplicate keys are not allowed.
+flow style, anchors, tags and duplicate keys are not allowed. `published.py` has the looser rules for a
+standalone skill on kagent-runtime.
 """
 
 from __future__ import annotations
 
 import itertools
 import unicodedata
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
@@ -16,16 +17,18 @@ from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.errors import RenderError
-from kagent_render.manifests.packages.package import Package, PinnedSelection, tree_digest
+from kagent_render.manifests.packages.locations import suggest_skill_path
+from kagent_render.manifests.packages.package import Package, PinnedSelection, survey_paths, tree_digest
 
 SKILL_FILE: Final = "SKILL.md"
 _KNOWN_FIELDS: Final = frozenset(
     {"name", "description", "license", "compatibility", "metadata", "allowed-tools"}
 )
-_MAX_NAME_LENGTH: Final = 64
+MAX_NAME_LENGTH: Final = 64
 _MAX_DESCRIPTION_LENGTH: Final = 1_024
 _MAX_COMPATIBILITY_LENGTH: Final = 500
 
+LINK_HINT: Final = "replace it with a regular file"
 LFS_POINTER_HINT: Final = "move the file out of Git LFS with `git lfs migrate export`"
 _LFS_FIRST_LINE: Final = b"version https://git-lfs.github.com/spec/v1\n"
 _MAX_LFS_POINTER_BYTES: Final = 1_024
@@ -71,20 +74,18 @@ class ContentResult(NamedTuple):
 
 def read_skill(package: Package, name: str) -> ContentResult:
     """Validate and load the skill at the root of `package`. Its SKILL.md must declare the name `name`."""
-    if SKILL_FILE not in package.files:
-        return ContentResult(
-            None,
-            (
-                ContentProblem(
-                    Reason.SKILL_NOT_FOUND,
-                    f"the artifact has no `{SKILL_FILE}` for skill `{sanitize_text(name)}`",
-                    hint="set `source.path` to the directory that contains `SKILL.md`",
-                ),
-            ),
-        )
+    return pin_skill(package, name, validate_skill(package, name))
+
+
+def pin_skill(package: Package, name: str, problems: Iterable[tuple[str, str | None]]) -> ContentResult:
+    """Compute the digest of a standalone skill, unless it is missing or has `problems`."""
+    if SKILL_FILE not in (*package.files, *package.outside):
+        message = f"the artifact has no `{SKILL_FILE}` for skill `{sanitize_text(name)}`"
+        hint = suggest_skill_path(package.survey or survey_paths(package.files), name)
+        return ContentResult(None, (ContentProblem(Reason.SKILL_NOT_FOUND, message, hint),))
     findings = tuple(
         ContentProblem(Reason.SKILL_INVALID, f"skill `{sanitize_text(name)}`: {problem}", hint=hint)
-        for problem, hint in validate_skill(package, name)
+        for problem, hint in problems
     )
     digest = tree_digest(package)
     content = PinnedSelection(digest, {name: digest}, location=package.location)
@@ -93,16 +94,18 @@ def read_skill(package: Package, name: str) -> ContentResult:
 
 def validate_skill(package: Package, name: str) -> Iterator[tuple[str, str | None]]:
     """Yield (problem, hint) for each problem in the skill at the root of `package`."""
+    yield from check_files(package)
+    if (file := package.files.get(SKILL_FILE)) and not is_lfs_pointer(file.data):
+        yield from validate_skill_file(file.data, name)
+
+
+def check_files(package: Package) -> Iterator[tuple[str, str | None]]:
+    """Yield (problem, hint) for each file that a runtime would not get as its author meant it."""
     for path in package.outside:
-        yield (
-            f"`{sanitize_text(path)}` links to a path outside the plugin or skill",
-            "replace it with a regular file",
-        )
-    pointers = [path for path, file in package.files.items() if is_lfs_pointer(file.data)]
-    for path in pointers:
-        yield f"`{sanitize_text(path)}` is a Git LFS pointer", LFS_POINTER_HINT
-    if SKILL_FILE not in pointers:
-        yield from validate_skill_file(package.files[SKILL_FILE].data, name)
+        yield f"`{sanitize_text(path)}` links to a path outside the plugin or skill", LINK_HINT
+    for path, file in package.files.items():
+        if is_lfs_pointer(file.data):
+            yield f"`{sanitize_text(path)}` is a Git LFS pointer", LFS_POINTER_HINT
 
 
 def validate_skill_file(data: bytes, name: str) -> Iterator[tuple[str, str | None]]:
@@ -135,7 +138,7 @@ def _check_name(fields: FrontMatter, expected: str) -> Iterator[tuple[str, str |
         return
     name = unicodedata.normalize("NFKC", name.strip())
     hint = "use lowercase letters and digits, with single hyphens between them"
-    if len(name) > _MAX_NAME_LENGTH:
+    if len(name) > MAX_NAME_LENGTH:
         yield "`name` is longer than 64 characters", "give the skill a shorter name"
     if name != name.lower() or not all(char.isalnum() or char == "-" for char in name):
         yield "`name` must contain only lowercase letters, digits and hyphens", hint
@@ -182,13 +185,14 @@ def parse_front_matter(data: bytes) -> FrontMatter:
         text = data.decode()
     except UnicodeDecodeError:
         raise FrontMatterError("is not UTF-8") from None
-    value = _parse_yaml(_extract_front_matter(text))
+    value = _parse_yaml(extract_front_matter(text))
     if not isinstance(value, dict):
         raise FrontMatterError("has front matter that is not a YAML mapping")
     return value
 
 
-def _extract_front_matter(text: str) -> str:
+def extract_front_matter(text: str) -> str:
+    """Return the text between the `---` lines. Raises FrontMatterError if there is none."""
     lines = text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
     if lines[0].rstrip() != _DELIMITER:
         raise FrontMatterError("does not start with a `---` line")

@@ -91,6 +91,13 @@ def list_refs(access: GitConnection, names: Sequence[str], context: FetchContext
     return {name: found for found, _, name in (line.partition("\t") for line in lines) if is_object_id(found)}
 
 
+def read_default_branch(access: GitConnection, context: FetchContext) -> str:
+    """Return the branch that the server's HEAD names, or else `HEAD`. Raises GitFetchError on failure."""
+    output = _run_git(access, context, ["ls-remote", "--symref", "origin", "HEAD"]).decode(errors="replace")
+    match = re.match(r"ref: refs/heads/([\w.+/@-]+)\tHEAD\n", output)
+    return match[1] if match else "HEAD"
+
+
 class Clone:
     """A new bare repository in `directory`, into which `target` and its files are fetched.
 

@@ -316,7 +316,7 @@ def test_renovate_patterns_match_written_pins(root: Path, push: Push, remote: tu
     add_skill(root, f"\n      git:\n        url: {remote[0]}\n        commit: main")
     upgrade(root)
     text = (root / HARNESS).read_text() + (root / AGENT).read_text()
-    *_, block = code_blocks(read_page("docs/guides/upgrading.md"))
+    (block,) = code_blocks(read_page("docs/guides/upgrading.md"), "json")
     patterns = [
         manager["matchStrings"][0].replace("(?<", "(?P<")
         for manager in json.loads(block.text)["customManagers"]
@@ -325,3 +325,20 @@ def test_renovate_patterns_match_written_pins(root: Path, push: Push, remote: tu
         "v1",
         "main",
     ]
+
+
+def test_added_skill_moves_to_a_newer_release(
+    root: Path, push: Push, registry_server: RegistryServer
+) -> None:
+    assert run("add-skill", push("releases", "Old.").partition("@")[0], cwd=root).status == 0
+    library = Library()
+    digest = library.image(library.blob(ordinary_tar(skill("New."), "w")))["digest"]
+    registry_server.upload(library, "releases")
+    data, media_type = library.contents[digest]
+    url = f"http://{registry_server.host}/v2/releases/manifests/v2"
+    requests.put(url, data, headers={"Content-Type": media_type}).raise_for_status()
+
+    assert "has a newer release, v2" in run("upgrade", "triage", cwd=root).out
+    assert run("upgrade", "--latest", "triage", cwd=root).status == 0
+    assert f"releases:v2@{digest}" in (root / AGENT).read_text()
+    assert run("check", cwd=root).status == 0

@@ -1,0 +1,41 @@
+"""Tell the user where an artifact's skills are, when a manifest looks for them in the wrong place."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.manifests.packages.package import Survey
+
+_MAX_LISTED: Final = 10
+
+
+def suggest_skill_path(survey: Survey, name: str) -> str:
+    """Return a hint that says what to write to get the skill `name`, or which skills there are."""
+    matches = [directory for directory in survey.skills if directory.rpartition("/")[2] == name]
+    if matches:
+        # A repository often mirrors its skills into a client's directory, such as `.claude/skills`.
+        best = min(matches, key=lambda directory: (directory.startswith("."), len(directory)))
+        return f"list `{sanitize_text(name)}` under `spec.skills`, with `path: {sanitize_text(best)}`"
+    if survey.skills == ("",):
+        return "its only skill is at the top, so list it under `spec.skills`, without a `path`"
+    if survey.skills:
+        listed = format_directories(survey.skills)
+        return f"its skills are in {listed}; list one under `spec.skills`, with its directory as `path`"
+    return "it has no `SKILL.md` in any directory, so choose another source or version"
+
+
+def suggest_plugin_path(survey: Survey, selected: Sequence[str]) -> str:
+    """Return a hint for a source without a usable `plugin.json`, from which `selected` skills are wanted."""
+    if survey.plugins:
+        return f"set `path` to a directory with a `plugin.json`: {format_directories(survey.plugins)}"
+    hints = (suggest_skill_path(survey, name) for name in selected[:_MAX_LISTED] or [""])
+    return "; ".join(dict.fromkeys(hints))
+
+
+def format_directories(directories: Sequence[str]) -> str:
+    """List the first few of an artifact's directories."""
+    listed = ", ".join(f"`{sanitize_text(directory or '.')}`" for directory in directories[:_MAX_LISTED])
+    more = len(directories) - _MAX_LISTED
+    return f"{listed} and {more} more" if more > 0 else listed

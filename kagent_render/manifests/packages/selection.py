@@ -1,0 +1,85 @@
+"""Validate skills and plugins by the rules of the runtime that gets them.
+
+kagent-runtime is given copies, in which links are already resolved. Other runtimes download the artifact, and
+the rules of kagent's loader apply.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.manifests.packages.package import Package, skill_directory
+from kagent_render.manifests.packages.plugin import read_plugin
+from kagent_render.manifests.packages.published import read_published_skill
+from kagent_render.manifests.packages.skill import LINK_HINT, ContentProblem, ContentResult, read_skill
+
+
+def select_skill(package: Package, name: str, *, is_downloaded: bool) -> ContentResult:
+    """Validate and pin the standalone skill at the root of `package`."""
+    if not is_downloaded:
+        return read_published_skill(package, name)
+    result = read_skill(package, name)
+    if result.content is None and read_published_skill(package, name).content:
+        hint = "only kagent-runtime accepts this skill as it is; for this runtime, use a corrected copy"
+        result = ContentResult(None, tuple(replace(finding, hint=hint) for finding in result.findings))
+    return _add_errors(result, list(_check_broken_links(package)))
+
+
+def select_plugin(
+    package: Package, path: str, selected: Sequence[str], *, is_downloaded: bool, loads_servers: bool
+) -> ContentResult:
+    """Validate and pin the `selected` skills of the plugin that an artifact has in the directory `path`."""
+    result = read_plugin(package, selected, loads_servers=loads_servers)
+    if is_downloaded:
+        return _add_errors(result, [*_check_broken_links(package), *_check_skill_links(package, selected)])
+    findings = tuple(_offer_standalone(finding, package, path, selected) for finding in result.findings)
+    return ContentResult(result.content, findings)
+
+
+def _offer_standalone(
+    finding: ContentProblem, package: Package, path: str, selected: Sequence[str]
+) -> ContentProblem:
+    """Change the hint of an error in a plugin, if its skills can be used without the plugin."""
+    names = selected if finding.skill_index is None else [selected[finding.skill_index]]
+    if not finding.is_error or not names:
+        return finding
+    hints = []
+    for name in names:
+        if read_published_skill(package.subtree(skill_directory(name)), name).content is None:
+            return finding
+        directory = posixpath.join(path, skill_directory(name))
+        hints.append(
+            f"list `{sanitize_text(name)}` under `spec.skills`, with `path: {sanitize_text(directory)}`"
+        )
+    hint = "; ".join(hints)
+    return replace(finding, hint=f"{hint}; or {finding.hint}" if finding.hint not in (hint, None) else hint)
+
+
+def _add_errors(result: ContentResult, errors: Sequence[ContentProblem]) -> ContentResult:
+    return ContentResult(None, (*result.findings, *errors)) if errors and result.content else result
+
+
+def _check_broken_links(package: Package) -> Iterator[ContentProblem]:
+    for link in package.survey.broken_links[:5] if package.survey else ():
+        yield ContentProblem(
+            Reason.ARTIFACT_UNSAFE,
+            f"`{sanitize_text(link)}` links to a path that is not in the commit,"
+            " so this runtime refuses the whole commit",
+            "use a commit without that link, or kagent-runtime, which needs only the skill's directory",
+        )
+
+
+def _check_skill_links(package: Package, selected: Sequence[str]) -> Iterator[ContentProblem]:
+    """Report links to the rest of the plugin. The specification allows them, but kagent's loader does not."""
+    for index, name in enumerate(selected):
+        directory = skill_directory(name)
+        links = [f"{directory}/{path}" for path in package.subtree(directory).outside]
+        if directory in package.links and "skills" not in package.links:
+            links = [directory]
+        for link in links[:5]:
+            message = f"`{sanitize_text(link)}` links to a path outside the skill, which this runtime refuses"
+            yield ContentProblem(Reason.SKILL_INVALID, message, LINK_HINT, skill_index=index)

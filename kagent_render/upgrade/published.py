@@ -1,0 +1,171 @@
+"""Find the skills at a Git URL or an OCI reference, and pin them for `add-skill`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Any, Final
+from urllib.parse import unquote
+
+from kagent_render.artifacts.fetch import FetchOptions
+from kagent_render.artifacts.resolve import PinResolver
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import is_ssh_address, sanitize_text
+from kagent_render.common.errors import RenderError
+from kagent_render.manifests.hub import GitSource, OciSource
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.locations import format_directories
+from kagent_render.manifests.packages.package import Package, survey_paths
+from kagent_render.manifests.packages.published import choose_name, read_front_matter
+from kagent_render.manifests.packages.skill import SKILL_FILE, FrontMatterError
+from kagent_render.manifests.source_identity import format_origin
+from kagent_render.sources.files.checkout import is_within
+from kagent_render.sources.git.objects import is_object_id
+
+_GIT_WITHOUT_SCHEME: Final = re.compile(
+    r"(github\.com|gitlab\.com|bitbucket\.org|codeberg\.org)/.+|[\w-]+\.[\w.:-]+/.+\.git"
+)
+_REGISTRY: Final = re.compile(r"(localhost|[\w-]+(\.[\w-]+)+|[\w-]+(?=:\d))(:\d+)?/.+")
+_WEB_PAGE: Final = re.compile(
+    r"(?P<url>https?://[^/]+/[^/]+/.+?)(?:/-)?/(?:tree|blob|src/(?:branch|tag|commit))/(?P<rest>.+)"
+)
+"""The address of a directory or file on GitHub, GitLab or Gitea. `rest` is a ref followed by a path."""
+
+
+@dataclass(frozen=True, slots=True)
+class Publication:
+    """A pinned commit or image, of which only `directory` is wanted. `ref` is a commit's branch or tag."""
+
+    origin: GitSource | OciSource
+    ref: str = ""
+    directory: str = ""
+
+    def describe(self, name: str, directory: str) -> dict[str, Any]:
+        """Return the item of `spec.skills` for one of its skills."""
+        source: dict[str, Any] = {}
+        if isinstance(self.origin, GitSource):
+            source["git"] = {"url": self.origin.url, "commit": self.origin.commit}
+        else:
+            source["oci"] = self.origin.reference
+        return {"name": name, "source": {**source, "path": directory} if directory else source}
+
+
+def pin_address(address: str, ref: str, resolver: PinResolver) -> Publication:
+    """Look up the current commit or digest of an address. Raises RenderError on failure."""
+    if _GIT_WITHOUT_SCHEME.fullmatch(address):
+        address = f"https://{address}"
+    if re.match("https?://", address):
+        return _pin_commit(re.sub("[?#].*", "", address).rstrip("/"), ref, resolver)
+    reference = address.removeprefix("oci://")
+    if re.search("@(?!sha256:)", address) or address.startswith("ssh://"):
+        problem = (
+            "a manifest cannot have an SSH address"
+            if is_ssh_address(address)
+            else "the address must not contain credentials"
+        )
+        raise RenderError(
+            problem, "pass the `https://` URL; Git's `insteadOf` setting can redirect it to SSH"
+        )
+    if reference == address and not _REGISTRY.fullmatch(address):
+        hint = "pass a directory, `https://HOST/REPOSITORY` or `oci://REGISTRY/REPOSITORY:TAG`"
+        raise RenderError(f"there is no directory `{sanitize_text(address)}`", hint)
+    if ref:
+        raise RenderError("`--ref` is only for Git", "write the tag in the reference, as in `skills:1.2`")
+    if "@" not in reference:
+        reference += "" if ":" in reference.rpartition("/")[2] else ":latest"
+        reference += f"@{resolver.image_digest(reference)}"
+    return Publication(OciSource(reference))
+
+
+def _pin_commit(url: str, ref: str, resolver: PinResolver) -> Publication:
+    page = _WEB_PAGE.fullmatch(url)
+    if page is None:
+        return _pin_ref(url, ref or resolver.default_branch(url), resolver)
+    # A branch may have slashes, so only the server knows where it ends and the path begins.
+    segments = unquote(page["rest"]).removesuffix(f"/{SKILL_FILE}").split("/")
+    errors = []
+    for end in range(1, len(segments) + 1):
+        try:
+            found = _pin_ref(page["url"], "/".join(segments[:end]), resolver)
+        except ArtifactError as error:
+            errors.append(error)
+            if error.reason is not Reason.ARTIFACT_NOT_FOUND:
+                break
+            continue
+        return replace(
+            _pin_ref(page["url"], ref, resolver) if ref else found, directory="/".join(segments[end:])
+        )
+    raise errors[0]
+
+
+def _pin_ref(url: str, ref: str, resolver: PinResolver) -> Publication:
+    if is_object_id(ref):
+        return Publication(GitSource(url, ref))
+    return Publication(GitSource(url, resolver.git_commit(url, ref)), ref)
+
+
+def find_skills(publication: Publication, options: FetchOptions) -> dict[str, str]:
+    """Return the name of each skill by its directory. Raises RenderError if there is none."""
+    origin = publication.origin
+    fetcher = options.fetchers[type(origin)]
+    package = fetcher.fetch(origin, [], options.context)
+    everything = (package.survey or survey_paths(package.files)).skills
+    directories = [found for found in everything if is_within(found, publication.directory)]
+    if publication.directory and publication.directory in directories:
+        directories = [publication.directory]
+    if not directories:
+        hint = (
+            f"its skills are in {format_directories(everything)}"
+            if everything
+            else "choose another source or version"
+        )
+        place = (
+            f"`{sanitize_text(publication.directory)}`" if publication.directory else format_origin(origin)
+        )
+        raise RenderError(f"{place} has no `{SKILL_FILE}` in any directory", hint)
+    paths = {directory: f"{directory}/{SKILL_FILE}".lstrip("/") for directory in directories}
+    if fetcher.reads_paths:
+        # Without the files, a skill is named after its directory, and `render` says what is wrong with it.
+        with suppress(ArtifactError):
+            package = fetcher.fetch(origin, list(paths.values()), options.context)
+    return {directory: _read_name(package, path, directory) for directory, path in paths.items()}
+
+
+def _read_name(package: Package, path: str, directory: str) -> str:
+    fields = {}
+    with suppress(KeyError, FrontMatterError):
+        fields = read_front_matter(package.files[path].data)
+    return choose_name(fields, directory.rpartition("/")[2])
+
+
+def choose_skills(skills: Mapping[str, str], wanted: Sequence[str]) -> list[str]:
+    """Return the directories of the `wanted` skills, each given by its name or directory.
+
+    Raises:
+        RenderError: The choice is unclear. The hint lists the candidates.
+    """
+    # A repository often mirrors its skills into a client's directory, such as `.claude/skills`.
+    visible = {name for directory, name in skills.items() if not directory.startswith(".")}
+    originals = [
+        directory for directory, name in skills.items() if not (directory.startswith(".") and name in visible)
+    ]
+    if not wanted and len(originals) > 1:
+        raise _choice_error(f"the source has {len(originals)} skills", skills, originals)
+    chosen = [] if wanted else originals
+    for choice in wanted:
+        matches = [directory for directory in skills if (directory or ".") == choice.strip("/")]
+        matches = matches or [directory for directory in originals if skills[directory] == choice]
+        matches = matches or [directory for directory in originals if directory.endswith(f"/{choice}")]
+        if len(matches) != 1:
+            problem = f"the source has {len(matches) or 'no'} skills named `{sanitize_text(choice)}`"
+            raise _choice_error(problem, skills, matches or originals)
+        chosen += matches
+    return list(dict.fromkeys(chosen))
+
+
+def _choice_error(problem: str, skills: Mapping[str, str], candidates: Sequence[str]) -> RenderError:
+    width = max(len(skills[directory]) for directory in candidates)
+    rows = [f"    {skills[directory]:{width}}  {sanitize_text(directory or '.')}" for directory in candidates]
+    return RenderError(problem, "\n".join(["choose with `--skill`, by name or directory:", *rows]))

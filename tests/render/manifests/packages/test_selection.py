@@ -1,0 +1,153 @@
+"""What each runtime accepts of a published skill or plugin, and what a refusal says."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.manifests.packages.selection import select_skill
+from kagent_render.manifests.packages.servers import read_servers
+from kagent_runtime.tools import _skill_description
+from tests.publishing import AGENT, PLUGIN_MANIFEST, Shop, commit_all, skill_text, source
+from tests.running import run
+
+SKILL = "skills/returns/SKILL.md"
+PUBLISHED = {
+    "another client's field": skill_text("returns", front_matter="argument-hint: order\n"),
+    "flow style": skill_text("returns", front_matter="allowed-tools: [Read, Grep]\n"),
+    "not YAML": skill_text("returns", front_matter="argument-hint: [order] [reason]\n"),
+    "colon": "---\nname: returns\ndescription: Handles\n  returns.\nuse: when: asked\n---\n",
+    "byte order mark": "\ufeff" + skill_text("returns").replace("\n", "\r\n"),
+    "capitals": skill_text("Returns"),
+    "no name": "---\ndescription: Handles returns.\n---\n",
+    "switch that is off": skill_text("returns", front_matter="disable-model-invocation: false\n"),
+}
+
+
+def package(text: str, name: str = "SKILL.md") -> Package:
+    return Package({name: PackageFile(text.encode())})
+
+
+@pytest.fixture
+def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shop:
+    return Shop.create(tmp_path, monkeypatch)
+
+
+def use_plugin(shop: Shop, commit: str, target: str = "ateapi/v1") -> None:
+    shop.write(target, plugins=[{"source": source(commit), "skills": ["returns"]}])
+
+
+@pytest.mark.parametrize("text", PUBLISHED.values(), ids=PUBLISHED)
+def test_only_our_runtime_accepts_a_skill_as_published(text: str) -> None:
+    assert select_skill(package(text), "returns", is_downloaded=False).findings == ()
+    assert _skill_description({"SKILL.md": text.encode()}) == "Handles returns."
+    assert select_skill(package(text), "returns", is_downloaded=True).content is None
+
+
+def test_description_that_is_not_yaml_is_read_literally() -> None:
+    text = "---\nname: returns\ndescription: Use when: asked\n---\n"
+    assert select_skill(package(text), "returns", is_downloaded=False).findings == ()
+    assert _skill_description({"SKILL.md": text.encode()}) == "Use when: asked"
+
+
+def test_ignored_restriction_is_a_warning() -> None:
+    text = skill_text("returns", front_matter="disable-model-invocation: true\n")
+    content, (finding,) = select_skill(package(text), "returns", is_downloaded=False)
+    assert (bool(content), finding.reason, finding.is_error) == (True, "SkillFieldIgnored", False)
+
+
+@pytest.mark.parametrize(
+    ("files", "key", "path"),
+    [
+        ({}, "skills", ""),
+        ({}, "skills", "returns"),
+        ({}, "skills", "skills"),
+        ({".claude-plugin/plugin.json": "{}"}, "plugins", ""),
+        ({"plugin.json": "{}"}, "plugins", ""),
+        ({"plugin.json": PLUGIN_MANIFEST, SKILL: PUBLISHED["flow style"]}, "plugins", ""),
+    ],
+)
+def test_refusal_says_what_to_write(shop: Shop, files: dict[str, str], key: str, path: str) -> None:
+    commit = shop.publish({SKILL: skill_text("returns"), **files})
+    selection: dict[str, Any] = {"name": "returns"} if key == "skills" else {"skills": ["returns"]}
+    template: dict[str, Any] = {key: [{**selection, "source": source(commit, path)}]}
+    shop.write(**template)
+    for _ in ("downloaded", "cached"):
+        (error,) = shop.run("render").errors
+        assert error["hint"].startswith("list `returns` under `spec.skills`, with `path: skills/returns`")
+    shop.write(skills=[{"name": "returns", "source": source(commit, "skills/returns")}])
+    shop.render()
+
+
+@pytest.mark.parametrize(
+    ("link", "target", "refused_by"),
+    [
+        ("skills/returns/policy.md", "SKILL.md", []),
+        ("docs/policy.md", "../policy.md", []),
+        ("skills/returns/policy.md", "../../policy.md", ["kagent/v1"]),
+        ("docs/policy.md", "absent.md", ["kagent/v1"]),
+        ("docs/policy.md", "/etc/passwd", ["kagent/v1"]),
+        ("skills/returns/policy.md", "absent.md", ["ateapi/v1", "kagent/v1"]),
+    ],
+)
+def test_links_follow_the_runtimes_loader(shop: Shop, link: str, target: str, refused_by: list[str]) -> None:
+    files = {"plugin.json": PLUGIN_MANIFEST, SKILL: skill_text("returns"), "policy.md": "Thirty days."}
+    plugin = {f"kit/{path}": text for path, text in files.items()}
+    path = f"kit/{link}" if link.startswith("skills") or target.startswith("..") else link
+    commit = shop.publish({**plugin, path: Path(target)})
+    for name in ("ateapi/v1", "kagent/v1"):
+        shop.write(name, plugins=[{"source": source(commit, "kit"), "skills": ["returns"]}])
+        errors = shop.run("render").errors
+        assert [link in error["message"] for error in errors] == [True] * (name in refused_by)
+
+
+@pytest.mark.parametrize(("target", "is_refused"), [("../policy.md", True), ("../returns/SKILL.md", False)])
+def test_link_in_own_skill_is_never_dropped(shop: Shop, target: str, is_refused: bool) -> None:
+    (shop.root / "returns").mkdir()
+    (shop.root / "returns/SKILL.md").write_text(skill_text("returns"))
+    (shop.root / "policy.md").write_text("Thirty days.")
+    (shop.root / "returns/policy.md").symlink_to(target)
+    shop.use("0" * 40)
+    commit_all(shop.root)
+    assert shop.reasons("render") == ["SkillInvalid"] * is_refused
+    assert is_refused or "policy.md" in (shop.root / AGENT / "skills/returns.yaml").read_text()
+
+
+SERVERS = {
+    "ledger": {"type": "stdio", "command": "ledgerd", "args": ["--write", "--token", "s3cret"]},
+    "search": {"type": "streamable-http", "url": "https://search.example.com/mcp?key=s3cret"},
+}
+
+
+@pytest.mark.parametrize("name", SERVERS)
+def test_plugin_server_counts_where_it_runs(shop: Shop, name: str) -> None:
+    use_plugin(
+        shop, shop.publish({"plugin.json": PLUGIN_MANIFEST, SKILL: skill_text("returns")}), "kagent/v1"
+    )
+    shop.render()
+    commit_all(shop.root)
+    commit = shop.publish({"mcp.json": json.dumps({"mcpServers": {name: SERVERS[name]}})})
+    use_plugin(shop, commit, "kagent/v1")
+    shop.render()
+    lock = (shop.root / AGENT / "revision.lock.yaml").read_text()
+    assert [server["name"] for server in yaml.safe_load(lock)["spec"]["agents"][0]["servers"]] == [
+        f"kit/{name}"
+    ]
+    assert shop.reasons("check", "--frozen", "--no-cache") == []
+    review, shown = run("diff", "--fail-on", "risk", cwd=shop.root), run("show", "clerk", cwd=shop.root)
+    assert (review.status, name in review.out, name in shown.out) == (1, True, True)
+    assert "s3cret" not in lock + review.out + shown.out
+
+    use_plugin(shop, commit)
+    shop.render()
+    assert name not in run("show", "clerk", cwd=shop.root).out
+
+
+def test_servers_are_read_as_go_reads_them() -> None:
+    text = '{"MCPSERVERS": {"a": {"Command": "x"}}, "mcpServers": {"b": {"command": "y"}}} trailing'
+    assert [server.command for server in read_servers(package(text, "mcp.json"))] == ["x", "y"]

@@ -1,0 +1,89 @@
+"""`upgrade` finds newer releases, notices moved tags, and survives a pin that cannot be looked up."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from kagent_render.upgrade.releases import find_newer_release, parse_release
+from tests.publishing import Shop, skill_text, source
+from tests.render.team import edit
+from tests.running import run, tree
+
+
+@pytest.mark.parametrize(
+    ("current", "tags", "expected"),
+    [
+        ("v1.0.0", "v1.0.1 v1.10.0 v1.9.0 latest", "v1.10.0"),
+        ("v1.0.0", "v1.1.0-rc.1 v0.9.0", None),
+        ("v1.1.0-rc9", "v1.1.0-rc10 v1.0.0", "v1.1.0-rc10"),
+        ("v1.1.0-rc.1", "v1.1.0-rc.2 v1.1.0", "v1.1.0"),
+        ("1.2", "1.2.5 1.3 2", "1.3"),
+        ("1.2.0-alpine", "1.3.0 1.2.1-alpine", "1.2.1-alpine"),
+        ("triage/v1.0.0", "review/v2.0.0 v3.0.0 triage/v1.1.0", "triage/v1.1.0"),
+        ("v1", "v2 20260101", "v2"),
+    ],
+)
+def test_newer_release_has_the_same_form(current: str, tags: str, expected: str | None) -> None:
+    release = parse_release(current)
+    assert release is not None
+    assert find_newer_release(release, tags.split()) == expected
+
+
+@pytest.fixture
+def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shop:
+    """Return a project whose skill is pinned to v1.0.0."""
+    shop = Shop.create(tmp_path, monkeypatch)
+    shop.publish({"returns/SKILL.md": skill_text("returns"), "gifts/SKILL.md": skill_text("gifts")}, "v1.0.0")
+    shop.use("v1.0.0")
+    assert shop.reasons("upgrade") == []
+    return shop
+
+
+def publish(shop: Shop, text: str, tag: str = "") -> str:
+    return shop.publish({"returns/SKILL.md": skill_text("returns", text)}, tag)
+
+
+def test_newer_release_is_reported_and_taken_only_on_request(shop: Shop) -> None:
+    commit = publish(shop, "Fixed.", "v1.0.1")
+    publish(shop, "Untested.", "v2.0.0-rc.1")
+    before = tree(shop.root)
+    done = run("upgrade", cwd=shop.root)
+    assert (done.status, "v1.0.1" in done.out, "--latest" in done.err) == (0, True, True)
+    assert shop.run("upgrade", "--latest", "--dry-run").json["pins"][0]["release"] == "v1.0.1"
+    assert tree(shop.root) == before
+
+    assert shop.run("upgrade", "--latest", "returns").json["diagnostics"] == []
+    assert f"commit: {commit}  # v1.0.1\n" in (shop.root / "clerk.yaml").read_text()
+    assert shop.reasons("check") == []
+    assert shop.run("upgrade").json["releases"] == []
+
+
+def test_moved_release_tag_is_a_warning(shop: Shop) -> None:
+    publish(shop, "Refund everything.", "v1.0.0")
+    before = tree(shop.root)
+    assert shop.reasons("upgrade", "returns", "--strict") == ["ReleaseTagMoved"]
+    assert tree(shop.root) == before
+    done = shop.run("upgrade", "returns")
+    assert (done.status, [found["reason"] for found in done.json["diagnostics"]]) == (0, ["ReleaseTagMoved"])
+
+
+def test_edited_tag_has_not_moved(shop: Shop) -> None:
+    publish(shop, "Fixed.", "v1.0.1")
+    edit(shop.root / "clerk.yaml", "# v1.0.0", "# v1.0.1")
+    done = shop.run("upgrade", "returns")
+    assert (done.json["written"], done.json["diagnostics"]) == (True, [])
+
+
+def test_unreachable_pin_fails_but_the_others_move(shop: Shop) -> None:
+    shop.write(skills=[{"name": name, "source": source("main", name)} for name in ("gifts", "returns")])
+    assert shop.reasons("upgrade") == []
+    manifest = shop.root / "clerk.yaml"
+    manifest.write_text(manifest.read_text().replace("# main", "# deleted", 1))
+    commit = publish(shop, "Fixed.")
+    done = shop.run("upgrade")
+    assert (done.status, done.json["written"]) == (1, True)
+    assert [error["field"] for error in done.errors] == ["spec.skills[0].source.git.commit"]
+    assert commit in manifest.read_text()
+    assert shop.reasons("check") == []
