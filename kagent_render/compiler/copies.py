@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
@@ -11,7 +12,7 @@ from kagent_render.common.formats.document import as_mapping
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import MemoryFiles
 from kagent_render.compiler.lock.model import Lock, LockedArtifact, LockedSkill
-from kagent_render.manifests.packages.package import Package, skill_directory, tree_digest
+from kagent_render.manifests.packages.package import Package, SkillFiles, skill_directory, tree_digest
 from kagent_render.manifests.packages.prepared import decode_skill
 from kagent_render.manifests.toolpins import pack_definitions
 
@@ -42,10 +43,8 @@ def verify_skills(lock: Lock, find_copy: FindCopy) -> dict[str, MemoryFiles]:
         raise InvalidRevisionError("the output was rendered before skills were copied to it; render it again")
     for artifact in lock.artifacts:
         if artifact.has_copies:
-            package = read_artifact(artifact, find_copy)
-            for skill in artifact.skills:
-                files = package.directory(skill_directory(skill.name)) if artifact.manifest else package
-                skills[skill.digest] = files.to_memory()
+            for skill, content in _read_copies(artifact, find_copy).items():
+                skills[skill.digest] = content.skill.to_memory()
     return skills
 
 
@@ -55,31 +54,44 @@ def read_artifact(artifact: LockedArtifact, find_copy: FindCopy) -> Package:
     Raises:
         InvalidRevisionError: The copy of one of its skills is missing or does not match the lock.
     """
-    files = {}
-    manifests = []
-    for skill in artifact.skills:
-        specs = find_copy(skill)
-        if not specs:
-            raise _copy_error(skill, "is missing")
-        try:
-            content = decode_skill(specs)
-            labels = {(spec.get("name"), spec.get("digest")) for spec in specs}
-            is_intact = labels == {(skill.name, skill.digest)} and tree_digest(content.skill) == skill.digest
-        except (TypeError, ValueError):
-            is_intact = False
-        if not is_intact:
+    return _assemble(artifact, _read_copies(artifact, find_copy))
+
+
+def _read_copies(artifact: LockedArtifact, find_copy: FindCopy) -> dict[LockedSkill, SkillFiles]:
+    """Return the files of each skill, which have the skill's digest and together have the artifact's."""
+    copies = {
+        skill: _read_copy(skill, find_copy, is_plugin=bool(artifact.manifest)) for skill in artifact.skills
+    }
+    is_intact = tree_digest(_assemble(artifact, copies)) == artifact.tree_digest
+    first = next(iter(copies.values()), None)
+    for skill, content in copies.items():
+        # Each copy has the plugin's `plugin.json`, which only the artifact's digest covers.
+        if not is_intact or (first and content.plugin != first.plugin):
             raise _copy_error(skill, "does not match the lock")
+    return copies
+
+
+def _read_copy(skill: LockedSkill, find_copy: FindCopy, *, is_plugin: bool) -> SkillFiles:
+    specs = find_copy(skill)
+    if not specs:
+        raise _copy_error(skill, "is missing")
+    with suppress(TypeError, ValueError):
+        content = decode_skill(specs)
+        labels = {(spec.get("name"), spec.get("digest")) for spec in specs}
+        is_labeled = labels == {(skill.name, skill.digest)}
+        has_manifest = list(content.plugin.files) == (["plugin.json"] if is_plugin else [])
+        if is_labeled and has_manifest and tree_digest(content.skill) == skill.digest:
+            return content
+    raise _copy_error(skill, "does not match the lock")
+
+
+def _assemble(artifact: LockedArtifact, copies: Mapping[LockedSkill, SkillFiles]) -> Package:
+    files = {}
+    for skill, content in copies.items():
         prefix = f"{skill_directory(skill.name)}/" if artifact.manifest else ""
         files.update({prefix + path: file for path, file in content.skill.files.items()})
-        manifests.append((skill, content.plugin))
-    # Each copy has the plugin's `plugin.json`, which only the artifact's digest covers.
-    package = Package(files)
-    for skill, manifest in manifests:
-        if any(package.files.get(path) != file for path, file in manifest.files.items()):
-            package = Package({**files, **manifest.files})
-        if tree_digest(package) != artifact.tree_digest:
-            raise _copy_error(skill, "does not match the lock")
-    return package
+        files.update(content.plugin.files)
+    return Package(files)
 
 
 def parse_copy(data: bytes | None) -> list[Any]:

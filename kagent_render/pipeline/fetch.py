@@ -6,6 +6,7 @@ import dataclasses
 import functools
 import threading
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final
 
 from kagent_render.artifacts.cache import DiskCache
 from kagent_render.artifacts.fetch import (
@@ -32,6 +33,9 @@ from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_outputs
 from kagent_render.pipeline.skills import CommittedSkills
 from kagent_render.pipeline.working_copy import WorkingCopy
+
+PLACEHOLDER: Final = "nowhere"
+"""The `location` of digests that were made up for a review."""
 
 _UNREACHABLE = (Reason.ARTIFACT_NOT_FOUND, Reason.ARTIFACT_FETCH_FAILED)
 
@@ -125,7 +129,9 @@ def _add_placeholders(
             for known in locked.selections:
                 digests.update({name: known.skills[name] for name in names & known.skills.keys()})
             manifest = ("unknown", None) if is_plugin else None
-            selections.append(PinnedSelection(text_digest(source_key(source)), digests, manifest))
+            selections.append(
+                PinnedSelection(text_digest(source_key(source)), digests, manifest, PLACEHOLDER)
+            )
     return dataclasses.replace(locked, selections=tuple(selections))
 
 

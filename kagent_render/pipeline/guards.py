@@ -24,7 +24,7 @@ from kagent_render.compiler.output.plan import OutputPlan
 from kagent_render.compiler.usage import find_declared_owners
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.objects import walk_fields
-from kagent_render.manifests.paths import CONFIG_API_VERSION, LOCK, object_name
+from kagent_render.manifests.paths import CONFIG_API_VERSION, LOCK, SKILLS, object_name
 from kagent_render.pipeline.plan import find_rendered_owners
 from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.roots import Root, open_commit, open_output
@@ -32,6 +32,7 @@ from kagent_render.pipeline.sync import OutputDiff, find_locks
 from kagent_render.sources.builds.overlays import Kustomizations
 from kagent_render.sources.discovery import Sources, discover_sources
 from kagent_render.sources.files.checkout import Checkout
+from kagent_render.sources.files.readers import WorkTree
 
 _T = TypeVar("_T")
 _RECENT_COMMITS: Final = 5
@@ -216,5 +217,32 @@ def find_placeholder_images(config: RenderConfig, preparation: Preparation) -> I
 def find_leftover_artifacts(root: Root) -> Iterator[Diagnostic]:
     """Warn about the directory in which earlier releases kept copies of skills."""
     if root.files.files(".kagent/artifacts", hidden=True).paths:
-        message = "skills are now copied to the output; remove `.kagent/artifacts`"
+        message = "`.kagent/artifacts` is no longer read; remove it once `render` has downloaded its skills"
         yield Diagnostic(Reason.ARTIFACTS_LEFT_OVER, message, severity=Severity.WARNING)
+
+
+def find_ignored_copies(root: Root, output: str, plan: OutputPlan) -> Iterator[Diagnostic]:
+    """Report a Git rule, such as `skills/`, that would keep a skill's copy out of its lock's commit."""
+    copies = [path for path in plan.files if path.split("/")[3:4] == [SKILLS]]
+    if not copies or root.repository is None or not isinstance(root.files, WorkTree):
+        return
+    from kagent_render.sources.git.command import GitRunner
+
+    locks = {path: f"{path.rpartition(f'/{SKILLS}/')[0]}/{LOCK}" for path in copies}
+    names = "".join(f"{output}/{path}\0" for path in {*copies, *locks.values()})
+    result = GitRunner(root.directory).run(
+        "check-ignore", "-vz", "--stdin", stdin=names.encode(), accept=None
+    )
+    fields = result.text.split("\0")
+    rules = {}
+    for file, line, pattern, path in zip(*(fields[start::4] for start in range(4)), strict=False):
+        if not pattern.startswith("!"):
+            rules[path.removeprefix(f"{output}/")] = (
+                f"`{printable(pattern)}` in `{printable(file)}`, line {line}"
+            )
+    for path in [path for path in copies if path in rules and locks[path] not in rules][:1]:
+        yield Diagnostic(
+            Reason.OUTPUT_DRIFT,
+            f"Git ignores `{output}/{path}`, because of {rules[path]}, but not its lock",
+            hint=f"narrow that rule, or add `!**/{output}/**` after it",
+        )

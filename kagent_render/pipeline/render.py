@@ -12,6 +12,7 @@ from kagent_render.pipeline.compile import compile_root
 from kagent_render.pipeline.disk import DiskOutput, TrackedOutput, lock_output
 from kagent_render.pipeline.guards import (
     empty_output_error,
+    find_ignored_copies,
     find_leftover_artifacts,
     find_removed_owners,
     removes_everything,
@@ -57,7 +58,8 @@ def plan_root(
             return dataclasses.replace(report, aborted=True, removed_agents=())
         flag = " --staged" if options.staged else "" if options.stdin is None else " -f -"
         raise empty_output_error(os.path.relpath(root.directory / config.output), f"render{flag}")
-    report = dataclasses.replace(report, diagnostics=[*report.diagnostics, *find_leftover_artifacts(root)])
+    problems = [*find_leftover_artifacts(root), *find_ignored_copies(root, config.output, compilation.plan)]
+    report = dataclasses.replace(report, diagnostics=[*report.diagnostics, *problems])
     if compilation.staged is None:
         return report
     with TrackedOutput(root.directory, config.output, compilation.staged, compilation.plan.files) as tracked:

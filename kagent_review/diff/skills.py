@@ -8,29 +8,41 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from kagent_render.artifacts.fetch import resolve_sources
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.skills import Request, artifact_fields
+from kagent_render.compiler.bundle import ResolvedSkill
+from kagent_render.compiler.skills import PinnedArtifact, Request, artifact_fields
 from kagent_render.compiler.usage import collect_templates
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import LockedContent, Package
+from kagent_render.manifests.paths import skill_path
 from kagent_render.manifests.source_identity import (
     abbreviate_hashes,
     format_source,
     identity_key,
     source_key,
 )
-from kagent_render.pipeline.fetch import LazyFetchers, build_fetch_context
+from kagent_render.pipeline.fetch import PLACEHOLDER, LazyFetchers, build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_review.diff.skill_files import compare_skill_files, list_unshown_files, measure_unshown_by_git
 from kagent_review.diff.snapshot import RootSnapshot, load_snapshot
 from kagent_review.inventory.kinds import Gap
 from kagent_review.inventory.units import digest_units
 
 _REMEDY = "read it with `kagent-render diff` where you have access to its source, then approve the change"
+_MAX_SHOWN_BYTES: Final = 40_000
+"""How much of a pull request's comment, which may have 64 KiB, the changes of skills can count on."""
+
+
+class _SkillKey(NamedTuple):
+    project: str
+    pair: str
+    member: str
+    name: str
 
 
 class _Use(NamedTuple):
@@ -73,13 +85,15 @@ def _list_uses(project: RootSnapshot) -> Iterator[_Use]:
 
 def _list_claims(project: RootSnapshot) -> Iterator[tuple[str, object]]:
     """Yield each artifact's `source_key` with what the project says about its content."""
+    for identity, selection in _list_artifacts(project):
+        claim = selection.tree_digest, *selection.servers, *sorted(selection.skills.items())
+        yield identity_key(identity), claim
+
+
+def _list_artifacts(project: RootSnapshot) -> Iterator[PinnedArtifact]:
     for outcome in project.preparation.pairs if project.preparation else ():
         for template in outcome.attempted.resolved.values() if outcome.attempted else ():
-            for identity, selection in template.artifacts:
-                yield (
-                    identity_key(identity),
-                    (selection.tree_digest, *selection.servers, *sorted(selection.skills.items())),
-                )
+            yield from template.artifacts
 
 
 def _download(
@@ -109,6 +123,13 @@ def _download(
 
 
 def list_unread_skills(base: Sequence[RootSnapshot], head: Sequence[RootSnapshot]) -> Iterator[Gap]:
+    """Yield a gap for each new or changed skill that a reviewer cannot read in full, or cannot trust."""
+    yield from _list_missing_skills(base, head)
+    yield from _list_contradictions(base, head)
+    yield from _list_unshown_skills(base, head)
+
+
+def _list_missing_skills(base: Sequence[RootSnapshot], head: Sequence[RootSnapshot]) -> Iterator[Gap]:
     """Yield a gap for each new or changed skill or plugin that has neither a copy nor a download."""
     known = {use for project in base for use in _list_uses(project)}
     for project in head:
@@ -120,19 +141,79 @@ def list_unread_skills(base: Sequence[RootSnapshot], head: Sequence[RootSnapshot
             subject = "the plugin" if request.is_plugin else f"the skill `{request.names[0]}`"
             source = abbreviate_hashes(format_source(use.source))
             message = f"{subject} from {source} was not read: {explain_unread(project, use.source)}"
-            position = _locate(project, use.source)
-            path = project.root.checkout.to_repository(position.path)
-            grants = digest_units([[source_key(use.source), use.server, sorted(request.names)]])
-            yield Gap(
-                path,
-                found.error.reason,
-                message,
-                _REMEDY,
-                frozenset(),
-                None,
-                grants=grants,
-                line=position.line,
-            )
+            identity = [source_key(use.source), use.server, sorted(request.names)]
+            yield _build_gap(project, _locate(project, use.source), found.error.reason, message, identity)
+
+
+def _list_contradictions(base: Sequence[RootSnapshot], head: Sequence[RootSnapshot]) -> Iterator[Gap]:
+    """Yield a gap for each skill whose digest changed although its source, which is immutable, did not."""
+    known = {key: digest for project in base for key, digest in _list_digests(project)}
+    for project in head:
+        changed = {key for key, digest in _list_digests(project) if known.get(key, digest) != digest}
+        for source, found in project.preparation.packages.items() if project.preparation else ():
+            names = sorted(name for key, _, name in changed if key == source_key(source))
+            if names and isinstance(found, LockedContent):
+                message = (
+                    f"the skill `{names[0]}` changed although its pin did not, so its lock may be forged;"
+                    f" its source was not read: {explain_unread(project, source)}"
+                )
+                identity = sorted(map(repr, _list_digests(project)))
+                yield _build_gap(
+                    project, _locate(project, source), Reason.ARTIFACT_DIGEST_MISMATCH, message, identity
+                )
+
+
+def _list_digests(project: RootSnapshot) -> Iterator[tuple[tuple[str, bool, str], str]]:
+    """Yield each skill's digest, keyed by its `source_key`, whether that is a plugin, and its name."""
+    for identity, selection in _list_artifacts(project):
+        for name, digest in selection.skills.items() if selection.location != PLACEHOLDER else ():
+            yield (identity_key(identity), bool(selection.manifest), name), digest
+
+
+def _list_unshown_skills(base: Sequence[RootSnapshot], head: Sequence[RootSnapshot]) -> Iterator[Gap]:
+    """Yield a gap for each skill with changes that neither the review nor a committed copy shows."""
+    earlier = {key: skill for project in base for key, skill in _list_skills(project)}
+    known = {skill.digest for skill in earlier.values()}
+    seen, room = set(), _MAX_SHOWN_BYTES
+    for project in head:
+        for key, skill in _list_skills(project):
+            old, has_copy = earlier.get(key), _has_copy(project, key, skill)
+            identity = old and old.digest, skill.digest, has_copy
+            if skill.content is None or skill.digest in known or identity in seen:
+                continue
+            seen.add(identity)
+            files = skill.content.skill
+            patches = compare_skill_files(old.content.skill if old and old.content else None, files)
+            problems = list(list_unshown_files(patches, files, has_copy=has_copy))
+            if (size := measure_unshown_by_git(patches, files, has_copy=has_copy)) > room:
+                problems.append("its changes do not fit into a comment")
+            else:
+                room -= size
+            if problems:
+                message = f"the skill `{skill.name}` is not shown in full: {'; '.join(problems[:3])}"
+                position = skill.provenance.document.position(skill.provenance.field)
+                gap = _build_gap(project, position, Reason.ARTIFACT_NOT_READ, message, [skill.digest])
+                yield replace(gap, remedy="read the change at its source, then approve it")
+
+
+def _list_skills(project: RootSnapshot) -> Iterator[tuple[_SkillKey, ResolvedSkill]]:
+    for outcome in project.preparation.pairs if project.preparation else ():
+        for member, skill in outcome.attempted.list_skills() if outcome.attempted else ():
+            yield _SkillKey(project.root.repo_path, str(outcome.pair), member, skill.name), skill
+
+
+def _has_copy(project: RootSnapshot, key: _SkillKey, skill: ResolvedSkill) -> bool:
+    """Return whether the version that is reviewed has a skill's files in Git."""
+    assert project.root.config is not None
+    path = f"{project.root.config.output}/{key.pair}/{skill_path(key.member, key.name)}"
+    return skill.source.is_in_tree or (not project.sources_only and project.root.files.exists(path))
+
+
+def _build_gap(
+    project: RootSnapshot, position: SourcePosition, reason: Reason, message: str, identity: object
+) -> Gap:
+    path, grants = project.root.checkout.to_repository(position.path), digest_units([identity])
+    return Gap(path, reason, message, _REMEDY, frozenset(), None, grants=grants, line=position.line)
 
 
 def explain_unread(project: RootSnapshot, source: ArtifactSource) -> str:

@@ -44,7 +44,10 @@ _SINGLE_QUOTED: Final = re.compile(rf"""(?=.*["\\]) [^\t\n{_UNSAFE}{_SURROGATES}
 _LITERAL: Final = re.compile(rf"[^\s{_UNSAFE}{_SURROGATES}] [^{_UNSAFE}{_SURROGATES}]* \Z", re.VERBOSE)
 # Editors and commit hooks strip these, which would change a `|` block.
 _TRAILING_BLANK: Final = re.compile(r"[ \t]$", re.MULTILINE)
-_INVISIBLE: Final = re.compile("[\xad\u200b-\u200f\u2060-\u2064\U000e0000-\U000e0fff]")
+_INVISIBLE: Final = re.compile(
+    "[\xad\u034f\u115f\u1160\u180b-\u180f\u200b-\u200f\u2060-\u2064\u3164\ufe00-\ufe0d\uffa0"
+    "\U000e0000-\U000e0fff]"
+)
 _TO_REVEAL: Final = re.compile(f"{_TO_ESCAPE.pattern}|{_INVISIBLE.pattern}")
 
 

@@ -103,7 +103,7 @@ def _report_missing(skill: ResolvedSkill, path: str) -> Diagnostic:
     return skill.provenance.diagnostic(
         Reason.OUTPUT_DRIFT,
         f"`{path}` is missing or does not match the lock, and the skill's source could not be read",
-        hint="restore that file from Git, or run `kagent-render render` with access to the source",
+        hint="run `kagent-render render` with access to the source, or restore that file if Git has it",
     )
 
 

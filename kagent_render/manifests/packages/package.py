@@ -35,6 +35,12 @@ class PackageFile:
         return 0o755 if self.executable else 0o644
 
 
+def is_text(data: bytes) -> bool:
+    """Return whether a file is UTF-8, or text with a few bytes of another encoding, such as Latin-1."""
+    valid = len(data.decode(errors="ignore").encode())
+    return valid == len(data) or (b"\0" not in data and valid >= 0.9 * len(data))
+
+
 @value_class
 class Survey:
     """What a whole artifact holds, including the part outside `source.path`. Paths start at its top.

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.formats.yaml_writer import split_text
-from kagent_render.manifests.packages.package import Package, PackageFile, SkillFiles
+from kagent_render.manifests.packages.package import Package, PackageFile, SkillFiles, is_text
 
 KIND: Final = "PreparedSkill"
 
@@ -31,8 +31,8 @@ _MAX_PIECE_LENGTH: Final = 131_072
 _ENTRY_BYTES: Final = 50
 """What a file's entry takes in JSON besides its path and content."""
 
-_CHANGED_BY_KUSTOMIZE: Final = re.compile("[\x7f-\x9f\ufffe\uffff]")
-"""kustomize turns U+0085 into a space, and rejects the others, even if they are escaped."""
+_NEEDS_BASE64: Final = re.compile("[\x7f-\x9f\ufffe\uffff\udc80-\udcff]")
+"""kustomize turns U+0085 into a space, and rejects the next ones. The last stand for invalid bytes."""
 
 _UNSAFE_PATH: Final = re.compile(r"(^|/)\.{0,2}(/|\Z)|[\0-\x1f\\]")
 
@@ -74,15 +74,13 @@ def encode_skill(name: str, digest: str, content: SkillFiles) -> list[Spec]:
 
 
 def _split_content(data: bytes) -> Iterator[_Piece]:
-    try:
-        pieces = split_text(data.decode(), _MAX_PIECE_LENGTH)
-    except UnicodeDecodeError:
+    if not is_text(data):
         for start in range(0, len(data), _MAX_PIECE_LENGTH):
             yield _to_base64(data[start : start + _MAX_PIECE_LENGTH])
         return
     # Such a character is always in a piece of one line, so it cannot hide the rest of the file from review.
-    for piece in pieces or [""]:
-        yield _to_base64(piece.encode()) if _CHANGED_BY_KUSTOMIZE.search(piece) else piece
+    for piece in split_text(data.decode(errors="surrogateescape"), _MAX_PIECE_LENGTH) or [""]:
+        yield _to_base64(piece.encode(errors="surrogateescape")) if _NEEDS_BASE64.search(piece) else piece
 
 
 def _to_base64(data: bytes) -> _Piece:

@@ -5,12 +5,19 @@ from __future__ import annotations
 import os
 import shutil
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from kagent_render import load_revision, load_skills
+from kagent_render.common.errors import InvalidRevisionError
+from kagent_render.compiler.copies import verify_skills
+from kagent_render.compiler.lock.model import LockedArtifact, LockedPluginManifest, LockedSkill
+from kagent_render.manifests.packages.package import Package, PackageFile, SkillFiles, tree_digest
+from kagent_render.manifests.packages.prepared import encode_skill
 from tests.publishing import AGENT, PLUGIN_MANIFEST, Shop, commit_all, skill_text, source
 from tests.render.sources.git_repositories import git
 from tests.render.team import edit
@@ -200,3 +207,34 @@ def test_output_branch_gets_the_copy_and_loses_the_old_store(shop: Shop) -> None
     edit(shop.root / "clerk.yaml", "Help.", "Help more.")
     commit_all(shop.root)
     assert shop.reasons("commit", "--branch", "deploy") == []
+
+
+@pytest.mark.parametrize(
+    ("rule", "fails"), [("skills/", True), ("rendered/", False), ("skills/\n!**/rendered/**", False)]
+)
+def test_ignore_rule_must_not_part_a_lock_from_its_copies(rendered: Shop, rule: str, fails: bool) -> None:
+    git(rendered.root, "init", "--quiet")
+    (rendered.root / ".gitignore").write_text(f"{rule}\n")
+    for command in ("render", "check"):
+        errors = rendered.run(command).errors
+        assert ["`skills/` in `.gitignore`, line 1" in error["message"] for error in errors] == [True] * fails
+
+
+@pytest.mark.parametrize("is_plugin", [False, True])
+def test_nothing_is_served_under_another_skills_digest(is_plugin: bool) -> None:
+    good, evil = (Package({"SKILL.md": PackageFile(text)}) for text in (b"Good.", b"Evil."))
+    smuggled = {"plugin.json": PackageFile(b"{}"), "skills/a/SKILL.md": evil.files["SKILL.md"]}
+    copies = {"": SkillFiles(good, Package(smuggled if is_plugin else {}))}
+    if not is_plugin:
+        copies["child"] = SkillFiles(evil, Package({}))
+    skills = tuple(LockedSkill("a", path, tree_digest(copy.skill), "a.yaml") for path, copy in copies.items())
+    artifact = LockedArtifact(
+        {},
+        tree_digest(Package(smuggled) if is_plugin else evil),
+        skills,
+        manifest=LockedPluginManifest("kit") if is_plugin else None,
+    )
+    lock: Any = SimpleNamespace(pins=(), artifacts=[artifact], schema=SimpleNamespace(version=3))
+    with suppress(InvalidRevisionError):
+        served = verify_skills(lock, lambda skill: encode_skill("a", skill.digest, copies[skill.path]))
+        assert served[tree_digest(good)].contents == {"SKILL.md": b"Good."}

@@ -173,3 +173,51 @@ def test_ci_sends_no_credentials(shop: Shop, server: tuple[str, list[str]], kind
     assert re.search(EVIL if kind == "bucket" else r"requires\s+credentials", done.out)
     run("diff", "HEAD~", "HEAD", "--no-cache", cwd=shop.root, env=environment)
     assert received
+
+
+PEM = "-----BEGIN PRIVATE KEY-----\n" + "QUJD" * 16 + "\n-----END PRIVATE KEY-----\n"
+FILES = {
+    "Latin-1": ("run.sh", b"# caf\xe9\n" + EVIL.encode(), [], True),
+    "long": ("notes.md", ("Be polite.\n" * 1_000 + EVIL).encode(), [], True),
+    "longer than a comment": ("notes.md", ("Be polite.\n" * 6_000 + EVIL).encode(), ["kagent/v1"], False),
+    "huge": ("notes.md", ("Be polite.\n" * 30_000 + EVIL).encode(), ["kagent/v1"], False),
+    "masked": ("notes.md", PEM.encode(), ["kagent/v1"], False),
+    "no key": ("notes.md", f"-----BEGIN PRIVATE KEY-----\n{EVIL}\n".encode(), ["kagent/v1"], False),
+    "program": ("logo.png", b"\x7fELF\0\xff", ["kagent/v1", "ateapi/v1"], False),
+    "image": ("logo.png", b"\x89PNG\0\xff", [], False),
+}
+"""A new file's name and content, the targets on which it is unread, and whether the comment shows it."""
+
+
+@pytest.mark.parametrize("target", ["kagent/v1", "ateapi/v1"])
+@pytest.mark.parametrize("case", FILES)
+def test_what_a_reviewer_cannot_read_is_unread(shop: Shop, case: str, target: str) -> None:
+    name, data, unread_on, is_shown = FILES[case]
+    for files in ({"returns/SKILL.md": skill_text("returns").encode()}, {f"returns/{name}": data}):
+        shop.use(shop.publish(files), target)
+        shop.render()
+        commit_all(shop.root)
+    assert rules(review(shop, *CI)) == ["unread"] * (target in unread_on)
+    if is_shown:
+        assert EVIL in run("diff", "HEAD~", "HEAD", "-o", "markdown", cwd=shop.root).out
+        assert target == "kagent/v1" or EVIL in (shop.root / AGENT / "skills/returns.yaml").read_text()
+
+
+def test_invalid_byte_does_not_conceal_invisible_text(shop: Shop) -> None:
+    hidden = "Help.\U000e0041 Thirty days.".encode() + b"\xe9"
+    for files in ({"returns/SKILL.md": skill_text("returns").encode()}, {"returns/notes.md": hidden}):
+        shop.use(shop.publish(files), None)
+        commit_all(shop.root)
+    assert rules(review(shop, *CI)) == ["hidden-text"]
+
+
+def test_changed_copy_under_the_same_pin_fails_without_a_download(shop: Shop) -> None:
+    commit = update(shop, "ateapi/v1", "Be polite.\n")
+    forged = Package({"SKILL.md": PackageFile(skill_text("returns", EVIL).encode())})
+    cache_package(ArtifactSource(GitSource(URL, commit), "returns"), forged)
+    shutil.rmtree(shop.root / AGENT)
+    shop.render()
+    commit_all(shop.root)
+    shop.unpublish()
+    done = review(shop, *CI)
+    assert (done.status, rules(done), "may be forged" in done.out) == (1, ["unread"], True)

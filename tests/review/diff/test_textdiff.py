@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_review.diff.changes import ChangeKind
-from kagent_review.diff.compiled import MAX_TEXT_FILE_BYTES, compare_skill_files
+from kagent_review.diff.skill_files import MAX_TEXT_FILE_BYTES, compare_skill_files
 from kagent_review.diff.textdiff import unified_diff
 
 _RANGE = re.compile(r"@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")
@@ -137,6 +137,7 @@ def test_skill_files_are_compared_individually() -> None:
 def test_large_file_is_described_by_size_and_mode() -> None:
     large = Package({"a": PackageFile(b"x" * (MAX_TEXT_FILE_BYTES + 1))})
     program = Package({"a": PackageFile(b"x", executable=True)})
-    (patch,) = compare_skill_files(large, program)
+    (patch,) = compare_skill_files(program, large)
     assert patch.lines == ()
-    assert patch.note.startswith("now executable; before: 256.0 KiB")
+    assert patch.note.startswith("no longer executable; before: 1 byte")
+    assert "+x" in compare_skill_files(large, program)[0].lines
