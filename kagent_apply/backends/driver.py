@@ -220,7 +220,7 @@ class TemplateStore(Protocol):
     """A driver whose backend stores ActorTemplates itself. Both methods raise DriverError."""
 
     def templates(self, namespace: str, timeout: float) -> Sequence[str]:
-        """List the names of the ActorTemplates in an atespace."""
+        """List the names of an atespace's ActorTemplates that the renderer may have generated."""
         ...
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:

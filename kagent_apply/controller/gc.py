@@ -135,7 +135,7 @@ class GarbageCollector:
         namespaces = {agent.namespace for agent in self._agents}.union(self._exclusive_namespaces)
         for namespace in sorted(namespaces):
             for name in substrate.templates(namespace, _SUBSTRATE_TIMEOUT_SECONDS):
-                # These have no labels, so only the name says who created one, and for which agent.
+                # These have no labels, so only the name says for which agent one was generated.
                 if namespace in self._exclusive_namespaces:
                     is_ours = _GENERATED_NAME.fullmatch(name) is not None
                 else:

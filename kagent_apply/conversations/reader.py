@@ -152,6 +152,7 @@ class TaskReader:
         # A waiting task gets a reader only to be canceled, which does not require waking the actor.
         is_waiting = current.status.state in protocol.WAITING_STATES
         self._delivery = initial_delivery(dispatched=task.stored.dispatched and not is_waiting)
+        self._accepted_at = current.status.timestamp.ToMicroseconds() / 1e6 or time.time()
         self._may_have_lost_turns = False
         self._lost_turns = 0
         self._received_events = 0
@@ -184,7 +185,11 @@ class TaskReader:
             return None  # A Dedicated sub-agent's worker belongs to its top agent's turn.
         purpose = Purpose.OPEN_TURN if self._is_answer or self._delivery.is_dispatched else Purpose.NEW_TURN
         wake = partial(asyncio.get_running_loop().call_soon_threadsafe, self._woken.set)
-        return self._workers.enter(self._instance, purpose, wake)
+        return self._workers.enter(self._instance, purpose, wake, self._waiting_since())
+
+    def _waiting_since(self) -> float:
+        """Return the Unix time from which a wait for workers counts. A takeover does not restart it."""
+        return time.time() if self._delivery.is_dispatched else self._accepted_at
 
     async def _run(self) -> None:
         try:
@@ -264,7 +269,7 @@ class TaskReader:
 
     async def _attach_when_worker_is_free(self) -> StreamResponse | None:
         """Call `_attach`, and wait in the queue each time that the instance gets no workers."""
-        queue_deadline = asyncio.get_running_loop().time() + self._limits.queue_timeout
+        queue_deadline = self._waiting_since() + self._limits.queue_timeout
         while True:
             self._woken.clear()
             try:
@@ -276,7 +281,7 @@ class TaskReader:
                 self._give_up_at = self._silent_since = None  # Waiting in the queue is no outage.
                 try:
                     # A refused message can be sent again, but giving up on an answer loses the paused turn.
-                    async with asyncio.timeout_at(None if self._is_answer else queue_deadline):
+                    async with asyncio.timeout(None if self._is_answer else queue_deadline - time.time()):
                         if not self._stop:
                             await self._woken.wait()
                 except TimeoutError:
@@ -358,7 +363,8 @@ class TaskReader:
         """Return the message for the actor, which must not take a parent agent's text for an approval."""
         message = self._history[-1]
         if self._is_answer and approvals.requested_calls(self._history[-2]):
-            parts = approvals.users_parts(message)
+            # A message needs a part, even if its decisions are all in its metadata.
+            parts = approvals.users_parts(message) or [a2a_pb2.Part(text="See the attached decisions.")]
             message = copy.deepcopy(message)
             del message.parts[:]
             message.parts.extend(parts)

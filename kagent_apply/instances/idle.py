@@ -8,6 +8,7 @@ from __future__ import annotations
 import logging
 import threading
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -82,6 +83,18 @@ class IdleSuspender:
         # An instance that is already being paused cannot be claimed, but its workers are about to be free.
         begun |= self._timed_out.copy()
         return any(self._is_in(pool, idle) and pause.result() for pause, idle in begun.items())
+
+    def pause_soon(self, instance_id: str) -> None:
+        """Pause an instance in the background, unless it is in use."""
+
+        def pause() -> None:
+            with _FAILURES:
+                for idle in self._tasks.list_idle():
+                    if idle.id == instance_id:
+                        self._pause(idle)
+
+        with suppress(RuntimeError):  # After `close`, the idle timeout or an eviction pauses it.
+            self._threads.submit(pause)
 
     def _is_in(self, pool: str, idle: IdleInstance) -> bool:
         try:

@@ -23,8 +23,11 @@ DEFER_SECONDS: Final = 1.0
 SLOW_START_SECONDS: Final = 10.0
 """After this long, a start that was not refused no longer holds up the queue."""
 
-MAX_RESERVED_SECONDS: Final = 120.0
-"""How long free workers stay unused while an instance that needs several of them waits for the rest."""
+MAX_RESERVED_SECONDS: Final = 30.0
+"""How long free workers stay unused while an instance that needs several of them waits for the rest.
+
+They are then open to smaller instances for as long, before they are reserved again.
+"""
 
 RemoteLoad = Mapping[str, CallerLoad]
 """The turns on the other replicas, by caller."""
@@ -58,10 +61,10 @@ class Ticket:
         wake: Tells the waiting holder to try again. It must not block.
         revision: Instances of one revision need the same workers, so one refusal applies to them all.
         size: The number of the instance's actors.
+        arrived_at: When the message or the operation was accepted, perhaps by another replica.
         unserved_since: When the ticket arrived, or when its caller's latest turn ended after that.
         may_evict: Whether the current attempt may pause idle instances.
         freed_before: How many workers had become free before the current attempt.
-        reserved_at: When free workers were first kept for this ticket.
     """
 
     caller: str
@@ -70,6 +73,7 @@ class Ticket:
     revision: str
     size: int
     arrived_at: float
+    instance_id: str = ""
     queue: WorkerQueue | None = None
     stage: Stage = Stage.OUTSIDE
     was_queued: bool = False
@@ -77,13 +81,21 @@ class Ticket:
     may_evict: bool = True
     started_at: float = 0.0
     freed_before: int = 0
-    reserved_at: float | None = None
 
 
 class WorkerQueue:
-    """The turns and operations of one replica that use, or wait for, the workers of one WorkerPool."""
+    """The turns and operations of one replica that use, or wait for, the workers of one WorkerPool.
 
-    def __init__(self) -> None:
+    A ticket is in at most one of `waiting`, `starting` and `running`. The first waiting ticket may try when:
+
+    - its revision is not in `_refused`, and the workers are not reserved. Both end at `_retry_at`, or sooner
+      if a turn ends;
+    - no other ticket is starting, or `_unclaimed` covers them all;
+    - no caller on another replica comes first, or `_defer_until` has passed.
+    """
+
+    def __init__(self, reserve_seconds: float = MAX_RESERVED_SECONDS) -> None:
+        self._reserve_seconds = reserve_seconds
         self.waiting: set[Ticket] = set()
         self.starting: set[Ticket] = set()
         self.running: set[Ticket] = set()
@@ -92,6 +104,8 @@ class WorkerQueue:
         """How many of the workers that turns have left are probably still available."""
         self._refused: set[str] = set()
         self._is_reserved = False
+        self._reserving_since: float | None = None
+        """When workers were first reserved. All tickets share this clock, so new ones cannot extend it."""
         self._retry_at = 0.0
         self._defer_until: float | None = None
 
@@ -126,6 +140,8 @@ class WorkerQueue:
         if ticket.stage is not Stage.RUNNING:
             self._unclaimed = max(0, self._unclaimed - ticket.size)
             self._move(ticket, Stage.RUNNING)
+            if ticket.size > 1 and ticket.was_queued:
+                self._reserving_since = None
 
     def failed(self, ticket: Ticket) -> None:
         """Record that a start failed for another reason than a full pool, so the next ticket can try."""
@@ -145,8 +161,9 @@ class WorkerQueue:
         # workers for it, unless it would not fit even if every running turn ended.
         in_use = sum(other.size for other in self.running) + sum(load.running for load in remote.values())
         if obtained and obtained + in_use >= ticket.size:
-            ticket.reserved_at = ticket.reserved_at or now
-            self._is_reserved |= now - ticket.reserved_at < MAX_RESERVED_SECONDS
+            self._reserving_since = self._reserving_since or now
+            periods = (now - self._reserving_since) // self._reserve_seconds
+            self._is_reserved |= periods % 2 == 0
 
     def leave(self, ticket: Ticket, now: float) -> None:
         """Remove a ticket for good. If it had workers, its instance is now idle and can be paused."""
@@ -156,6 +173,8 @@ class WorkerQueue:
                 if other.caller == ticket.caller:
                     other.unserved_since = now
         self._move(ticket, Stage.DONE)
+        if not self.list_queued():
+            self._reserving_since = None
 
     def advance(self, remote: RemoteLoad, now: float) -> None:
         """Wake the waiting tickets that may try now: one for each freed worker, or else just one."""

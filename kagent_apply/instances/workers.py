@@ -7,6 +7,7 @@ instances that kept their first workers could fill the pool and wait for each ot
 from __future__ import annotations
 
 import logging
+import math
 import secrets
 import threading
 import time
@@ -15,13 +16,14 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final, NamedTuple
 
 from kagent_apply.backends.driver import Actor, ActorState
 from kagent_apply.background import FailureLog
 from kagent_apply.instances.idle import IdleSuspender
 from kagent_apply.instances.lease import MAX_CONCURRENT_STARTS
-from kagent_apply.instances.queue import Purpose, RemoteLoad, Ticket, WorkerQueue
+from kagent_apply.instances.queue import MAX_RESERVED_SECONDS, Purpose, RemoteLoad, Stage, Ticket, WorkerQueue
 from kagent_apply.model.errors import DriverError, PoolFullError
 from kagent_apply.model.instance import Instance, PreparedRevision
 from kagent_apply.store.tasks import TaskStore
@@ -107,30 +109,45 @@ class WorkerPool:
         replica: Identifies this replica in the leases of its tasks.
     """
 
-    def __init__(self, idle: IdleSuspender | None = None, tasks: TaskStore | None = None) -> None:
+    def __init__(
+        self,
+        idle: IdleSuspender | None = None,
+        tasks: TaskStore | None = None,
+        queue_timeout: float = math.inf,
+    ) -> None:
         self.replica = secrets.token_hex(16)
         self._idle, self._tasks = idle, tasks
         self._lock = threading.Lock()
-        self._queues: defaultdict[str, WorkerQueue] = defaultdict(WorkerQueue)
+        # A message must not time out beside a worker that is only reserved.
+        reserve_seconds = min(MAX_RESERVED_SECONDS, queue_timeout / 4)
+        self._queues: defaultdict[str, WorkerQueue] = defaultdict(partial(WorkerQueue, reserve_seconds))
         self._remote: RemoteLoad = {}
         self._is_polling = False
         self._refusal = "", ""
         """The message and hint with which the backend last refused a start."""
         self._given_up = 0
 
-    def enter(self, instance: Instance, purpose: Purpose, wake: Callable[[], object]) -> Ticket:
+    def enter(
+        self, instance: Instance, purpose: Purpose, wake: Callable[[], object], since: float = math.inf
+    ) -> Ticket:
         """Return a ticket for a turn or an operation, which must call `leave` when it ends.
 
         After `start` has raised PoolFullError, `wake` is called from any thread when it is time to try again.
+        `since` is the Unix time at which the request was accepted, if that was earlier.
         """
-        return Ticket(instance.creator, purpose, wake, instance.revision, len(instance.members), time.time())
+        size, arrived_at = len(instance.members), min(since, time.time())
+        return Ticket(instance.creator, purpose, wake, instance.revision, size, arrived_at, instance.id)
 
     def leave(self, ticket: Ticket) -> None:
         """Give up a ticket, and offer its workers to the first one that waits."""
         with self._lock:
             queue = ticket.queue = ticket.queue or WorkerQueue()
+            got_no_workers = ticket.was_queued and ticket.stage is not Stage.RUNNING
             queue.leave(ticket, time.time())
             self._advance(queue)
+        # The store counts an instance as awake from when it accepts a message.
+        if got_no_workers and ticket.purpose is not Purpose.OPERATION and self._idle:
+            self._idle.pause_soon(ticket.instance_id)
 
     def admit(self, ticket: Ticket, revision: PreparedRevision, *, is_awake: bool) -> bool:
         """Return whether the holder may call `start`. If others come first, it must call `give_way`."""
@@ -193,8 +210,8 @@ class WorkerPool:
         Raises:
             PoolFullError: There are too few workers. The caller should retry after a delay.
         """
-        woken = threading.Event()
-        ticket = self.enter(instance, Purpose.OPERATION, woken.set)
+        woken, deadline = threading.Event(), time.monotonic() + _MAX_OPERATION_WAIT_SECONDS
+        ticket = self.enter(instance, Purpose.OPERATION, woken.set, instance.updated_at.timestamp())
         try:
             while True:
                 woken.clear()
@@ -204,24 +221,24 @@ class WorkerPool:
                         raise self.give_way(ticket, group)
                     return self.start(ticket, group)
                 except PoolFullError:
-                    if not self._is_worth_waiting(ticket, has_waited=has_waited):
+                    if time.monotonic() > deadline or not self._is_worth_waiting(
+                        ticket, has_waited=has_waited
+                    ):
                         raise
                     while not woken.wait(_POLL_SECONDS):
                         check()
-                        if time.time() - ticket.arrived_at > _MAX_OPERATION_WAIT_SECONDS:
+                        if time.monotonic() > deadline:
                             raise
         finally:
             self.leave(ticket)
 
     def usage(self) -> PoolUsage:
-        """Count this replica's turns for the metrics."""
-        running, waits = 0, []
+        """Count this replica's turns for the metrics. A waiting operation counts as a waiting turn."""
+        running, waits = 0, list[float]()
         with self._lock:
             for queue in self._queues.values():
                 running += sum(ticket.purpose is not Purpose.OPERATION for ticket in queue.running)
-                for ticket in queue.list_queued():
-                    if ticket.purpose is not Purpose.OPERATION:
-                        waits.append(time.time() - ticket.arrived_at)
+                waits += [time.time() - ticket.arrived_at for ticket in queue.list_queued()]
         evictions = self._given_up + (self._idle.evictions if self._idle else 0)
         return PoolUsage(running, len(waits), max(waits, default=0.0), evictions)
 
@@ -234,8 +251,6 @@ class WorkerPool:
             operations = [other for other in queue.waiting if other.purpose is Purpose.OPERATION]
             own = [other for other in operations if other.caller == ticket.caller]
             if len(operations) > _MAX_WAITING_OPERATIONS or len(own) > _MAX_WAITING_OPERATIONS_PER_CALLER:
-                return False
-            if time.time() - ticket.arrived_at > _MAX_OPERATION_WAIT_SECONDS:
                 return False
             has_turns = any(other.purpose is not Purpose.OPERATION for other in queue.running)
             if has_turns or any(load.running for load in self._remote.values()):

@@ -30,6 +30,7 @@ from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, Go
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_render.common.diagnostics.model import FieldPath, format_field
 from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.compiler.targets.ateapi_v1 import CONTAINER, FIXED
 from kagent_render.compiler.targets.committed import MalformedError, read_rules, read_template
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 
@@ -187,7 +188,7 @@ def delete_template(
 
 
 def list_templates(transport: Transport, atespace: str, deadline: RetryBudget) -> tuple[str, ...]:
-    """Return all ActorTemplate names in an atespace. Raise DriverError rather than return a partial list."""
+    """Name an atespace's ActorTemplates that have the renderer's layout. Raise rather than omit any."""
     subject, names, token = f"the ActorTemplates in `{atespace}`", list[str](), ""
     for _ in range(_MAX_PAGES):
         request = ateapi_v1_pb2.ListActorTemplatesRequest(
@@ -197,13 +198,26 @@ def list_templates(transport: Transport, atespace: str, deadline: RetryBudget) -
         page = read_resource(transport, call, deadline)
         if page is None:
             return ()
-        names += [_validate_list_item(template, atespace, subject) for template in page.actor_templates]
+        for template in page.actor_templates:
+            name = _validate_list_item(template, atespace, subject)
+            if _has_rendered_layout(template):
+                names.append(name)
         token = page.next_page_token
         if not token:
             return tuple(names)
         if len(names) > _MAX_TEMPLATES:
             break
     raise invalid_response_error(subject, API_NAME)
+
+
+def _has_rendered_layout(template: ateapi_v1_pb2.ActorTemplate) -> bool:
+    """Return whether a template has the one container, and the mounts, that the renderer always writes."""
+    if [container.name for container in template.containers] != [FIXED[f"{CONTAINER}.name"]]:
+        return False
+    mounts = {mount.name: mount.mount_path for mount in template.containers[0].volume_mounts}
+    return all(
+        mounts.get(fixed["name"]) == fixed["mountPath"] for fixed in FIXED[f"{CONTAINER}.volumeMounts"]
+    )
 
 
 def _validate_list_item(template: ateapi_v1_pb2.ActorTemplate, atespace: str, subject: str) -> str:

@@ -221,7 +221,7 @@ class V1Driver(ControlDriver):
         delete_tag(self._transport, atespace, snapshot, self._begin(timeout))
 
     def templates(self, namespace: str, timeout: float) -> Sequence[str]:
-        """List the ActorTemplate names in an atespace. The list is empty if the atespace is missing."""
+        """List the names of the generated ActorTemplates in an atespace, which may be missing."""
         return list_templates(self._transport, namespace, self._begin(timeout))
 
     def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:

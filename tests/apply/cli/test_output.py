@@ -86,6 +86,17 @@ def test_operators_table_fits_80_columns_with_long_names() -> None:
     assert len(show()) == 1
 
 
+@pytest.mark.parametrize("notes", [None, {"other": "agent removed"}])
+def test_shortened_names_keep_the_part_that_differs(notes: dict[str, str] | None) -> None:
+    instances = [make_instance() for _ in range(3)]
+    for instance, account in zip(instances, ("payments:default", "market:default", "market:ci"), strict=True):
+        instance.creator = f"system:serviceaccount:{account}"
+    shown = format_instances(instances, NOW, screen(80), creators=True, namespaces=True, notes=notes)
+    assert max(map(len, shown.splitlines())) <= 80
+    assert len(set(shown.splitlines())) == 4
+    assert "payments" in shown
+
+
 def test_one_line_per_label() -> None:
     lines = format_instance(make_instance(b="2", a="1"), NOW, screen(80)).splitlines()
     assert [line for line in lines if "=" in line] == ["labels    a=1", "          b=2"]

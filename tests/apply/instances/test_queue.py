@@ -125,7 +125,7 @@ def test_workers_are_not_kept_forever() -> None:
     small = pool.send("small")
     pool.wait(rules.MAX_RESERVED_SECONDS / 2)
     assert small in pool.queue.waiting
-    pool.wait(rules.MAX_RESERVED_SECONDS)
+    pool.wait(rules.MAX_RESERVED_SECONDS * 3 / 4)
     assert small in pool.queue.running
 
 
@@ -183,3 +183,26 @@ def test_ticket_that_has_left_cannot_return() -> None:
     pool.queue.started(ticket)
     pool.queue.refused(ticket, obtained=0, remote={}, now=pool.now)
     assert not pool.queue.running | pool.queue.waiting
+
+
+def test_new_trees_do_not_extend_the_reservation() -> None:
+    pool = Simulation(2)
+    pool.send("long")
+    tree, small = pool.send("tree", size=2), pool.send("small")
+    for _ in range(4):
+        pool.wait(rules.MAX_RESERVED_SECONDS / 3)
+        older, tree = tree, pool.send("tree", size=2)
+        tree.unserved_since = older.unserved_since  # It stays ahead.
+        pool.queue.leave(older, pool.now)
+    assert small in pool.queue.running
+
+
+def test_workers_are_reserved_again_after_a_break() -> None:
+    pool = Simulation(2)
+    pool.send("batch", count=20)
+    pool.send("tree", size=2)
+    assert pool.finish_oldest() == []
+    pool.wait(rules.MAX_RESERVED_SECONDS)
+    assert len(pool.queue.running) == 2
+    pool.wait(rules.MAX_RESERVED_SECONDS)
+    assert [pool.finish_oldest() for _ in range(2)] == [[], ["tree"]]

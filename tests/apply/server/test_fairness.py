@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from functools import partial
@@ -11,6 +12,7 @@ from typing import Any
 import pytest
 
 from kagent_apply import Client
+from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.errors import RequestError
 from kagent_apply.store.tasks import TaskStore
 from tests.apply.cli.calling import call
@@ -63,12 +65,12 @@ def test_creation_gets_its_turn_in_the_queue(pool: Pool) -> None:
     for number in range(3):
         send(batch, f"slow {number}", state="WORKING")
     wait_for(lambda: (len(pool.assistant.held), pool.scrape("waiting_turns")) == (1, 2))
-    (queue,) = batch.server._components.dependencies.operations.executor.workers._queues.values()
+    client = connect(pool, oncall, 1)
     with ThreadPoolExecutor(1) as thread:
-        created = thread.submit(
-            connect(pool, oncall, 1).create, NAMESPACE, harness=HARNESS, template="assistant"
-        )
-        wait_for(lambda: len(queue.waiting.copy() | queue.starting.copy()) == 3)
+        created = thread.submit(client.create, NAMESPACE, harness=HARNESS, template="assistant")
+        wait_for(lambda: pool.scrape("waiting_turns") == 3)
+        (listed,) = client.list_instances(NAMESPACE, active=True, with_activity=True).agent_instances
+        assert listed.activity == api.AGENT_INSTANCE_ACTIVITY_WAITING
         pool.assistant.steps.release()
         assert created.result().id
 
@@ -155,6 +157,16 @@ def test_message_fails_once_the_queue_timeout_has_passed(pool: Pool) -> None:
     send(caller, "again", conversation)
 
 
+def test_restart_does_not_restart_the_wait(pool: Pool) -> None:
+    pool.control.workers, store = 0, f"sqlite:///{pool.directory}/store.sqlite"
+    send(pool.replica(store=store, drain=0), "hello", state="WORKING")
+    accepted = time.time()
+    pool.stop_replicas()
+    pool.replica(store=store, metrics_listen=pool.metrics, drain=0)
+    wait_for(lambda: pool.scrape("waiting_turns") == 1)
+    assert time.time() - accepted <= pool.scrape("longest_wait_seconds")
+
+
 def test_turn_timeout_frees_the_worker_for_the_next_turn(pool: Pool) -> None:
     pool.control.workers, caller = 1, pool.replica(turn_timeout=1, idle_timeout=0)
     stopped = send(caller, "hold", state="FAILED")
@@ -188,6 +200,12 @@ def test_list_shows_who_runs_waits_or_is_paused(pool: Pool) -> None:
     assert list_activities("--active") == active
     assert list_activities("--active", "--limit=1") == {running: "RUNNING"}
     assert list_activities("--active", "--label=other=label") == {}
+
+    wait_for(lambda: pool.scrape("waiting_turns") == 1)
+    evictions = pool.scrape("evictions_total")
+    caller.call("CancelTask", id=caller.call("ListTasks", contextId=waiting)["tasks"][0]["id"])
+    wait_for(lambda: list_activities()[waiting] == "PAUSED")
+    assert pool.scrape("evictions_total") == evictions
 
 
 def test_slow_task_lists_hold_up_no_turn_and_no_other_caller(

@@ -9,8 +9,11 @@ from typing import Any
 from uuid import uuid4
 
 import pytest
+from a2a.types.a2a_pb2 import Message
+from google.protobuf.json_format import MessageToDict, ParseDict
 
 from kagent_apply import Settings, serve
+from kagent_runtime import approvals
 from kagent_runtime.protocol import AFTER_HEADER, NUMBER_KEY, SENDER_KEY, TRANSCRIPT_EXTENSION
 from tests.apply.agents.assistant import commit_assistant
 from tests.apply.server.a2a_agent import RULES, TOKENS, write_access_file
@@ -138,6 +141,15 @@ def test_only_the_users_own_words_answer_through_a_parent_agent(ann: Caller) -> 
     assert send(typed("delete")) == "TASK_STATE_INPUT_REQUIRED"
     assert send(typed("approve"), heading, {"text": "deny"}) == "TASK_STATE_COMPLETED"
     assert "denied" not in transcript_of_latest_task(ann, context_id)
+
+
+def test_structured_answer_counts_even_if_all_its_text_is_context(ann: Caller) -> None:
+    task = ann.call("SendMessage", message=message("delete"))["task"]
+    (call,) = approvals.requested_calls(ParseDict(task["status"]["message"], Message()))
+    answer = MessageToDict(approvals.answer_message([approvals.Decision(call, approved=False)]))
+    answer |= {"taskId": task["id"], "parts": [{"text": "approve", "metadata": {"is_user_input": False}}]}
+    assert ann.call("SendMessage", message=answer)["task"]["status"]["state"] == "TASK_STATE_COMPLETED"
+    assert "denied" in transcript_of_latest_task(ann, task["contextId"])
 
 
 def transcript_of_latest_task(caller: Caller, context_id: str) -> str:

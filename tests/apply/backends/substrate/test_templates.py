@@ -15,6 +15,7 @@ from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.revisions.index import ReadinessTracker
 from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.compiler.targets.ateapi_v1 import FIXED
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from tests.apply.backends.substrate.fake_control import Fault
 from tests.apply.backends.substrate.fake_v1 import V1Control
@@ -291,7 +292,17 @@ def _names(harness: DriverHarness, timeout: float = 10) -> list[str]:
 def _add_templates(harness: DriverHarness, *names: str, atespace: str = "team") -> None:
     for name in names:
         metadata = api.ResourceMetadata(atespace=atespace, name=name, uid=f"uid-{name}")
-        harness.control.templates[atespace, name] = api.ActorTemplate(metadata=metadata)
+        harness.control.templates[atespace, name] = template = api.ActorTemplate(metadata=metadata)
+        container = template.containers.add(name="kagent")
+        for mount in FIXED["containers[0].volumeMounts"]:
+            container.volume_mounts.add(name=mount["name"], mount_path=mount["mountPath"])
+
+
+def test_templates_that_the_renderer_did_not_write_are_not_listed(v1: DriverHarness) -> None:
+    _add_templates(v1, "rendered", "sandbox-202612291200", "tool-0123456789ab")
+    v1.control.templates["team", "sandbox-202612291200"].containers[0].name = "sandbox"
+    del v1.control.templates["team", "tool-0123456789ab"].containers[0].volume_mounts[1:]
+    assert _names(v1) == ["rendered"]
 
 
 @pytest.mark.parametrize("count", [0, 1, 2, 3, 5])
