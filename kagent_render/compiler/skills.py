@@ -11,7 +11,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severi
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import value_class
 from kagent_render.compiler.bundle import ResolvedSkill
-from kagent_render.compiler.capabilities import CapabilityRecord
+from kagent_render.compiler.capabilities import CONFORMING_RUNTIME, CapabilityRecord
 from kagent_render.compiler.env import Provenance
 from kagent_render.compiler.policy import Policy
 from kagent_render.compiler.settings import effective_image
@@ -67,9 +67,11 @@ Requests = Mapping[ArtifactSource, Collection[Request]]
 
 
 def choose_delivery(harness: Harness, record: CapabilityRecord, policy: Policy) -> Delivery:
-    """Return how the runtime of a Harness gets its skills. Only kagent-runtime is given copies."""
+    """Return how the runtime of a Harness gets its skills. Copies need a runtime that accepts uploads."""
     if policy.stock_runtimes:
         return Delivery.CONTROLLER
+    if record.runtime_name == CONFORMING_RUNTIME:
+        return Delivery.COPY
     if record.runtime_name != "kagent-runtime":
         return Delivery.DOWNLOAD
     if STOCK_IMAGE.search(effective_image(harness, policy)):

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import yaml
 from hypothesis import strategies as st
 
+from kagent_render.manifests.config import S3Config
 from kagent_render.manifests.source_identity import parse_identity
 from tests.cached import EXAMPLE_PLUGIN, cache_package, read_package
 from tests.properties import manifests as make
@@ -59,8 +60,11 @@ def write(directory: Path, files: Files, config: Mapping[str, Any] = CONFIG) -> 
     for name, content in {"kagent-render.yaml": to_yaml([dict(config)]), **files}.items():
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_bytes(content)
+    defaults = S3Config(**config["spec"].get("artifacts", {}).get("s3", {}))
     for version in ("v1alpha3", "v1alpha2"):
-        cache_package(parse_identity({"s3": make.plugin_object(version)}), read_package(EXAMPLE_PLUGIN))
+        cache_package(
+            parse_identity({"s3": make.plugin_object(version)}), read_package(EXAMPLE_PLUGIN), defaults
+        )
     return directory
 
 

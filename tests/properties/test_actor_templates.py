@@ -12,6 +12,7 @@ import yaml
 from hypothesis import given, settings
 
 from kagent_render.compiler.targets.committed import read_template
+from tests.cached import cache_example_plugin
 from tests.oracle_crd import CrdOracle
 from tests.properties import manifests as make
 from tests.properties.repositories import JUNE_CONFIG, one_file_each, render, repositories, write
@@ -34,6 +35,7 @@ def oracle() -> Iterator[CrdOracle]:
 
 
 def render_example(directory: Path) -> dict[str, bytes]:
+    cache_example_plugin()
     return render(copy_example(directory / "example", rendered=False, example=JUNE_EXAMPLE))
 
 

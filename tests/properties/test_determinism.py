@@ -73,7 +73,12 @@ def test_output_does_not_depend_on_the_environment(
     result = subprocess.run(
         [sys.executable, "-c", PROGRAM, "render", "--offline"],
         cwd=tmp_path,
-        env={"PATH": os.environ["PATH"], "HOME": str(tmp_path / "home"), **environment},
+        env={
+            "PATH": os.environ["PATH"],
+            "XDG_CACHE_HOME": os.environ["XDG_CACHE_HOME"],
+            "HOME": str(tmp_path / "home"),
+            **environment,
+        },
         capture_output=True,
     )
     assert result.returncode == 0, result.stderr

@@ -67,6 +67,9 @@ CapabilityValue = bool | int | str | tuple[str, ...]
 UNPROVEN = "unproven"
 """The value of a capability that has not been tested."""
 
+CONFORMING_RUNTIME: Final = "custom runtime"
+"""The runtime's name in a record from `kagent-apply conformance`, which tests skills by uploading them."""
+
 
 def is_member(capability: str, text: str) -> bool:
     """Return whether `text` is a valid value for `capability`, as `sse` is for `mcpTransports`."""

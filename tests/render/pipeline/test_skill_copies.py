@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 from collections.abc import Callable
@@ -14,6 +15,7 @@ import pytest
 
 from kagent_render import load_revision, load_skills
 from kagent_render.common.errors import InvalidRevisionError
+from kagent_render.compiler.capabilities import CONFORMING_RUNTIME
 from kagent_render.compiler.copies import verify_skills
 from kagent_render.compiler.lock.model import LockedArtifact, LockedPluginManifest, LockedSkill
 from kagent_render.manifests.packages.package import Package, PackageFile, SkillFiles, tree_digest
@@ -238,3 +240,31 @@ def test_nothing_is_served_under_another_skills_digest(is_plugin: bool) -> None:
     with suppress(InvalidRevisionError):
         served = verify_skills(lock, lambda skill: encode_skill("a", skill.digest, copies[skill.path]))
         assert served[tree_digest(good)].contents == {"SKILL.md": b"Good."}
+
+
+@pytest.mark.parametrize(("runtime", "has_copy"), [(CONFORMING_RUNTIME, True), ("another", False)])
+def test_runtime_that_passed_conformance_gets_copies(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, runtime: str, has_copy: bool
+) -> None:
+    shop = Shop.create(tmp_path, monkeypatch)
+    shop.use(shop.publish({"returns/SKILL.md": skill_text("returns")}))
+    proven = {"value": True, "evidence": "a test"}
+    spec = {
+        "version": "1",
+        "adapter": "python",
+        "runtime": {"name": runtime, "version": "1"},
+        "images": [f"sha256:{'ab' * 32}"],
+        "transcript": f"sha256:{'2' * 64}",
+        "capabilities": dict.fromkeys(
+            ("skills", "modelProviders", "modelOptions", "inputModalities", "outputModalities"), proven
+        ),
+    }
+    record = {
+        "apiVersion": "render.kagent.dev/v1alpha1",
+        "kind": "CapabilityRecord",
+        "metadata": {"name": "own"},
+    }
+    (shop.root / "record.yaml").write_text(json.dumps({**record, "spec": spec}))
+    edit(shop.root / "kagent-render.yaml", "spec:\n", "spec:\n  capabilities: [record.yaml]\n")
+    shop.render()
+    assert (shop.root / COPY).exists() == has_copy
