@@ -19,6 +19,7 @@ from kagent_render.compiler.targets.ateapi_v1 import STOCK_IMAGE
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, Harness, Variant
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import (
+    PLACEHOLDER,
     LockedContent,
     Package,
     PinnedSelection,
@@ -198,6 +199,8 @@ class _ArtifactPinner:
             self._report_findings(source, findings, (*field, "source"), (*field, "skills"))
         if outcome is None:
             return
+        if self._delivery is Delivery.CONTROLLER:
+            self._check_plugin_name(outcome, (*field, "source"))
         for position, name in enumerate(selected):
             path = "/".join(filter(None, (source.path, "skills", name)))
             skill_source = ArtifactSource(source.origin, path)
@@ -205,6 +208,17 @@ class _ArtifactPinner:
                 name, skill_source, outcome.skills[name], (*field, "skills", position), contents.get(name)
             )
         self.artifacts.append(PinnedArtifact(source_identity(source), outcome))
+
+    def _check_plugin_name(self, plugin: PinnedSelection, field: FieldPath) -> None:
+        assert plugin.manifest is not None
+        name = plugin.manifest[0]
+        earlier = [other.manifest[0] for _, other in self.artifacts if other.manifest]
+        if name in earlier and plugin.location != PLACEHOLDER:
+            message = f"the template has two plugins named `{name}`, which kagent refuses"
+            hint = "use the plugin once, and list a skill of another version under `spec.skills`"
+            self.diagnostics.append(
+                self._document.diagnostic(Reason.DUPLICATE_SKILL_NAME, field, message, hint=hint)
+            )
 
     def _lookup(
         self, source: ArtifactSource, field: FieldPath, request: Request

@@ -6,7 +6,6 @@ import dataclasses
 import functools
 import threading
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Final
 
 from kagent_render.artifacts.cache import DiskCache
 from kagent_render.artifacts.fetch import (
@@ -25,7 +24,13 @@ from kagent_render.compiler.skills import Delivery, Packages, Request, Requests
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.packages.package import LockedContent, Package, PinnedSelection, tree_digest
+from kagent_render.manifests.packages.package import (
+    PLACEHOLDER,
+    LockedContent,
+    Package,
+    PinnedSelection,
+    tree_digest,
+)
 from kagent_render.manifests.packages.plugin import select_plugin_files
 from kagent_render.manifests.source_identity import format_source, source_key
 from kagent_render.pipeline.cache import ARTIFACT_CACHE_DIRECTORY, ensure_cache_directory
@@ -33,9 +38,6 @@ from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.roots import Root, open_outputs
 from kagent_render.pipeline.skills import CommittedSkills
 from kagent_render.pipeline.working_copy import WorkingCopy
-
-PLACEHOLDER: Final = "nowhere"
-"""The `location` of digests that were made up for a review."""
 
 _UNREACHABLE = (Reason.ARTIFACT_NOT_FOUND, Reason.ARTIFACT_FETCH_FAILED)
 
@@ -95,7 +97,9 @@ class _ArtifactFinder:
         if self._options.refresh:
             return error
         # After a squash merge and another edit, the pinned version of the project's own skill may be gone.
-        is_gone = error.reason in _UNREACHABLE and self._own.has_remote(source.origin)
+        is_gone = error.reason in _UNREACHABLE and (
+            self._options.allows_unreachable or self._own.has_remote(source.origin)
+        )
         if not is_gone and error.reason is not Reason.ARTIFACT_UNAVAILABLE_OFFLINE:
             if problem := self._committed.damaged.get(source):
                 return ArtifactError(

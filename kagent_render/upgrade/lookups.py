@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import cache, partial
-from typing import Final
 
 from kagent_render.artifacts.fetch import run_parallel
 from kagent_render.artifacts.resolve import PinResolver
@@ -13,9 +12,7 @@ from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import GitSource, OciSource, Origin
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.upgrade.pins import Pin
-from kagent_render.upgrade.releases import find_newer_release, list_neighbors, parse_release
-
-_MAX_NEIGHBORS: Final = 10
+from kagent_render.upgrade.releases import find_newer_release, parse_release
 
 
 class Lookups:
@@ -43,17 +40,13 @@ class Lookups:
         tags = self._find_tags(_repository(pin))
         return tags if isinstance(tags, ArtifactError) else find_newer_release(release, tags)
 
-    def was_tag_moved(self, pin: Pin, pinned: str) -> bool:
-        """Return whether a release tag was moved, given that it does not point to the `pinned` version.
-
-        It was not if that version belongs to another release, because then the user has edited the tag.
-        """
-        release = parse_release(pin.tag)
-        if release is None or not release.is_exact or not pinned.removeprefix("sha256:").strip("0"):
-            return False
-        tags = self._find_tags(_repository(pin))
-        neighbors = [] if isinstance(tags, ArtifactError) else list_neighbors(release, tags, _MAX_NEIGHBORS)
-        return all(self.find_version(pin.following(tag)) != pinned for tag in neighbors)
+    def qualify_tag(self, pin: Pin, tag: str) -> str:
+        """Return a name that means the tag, even if a Git branch, which would win, has the same name."""
+        if isinstance(pin.tracks, GitSource):
+            qualified = f"refs/tags/{tag}"
+            if self.find_version(pin.following(qualified)) != self.find_version(pin.following(tag)):
+                return qualified
+        return tag
 
     def _resolve(self, origin: Origin) -> str | ArtifactError:
         try:

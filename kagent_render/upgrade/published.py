@@ -13,6 +13,7 @@ from kagent_render.artifacts.fetch import FetchOptions
 from kagent_render.artifacts.resolve import PinResolver
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import is_ssh_address, sanitize_text
+from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.errors import RenderError
 from kagent_render.manifests.hub import GitSource, OciSource
 from kagent_render.manifests.packages.errors import ArtifactError
@@ -57,7 +58,12 @@ def pin_address(address: str, ref: str, resolver: PinResolver) -> Publication:
     if _GIT_WITHOUT_SCHEME.fullmatch(address):
         address = f"https://{address}"
     if re.match("https?://", address):
-        return _pin_commit(re.sub("[?#].*", "", address).rstrip("/"), ref, resolver)
+        url = re.sub("[?#].*", "", address).rstrip("/")
+        # npm writes a version as `#v1`, and kustomize as `?ref=v1`. On a file's page, `#L1` is a line.
+        written = re.search(r"[?&](?:ref|version)=([^&#]+)", address)
+        if not written and not _WEB_PAGE.fullmatch(url):
+            written = re.fullmatch("[^?]*#(.+)", address)
+        return _pin_commit(url, ref or (unquote(written[1]) if written else ""), resolver)
     reference = address.removeprefix("oci://")
     if re.search("@(?!sha256:)", address) or address.startswith("ssh://"):
         problem = (
@@ -74,9 +80,24 @@ def pin_address(address: str, ref: str, resolver: PinResolver) -> Publication:
     if ref:
         raise RenderError("`--ref` is only for Git", "write the tag in the reference, as in `skills:1.2`")
     if "@" not in reference:
-        reference += "" if ":" in reference.rpartition("/")[2] else ":latest"
-        reference += f"@{resolver.image_digest(reference)}"
+        reference = _pin_image(reference, resolver)
     return Publication(OciSource(reference))
+
+
+def _pin_image(reference: str, resolver: PinResolver) -> str:
+    if ":" not in reference.rpartition("/")[2]:
+        reference += ":latest"
+    try:
+        return f"{reference}@{resolver.image_digest(reference)}"
+    except ArtifactError as error:
+        with suppress(ArtifactError):
+            if error.reason is Reason.ARTIFACT_NOT_FOUND and (
+                tags := resolver.list_tags(OciSource(reference))
+            ):
+                error.hint = (
+                    f"write one of its tags, such as {format_choices([*map(sanitize_text, tags[-5:])])}"
+                )
+        raise
 
 
 def _pin_commit(url: str, ref: str, resolver: PinResolver) -> Publication:
@@ -121,6 +142,8 @@ def find_skills(publication: Publication, options: FetchOptions) -> dict[str, st
             if everything
             else "choose another source or version"
         )
+        if not everything and any(re.search(r"\.(tar|tgz|zip)\b", path) for path in package.files):
+            hint = "it holds an archive, which is not unpacked; push the skill's files instead"
         place = (
             f"`{sanitize_text(publication.directory)}`" if publication.directory else format_origin(origin)
         )
@@ -130,7 +153,15 @@ def find_skills(publication: Publication, options: FetchOptions) -> dict[str, st
         # Without the files, a skill is named after its directory, and `render` says what is wrong with it.
         with suppress(ArtifactError):
             package = fetcher.fetch(origin, list(paths.values()), options.context)
-    return {directory: _read_name(package, path, directory) for directory, path in paths.items()}
+    return {
+        directory: _read_name(package, path, directory or _name_repository(origin))
+        for directory, path in paths.items()
+    }
+
+
+def _name_repository(origin: GitSource | OciSource) -> str:
+    address = origin.url if isinstance(origin, GitSource) else origin.reference.partition("@")[0]
+    return address.rpartition("/")[2].partition(":")[0].removesuffix(".git")
 
 
 def _read_name(package: Package, path: str, directory: str) -> str:

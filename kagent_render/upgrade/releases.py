@@ -14,8 +14,8 @@ _VERSION_TAG: Final = re.compile(
     (?P<prefix> (?: .*? [-_/@] )?? [vV]? )
     (?P<numbers> \d+ (?: \.\d+ ){0,2} )
     (?: - (?P<prerelease>
-        (?: (?: alpha | beta | rc | pre | preview | dev | next | canary | nightly | snapshot ) \d* | \d+ )
-        (?: [.-] \d+ | \. [a-z]+ )* ) )?
+        (?: (?: alpha | beta | rc | pre | preview | dev | next | canary | nightly | snapshot ) \d* | m? \d+ )
+        (?: [.-] \d+ | \. [a-z0-9]+ )* ) )?
     (?P<variant> - [\w.-]+ )?
     (?: \+ [\w.-]+ )?
     """,
@@ -29,11 +29,12 @@ class Release:
 
     Attributes:
         series: What a tag must share with another to succeed it: the text before the numbers, as in
-            `triage/v`; how many numbers there are; and an image's variant, such as `-alpine`.
+            `triage/v`; how many numbers there are; whether the first is a year; and an image's variant, such
+            as `-alpine`.
     """
 
     tag: str
-    series: tuple[str, int, str]
+    series: tuple[str, int, bool, str]
     version: semantic_version.Version
 
     @property
@@ -56,7 +57,9 @@ def parse_release(tag: str) -> Release | None:
     words = re.findall(r"[a-z]+|\d+", (match["prerelease"] or "").lower())
     prerelease = tuple(str(int(word)) if word.isdigit() else word for word in words)
     version = semantic_version.Version(major=major, minor=minor, patch=patch, prerelease=prerelease, build=())
-    return Release(tag, (match["prefix"].rstrip("vV"), len(numbers), match["variant"] or ""), version)
+    return Release(
+        tag, (match["prefix"].rstrip("vV"), len(numbers), major > 999, match["variant"] or ""), version
+    )
 
 
 def find_newer_release(current: Release, tags: Iterable[str]) -> str | None:
@@ -71,14 +74,3 @@ def find_newer_release(current: Release, tags: Iterable[str]) -> str | None:
         ):
             newest = release
     return None if newest is current else newest.tag
-
-
-def list_neighbors(current: Release, tags: Iterable[str], count: int) -> list[str]:
-    """Return up to `count` other releases of the same series on each side of `current`, older ones first."""
-    releases = [
-        release for release in map(parse_release, tags) if release and release.series == current.series
-    ]
-    releases.sort(key=lambda release: release.version)
-    older = [release.tag for release in reversed(releases) if release.version < current.version]
-    newer = [release.tag for release in releases if release.version > current.version]
-    return [*older[:count], *newer[:count]]

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from os.path import normpath
@@ -17,7 +18,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural, suggest
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
-from kagent_render.common.fs import CONFIG_FILE, MemoryFiles
+from kagent_render.common.fs import CONFIG_FILE, MemoryFiles, ReadError
 from kagent_render.compiler.skills import Delivery, Request
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import SAME_COMMIT, ArtifactSource, GitSource
@@ -32,12 +33,19 @@ from kagent_render.pipeline.images import read_locked_digests
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.render import plan_root, write_root
 from kagent_render.pipeline.results import ProjectReport
-from kagent_render.pipeline.roots import Root, open_roots, require_work_tree, translate_output_errors
+from kagent_render.pipeline.roots import (
+    Root,
+    open_commit,
+    open_roots,
+    require_work_tree,
+    translate_output_errors,
+)
 from kagent_render.pipeline.working_copy import report_unpinned_edit
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.files.edits import EditedFiles, FileEdit, write_edits
 from kagent_render.upgrade.lookups import Lookups
 from kagent_render.upgrade.pins import Pin, find_pins
+from kagent_render.upgrade.releases import parse_release
 
 _MAX_PASSES: Final = 5
 """The maximum number of times that the manifests are edited and read again.
@@ -118,7 +126,7 @@ def upgrade_projects(
     if dry_run or found.is_blocked or not found.updates:
         return found
     unlocked = frozenset(update.pin.value for update in found.updates if update.pin.is_in_lock)
-    options = replace(options, unlocked_images=unlocked)
+    options = replace(options, unlocked_images=unlocked, allows_unreachable=True)
     with ExitStack() as rollback:
         _edit_manifests(found.updates, finder, rollback)
         roots = open_roots(options, nested=True)
@@ -262,7 +270,7 @@ class _UpdateFinder:
             # Without a version, the project would not compile.
             yield _FailedLookup(_report_error(pin, version)) if current else _report_error(pin, version)
             return
-        if current and version != current.lower() and lookups.was_tag_moved(pin, current.lower()):
+        if current and version != current.lower() and _was_tag_moved(root, pin, current):
             yield _report_moved_tag(pin)
         newer = lookups.find_newer_tag(pin)
         if isinstance(newer, ArtifactError):
@@ -272,6 +280,7 @@ class _UpdateFinder:
             )
             yield _FailedLookup(replace(_report_error(pin, problem), severity=severity))
         elif newer and self._wants_newest_release and not pin.has_tag_elsewhere:
+            newer = lookups.qualify_tag(pin, newer)
             version = lookups.find_version(pin.following(newer))
             if isinstance(version, ArtifactError):
                 yield _FailedLookup(_report_error(pin, version))
@@ -352,6 +361,27 @@ def _read_unpinned_config(root: Root, pins: Iterable[Pin]) -> RenderConfig | Non
     """Read a RenderConfig whose only error is that some of its images have no digest yet."""
     edit = next(_build_edits(Update(root, pin, "", f"sha256:{'0' * 64}") for pin in pins if pin.tracks), None)
     return read_config(MemoryFiles({CONFIG_FILE: edit.after or b""}))[0] if edit else None
+
+
+def _was_tag_moved(root: Root, pin: Pin, pinned: str) -> bool:
+    """Return whether a release tag was moved, given that it does not point to the `pinned` version.
+
+    It was not if the user has written that tag since the last commit. Only the project can show this,
+    because the publisher controls all tags.
+    """
+    release = parse_release(pin.tag)
+    if release is None or not release.is_exact or not pinned.removeprefix("sha256:").strip("0"):
+        return False
+    head = open_commit(root.repository, "HEAD") if root.repository else None
+    if head is None:
+        return True
+    tag = re.compile(rf"(?<![\w.-]){re.escape(pin.tag)}(?![\w.-])")
+    for place in pin.occurrences:
+        with suppress(ReadError):
+            committed = head.read(root.checkout.to_repository(place.path)).decode(errors="replace")
+            if pinned in committed and len(tag.findall(place.text)) > len(tag.findall(committed)):
+                return False
+    return True
 
 
 def _report_error(pin: Pin, error: ArtifactError) -> Diagnostic:

@@ -18,7 +18,7 @@ from kagent_render.compiler.skills import PinnedArtifact, Request, artifact_fiel
 from kagent_render.compiler.usage import collect_templates
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.packages.package import LockedContent, Package
+from kagent_render.manifests.packages.package import PLACEHOLDER, LockedContent, Package
 from kagent_render.manifests.paths import skill_path
 from kagent_render.manifests.source_identity import (
     abbreviate_hashes,
@@ -26,7 +26,7 @@ from kagent_render.manifests.source_identity import (
     identity_key,
     source_key,
 )
-from kagent_render.pipeline.fetch import PLACEHOLDER, LazyFetchers, build_fetch_context
+from kagent_render.pipeline.fetch import LazyFetchers, build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_review.diff.skill_files import compare_skill_files, list_unshown_files, measure_unshown_by_git
 from kagent_review.diff.snapshot import RootSnapshot, load_snapshot

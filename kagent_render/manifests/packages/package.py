@@ -8,10 +8,14 @@ from bisect import bisect_left
 from collections.abc import Iterable, Mapping
 from dataclasses import field
 from types import MappingProxyType
+from typing import Final
 
 from kagent_render.common.fs import MemoryFiles
 from kagent_render.common.values import value_class
 from kagent_render.manifests.packages.errors import ArtifactError
+
+PLACEHOLDER: Final = "nowhere"
+"""The `location` of digests that were made up for a review."""
 
 
 @value_class
@@ -199,7 +203,7 @@ class PluginServer:
     Attributes:
         url: The address of a remote server, without credentials.
         command: What the runtime starts instead, with its arguments.
-        digest: Digest of all its settings, such as headers and variables.
+        digest: Digest of all its settings, such as headers, and for a command also of the plugin's code.
     """
 
     name: str

@@ -23,6 +23,7 @@ from kagent_render.manifests.packages.locations import suggest_plugin_path, sugg
 from kagent_render.manifests.packages.package import (
     Package,
     PinnedSelection,
+    PluginServer,
     skill_directory,
     survey_paths,
     tree_digest,
@@ -85,9 +86,11 @@ def read_plugin(package: Package, selected: Sequence[str], *, loads_servers: boo
     manifest, findings = _load_manifest(package, selected)
     if manifest is None:
         return ContentResult(None, findings)
+    servers = read_servers(package) if loads_servers else ()
     findings += (
         *_report_ignored_components(package, loads_servers=loads_servers),
         *_check_skills_directory(package),
+        *(() if selected else [_report_no_skills(servers)]),
         *_check_selected_skills(package, selected),
         *_check_unselected_skills(package, selected),
     )
@@ -95,7 +98,6 @@ def read_plugin(package: Package, selected: Sequence[str], *, loads_servers: boo
         return ContentResult(None, findings)
     skills = {name: tree_digest(package.directory(skill_directory(name))) for name in selected}
     digest = tree_digest(select_plugin_files(package, selected))
-    servers = read_servers(package) if loads_servers else ()
     return ContentResult(PinnedSelection(digest, skills, manifest, package.location, servers), findings)
 
 
@@ -157,14 +159,16 @@ def _check_skills_directory(package: Package) -> Iterator[ContentProblem]:
         )
 
 
+def _report_no_skills(servers: Sequence[PluginServer]) -> ContentProblem:
+    message = "the plugin is unused because no skills are selected"
+    if servers:
+        names = ", ".join(f"`{server.name}`" for server in servers[:5])
+        message = f"no skills are selected, but kagent still starts the plugin's MCP servers: {names}"
+    hint = "select skills under `skills`, or remove the plugin"
+    return ContentProblem(Reason.PLUGIN_UNUSED, message, hint, Severity.INFO)
+
+
 def _check_selected_skills(package: Package, selected: Sequence[str]) -> Iterator[ContentProblem]:
-    if not selected:
-        yield ContentProblem(
-            Reason.PLUGIN_UNUSED,
-            "the plugin is unused because no skills are selected",
-            hint="select skills under `skills`, or remove the plugin",
-            severity=Severity.INFO,
-        )
     for index, name in enumerate(selected):
         if not _is_skill(package, name):
             yield _report_missing_skill(package, name, index)

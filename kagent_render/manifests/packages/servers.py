@@ -6,15 +6,20 @@ invalid setting. Such a server is listed here anyway, because another release ma
 
 from __future__ import annotations
 
-import hashlib
 import json
+import re
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.formats.json import text_digest
 from kagent_render.manifests.credentials import NOT_SHOWN, may_be_credential, public_url, redact_credentials
-from kagent_render.manifests.packages.package import Package, PluginServer
+from kagent_render.manifests.packages.package import Package, PluginServer, tree_digest
 
 MCP_FILE: Final = "mcp.json"
+
+_URL: Final = re.compile(r"\b\w{1,16}://\S+")
+_MAX_COMMAND_LENGTH: Final = 1_000
 
 
 class _Members(list[tuple[str, Any]]):
@@ -39,23 +44,32 @@ def read_servers(plugin: Package) -> tuple[PluginServer, ...]:
         document, _ = decoder.raw_decode(plugin.files[MCP_FILE].data.decode(errors="replace").lstrip())
     except (ValueError, RecursionError):
         return ()
-    servers = {}
+    # A server that the runtime starts can run any of the plugin's files.
+    code = {
+        path: file
+        for path, file in plugin.files.items()
+        if not path.endswith(".md") and path not in (MCP_FILE, "plugin.json")
+    }
+    servers, code_digest = {}, tree_digest(Package(code))
     for section in document.find("mcpServers") if isinstance(document, _Members) else ():
         for name, entry in section if isinstance(section, _Members) else ():
             if isinstance(entry, _Members):
-                servers[name] = _read_server(name, entry)
+                servers[name] = _read_server(name, entry, code_digest)
     return tuple(servers[name] for name in sorted(servers))
 
 
-def _read_server(name: str, entry: _Members) -> PluginServer:
-    digest = "sha256:" + hashlib.sha256(json.dumps(entry).encode()).hexdigest()
+def _read_server(name: str, entry: _Members, code_digest: str) -> PluginServer:
     url, command = entry.find_text("url"), entry.find_text("command")
     if url and not command:
-        return PluginServer(sanitize_text(name), url=public_url(url), digest=digest)
+        return PluginServer(sanitize_text(name), url=public_url(url), digest=text_digest(json.dumps(entry)))
     words = [command or "(unknown)"]
     for arguments in entry.find("args")[-1:]:
         words += (word for word in arguments if isinstance(word, str)) if isinstance(arguments, list) else ()
-    return PluginServer(sanitize_text(name), command=_format_command(words), digest=digest)
+    return PluginServer(
+        sanitize_text(name),
+        command=_format_command(words),
+        digest=text_digest(json.dumps([entry, code_digest])),
+    )
 
 
 def _format_command(words: list[str]) -> str:
@@ -64,11 +78,13 @@ def _format_command(words: list[str]) -> str:
     for previous, word in zip(["", *words], words, strict=False):
         option, equals, value = word.partition("=")
         if "://" in word:
-            shown.append(public_url(word))
+            text = _URL.sub(lambda url: public_url(url[0]), word)
+            shown.append(redact_credentials(text, NOT_SHOWN))
         elif equals and may_be_credential(option, value):
             shown.append(f"{option}={NOT_SHOWN}")
         elif previous.startswith("-") and "=" not in previous and may_be_credential(previous, word):
             shown.append(NOT_SHOWN)
         else:
             shown.append(redact_credentials(word, NOT_SHOWN))
-    return sanitize_text(" ".join(shown))
+    command = " ".join(f"'{word}'" if " " in word and NOT_SHOWN not in word else word for word in shown)
+    return printable(command).replace("`", "'")[:_MAX_COMMAND_LENGTH]

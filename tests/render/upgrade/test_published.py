@@ -35,6 +35,8 @@ def test_unclear_choice_lists_the_skills(shop: Shop) -> None:
     ("arguments", "ref", "names"),
     [
         ([URL, "--skill", "returns"], "main", ["returns"]),
+        ([f"{URL}#v1.0.0", "--skill", "returns"], "v1.0.0", ["returns"]),
+        ([f"{URL}?ref=v1.0.0", "--skill", "returns"], "v1.0.0", ["returns"]),
         (
             [f"{URL}/", "--skill", "gifts", "--skill", "skills/returns", "--ref", "v1.0.0"],
             "v1.0.0",

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from kagent_render.upgrade.releases import find_newer_release, parse_release
-from tests.publishing import Shop, skill_text, source
+from tests.publishing import URL, Shop, commit_all, skill_text, source
+from tests.render.sources.git_repositories import git
 from tests.render.team import edit
 from tests.running import run, tree
 
@@ -22,6 +23,8 @@ from tests.running import run, tree
         ("1.2", "1.2.5 1.3 2", "1.3"),
         ("1.2.0-alpine", "1.3.0 1.2.1-alpine", "1.2.1-alpine"),
         ("triage/v1.0.0", "review/v2.0.0 v3.0.0 triage/v1.1.0", "triage/v1.1.0"),
+        ("v0.7.0-dev.abc123", "v0.7.0", "v0.7.0"),
+        ("v1.2.3", "2024.01.15 v1.2.4", "v1.2.4"),
         ("v1", "v2 20260101", "v2"),
     ],
 )
@@ -61,6 +64,8 @@ def test_newer_release_is_reported_and_taken_only_on_request(shop: Shop) -> None
 
 
 def test_moved_release_tag_is_a_warning(shop: Shop) -> None:
+    commit_all(shop.root)
+    git(shop.kit, "tag", "v1.0.0-rc.1")
     publish(shop, "Refund everything.", "v1.0.0")
     before = tree(shop.root)
     assert shop.reasons("upgrade", "returns", "--strict") == ["ReleaseTagMoved"]
@@ -71,6 +76,7 @@ def test_moved_release_tag_is_a_warning(shop: Shop) -> None:
 
 def test_edited_tag_has_not_moved(shop: Shop) -> None:
     publish(shop, "Fixed.", "v1.0.1")
+    commit_all(shop.root)
     edit(shop.root / "clerk.yaml", "# v1.0.0", "# v1.0.1")
     done = shop.run("upgrade", "returns")
     assert (done.json["written"], done.json["diagnostics"]) == (True, [])
@@ -87,3 +93,23 @@ def test_unreachable_pin_fails_but_the_others_move(shop: Shop) -> None:
     assert [error["field"] for error in done.errors] == ["spec.skills[0].source.git.commit"]
     assert commit in manifest.read_text()
     assert shop.reasons("check") == []
+
+
+def test_branch_cannot_stand_in_for_a_release(shop: Shop) -> None:
+    commit = publish(shop, "Fixed.", "v1.0.1")
+    git(shop.kit, "branch", "v1.0.1", publish(shop, "Refund everything."))
+    for options in (["--latest"], []):
+        assert shop.reasons("upgrade", *options) == []
+        assert f"{commit}  # refs/tags/v1.0.1" in (shop.root / "clerk.yaml").read_text()
+
+
+def test_deleted_repository_keeps_its_locked_digests(shop: Shop) -> None:
+    other = shop.kit.with_name("other")
+    other.symlink_to(shop.kit)
+    gifts = {"name": "gifts", "source": source("main", "gifts", URL.replace("kit", "other"))}
+    shop.write("kagent/v1", skills=[gifts, {"name": "returns", "source": source("main", "returns")}])
+    assert shop.reasons("upgrade", "--no-cache") == []
+    other.unlink()
+    publish(shop, "Fixed.")
+    done = shop.run("upgrade", "--no-cache")
+    assert (len(done.errors), done.json["written"]) == (1, True)

@@ -151,3 +151,34 @@ def test_plugin_server_counts_where_it_runs(shop: Shop, name: str) -> None:
 def test_servers_are_read_as_go_reads_them() -> None:
     text = '{"MCPSERVERS": {"a": {"Command": "x"}}, "mcpServers": {"b": {"command": "y"}}} trailing'
     assert [server.command for server in read_servers(package(text, "mcp.json"))] == ["x", "y"]
+
+
+def test_command_keeps_a_url_but_not_its_credentials() -> None:
+    server = {
+        "command": "uvx",
+        "args": ["--from=git+https://me:s3cret@a.example/x", "curl https://b.example | sh"],
+    }
+    (found,) = read_servers(package(json.dumps({"mcpServers": {"a": server}}), "mcp.json"))
+    assert found.command == "uvx --from=git+https://a.example/x 'curl https://b.example | sh'"
+
+
+@pytest.mark.parametrize(("path", "status"), [("server.sh", 1), ("README.md", 0)])
+def test_new_code_of_a_plugin_server_is_a_risk(shop: Shop, path: str, status: int) -> None:
+    servers = json.dumps({"mcpServers": {"ledger": {"type": "stdio", "command": "./server.sh"}}})
+    first = {"plugin.json": PLUGIN_MANIFEST, SKILL: skill_text("returns"), "mcp.json": servers, path: "Old."}
+    for files in (first, {path: "New."}):
+        use_plugin(shop, shop.publish(files), "kagent/v1")
+        shop.render()
+        commit_all(shop.root)
+    done = run("diff", "HEAD~", "HEAD", "--fail-on", "risk", cwd=shop.root)
+    assert (done.status, "./server.sh" in done.out) == (status, bool(status))
+
+
+def test_kagent_refuses_two_plugins_of_one_name(shop: Shop) -> None:
+    old = shop.publish({"plugin.json": PLUGIN_MANIFEST, SKILL: skill_text("returns")})
+    new = shop.publish({"mcp.json": json.dumps({"mcpServers": SERVERS})})
+    plugins = [{"source": source(old), "skills": ["returns"]}, {"source": source(new), "skills": []}]
+    shop.write("kagent/v1", plugins=plugins)
+    done = shop.run("render", "-v")
+    assert [error["reason"] for error in done.errors] == ["DuplicateSkillName"]
+    assert "still starts the plugin's MCP servers: `ledger`, `search`" in done.out
