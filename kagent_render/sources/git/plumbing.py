@@ -8,6 +8,7 @@ from __future__ import annotations
 import subprocess
 import threading
 import weakref
+from collections import OrderedDict
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -24,6 +25,11 @@ from kagent_render.sources.git.repository import RepositoryError, query
 _NO_DOWNLOADS: Final = {"GIT_NO_LAZY_FETCH": "1", "GIT_ALLOW_PROTOCOL": "none"}
 # A repository's configuration can name a program for this.
 _NO_MONITOR: Final = ("-c", "core.fsmonitor=false")
+
+# Readers are part of reference cycles, so thousands can be dropped before one is collected. Only the most
+# recently used ones keep their process between requests. The others start a new one if they are used again.
+MAX_IDLE_PROCESSES: Final = 8
+_idle_processes: OrderedDict[object, subprocess.Popen[bytes]] = OrderedDict()
 
 
 class IndexEntry(NamedTuple):
@@ -74,8 +80,8 @@ class ObjectReader:
         self._offline = offline
         self._has_downloaded = False
         self._lock = threading.Lock()
-        self._processes: list[subprocess.Popen[bytes]] = []
-        weakref.finalize(self, _stop, self._processes)
+        self._key = object()
+        weakref.finalize(self, _stop_idle, self._key)
 
     def list_tree(self, revision: str) -> Iterator[tuple[str, TreeEntry]]:
         """Yield every directory and file below a commit or tree. Raise `RenderError` if one is missing."""
@@ -103,10 +109,10 @@ class ObjectReader:
         return data
 
     def _request(self, path: str, object_id: str, limit: int) -> bytes | None:
-        if not self._processes:
+        process = _idle_processes.pop(self._key, None)
+        if process is None:
             # Git would download each missing object with a request of its own.
-            self._processes.append(GitRunner(self.repository, _NO_DOWNLOADS).start("cat-file", "--batch"))
-        process = self._processes[0]
+            process = GitRunner(self.repository, _NO_DOWNLOADS).start("cat-file", "--batch")
         assert process.stdin is not None
         assert process.stdout is not None
         with suppress(OSError):
@@ -115,8 +121,9 @@ class ObjectReader:
         header = process.stdout.readline().split()
         size = int(header[2]) if header[1:2] == [b"blob"] else -1
         if 0 <= size <= limit and len(data := process.stdout.read(size + 1)) > size:
+            _keep_idle(self._key, process)
             return data[:-1]
-        _stop(self._processes)  # It has failed, or is still writing the object.
+        _stop(process)  # It has failed, or is still writing the object.
         if size > limit:
             raise TooLargeError(path, f"is larger than {limit:,} bytes")
         return None
@@ -142,7 +149,19 @@ class ObjectReader:
         )
 
 
-def _stop(processes: list[subprocess.Popen[bytes]]) -> None:
-    while processes:
-        with suppress(OSError), processes.pop() as process:
-            process.kill()
+def _keep_idle(key: object, process: subprocess.Popen[bytes]) -> None:
+    _idle_processes[key] = process
+    if len(_idle_processes) > MAX_IDLE_PROCESSES:
+        with suppress(KeyError):  # Other threads may have taken them meanwhile.
+            _, oldest = _idle_processes.popitem(last=False)
+            _stop(oldest)
+
+
+def _stop_idle(key: object) -> None:
+    if process := _idle_processes.pop(key, None):
+        _stop(process)
+
+
+def _stop(process: subprocess.Popen[bytes]) -> None:
+    with suppress(OSError), process:
+        process.kill()
