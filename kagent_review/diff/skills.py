@@ -30,7 +30,7 @@ from kagent_render.pipeline.fetch import LazyFetchers, build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_review.diff.skill_files import compare_skill_files, list_unshown_files, measure_unshown_by_git
 from kagent_review.diff.snapshot import RootSnapshot, load_snapshot
-from kagent_review.inventory.kinds import Gap
+from kagent_review.inventory.kinds.base import Gap
 from kagent_review.inventory.units import digest_units
 
 _REMEDY = "read it with `kagent-render diff` where you have access to its source, then approve the change"

@@ -123,7 +123,7 @@ class Finder:
             return [Candidate(path, self._planner.plan(path))]
         if path not in self._deployers:
             self._deployers[path] = []  # A Flux Kustomization often deploys its own file.
-            if self.parse(path).mentions_deployer:
+            if mentions_deployer(self.checkout.peek(path)) and self.parse(path).mentions_deployer:
                 self._deployers[path] = self.deployers_among(self.checkout.documents(path))
         return self._deployers[path]
 

@@ -18,6 +18,7 @@ from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import index_by, value_class
 from kagent_render.manifests.objects import get_field, get_list, image_repository, walk_fields, walk_strings
 from kagent_render.manifests.v0 import list_data_references
+from kagent_review.inventory.blobs import per_object
 
 NamespacedName = tuple[str, str]
 """A namespace and a name."""
@@ -72,6 +73,7 @@ class _Request:
 _Hops = Iterator[tuple[Document, _Request]]
 
 
+@per_object
 def pod_template(document: Document) -> Mapping[str, Any]:
     """Return the `metadata` and `spec` of the Pods that an object runs, or nothing if it runs none."""
     ref, spec = document.ref, as_mapping(document.value.get("spec"))
@@ -104,6 +106,7 @@ def pod_template(document: Document) -> Mapping[str, Any]:
     }
 
 
+@per_object
 def describe_pods(document: Document) -> Mapping[str, object]:
     """Return a Pod template for selectors to match, including the one that kagent 0.x makes for an agent."""
     if document.ref.group != "kagent.dev" or document.ref.kind not in ("Agent", "SandboxAgent"):
@@ -116,6 +119,7 @@ def describe_pods(document: Document) -> Mapping[str, object]:
     return {"metadata": {"labels": {**as_mapping(get_field(document.value, "metadata", "labels")), **labels}}}
 
 
+@per_object
 def list_addresses(document: Document) -> list[str]:
     """Return the URLs and `HOST:PORT` pairs in a ConfigMap, or in a workload's arguments and variables."""
     return [address for text in _list_settings(document) for address in find_addresses(text)]
@@ -123,9 +127,22 @@ def list_addresses(document: Document) -> list[str]:
 
 def find_addresses(text: str) -> list[str]:
     """Return the URLs, Service names and `HOST:PORT` pairs in a text, apart from its comments."""
+    if ":" not in text and ".svc" not in text.lower():
+        return []
     # A password may hold any punctuation, but `:8080/a@b` is a port and a path.
     text = re.sub(r"://[^\s/@]*:(?!\d+/)[^\s@]{0,200}@", "://", text)
     return _ADDRESS.findall(re.sub(r"(?m)(^|\s)#.*", "", text))
+
+
+@per_object
+def _list_upstream_addresses(document: Document) -> list[str]:
+    settings = filter(_UPSTREAM.search, _list_settings(document))
+    return [address for setting in settings for address in find_addresses(setting)]
+
+
+@per_object
+def _list_config_maps(workload: Document) -> list[str]:
+    return [reference.name for reference in list_data_references(workload) if reference.kind == "ConfigMap"]
 
 
 def _list_settings(document: Document) -> Iterator[str]:
@@ -136,6 +153,7 @@ def _list_settings(document: Document) -> Iterator[str]:
             yield f"{get_field(variable, 'name')}={get_field(variable, 'value')}"
 
 
+@per_object
 def list_programs(workload: Document) -> list[str]:
     """Return the last two segments of each image of a workload. Unlike its name, they say what runs."""
     containers = get_list(pod_template(workload), "spec", "containers")
@@ -143,6 +161,7 @@ def list_programs(workload: Document) -> list[str]:
     return ["/".join(image.split("/")[-2:]) for image in images]
 
 
+@per_object
 def is_proxy(workload: Document) -> bool:
     """Return whether a workload runs a program that forwards requests."""
     return any(PROXY.search(program.rpartition("/")[2]) for program in list_programs(workload))
@@ -175,7 +194,7 @@ class Routes:
 
     @cached_property
     def _by_key(self) -> Mapping[tuple[str, ...], list[Document]]:
-        return index_by(self.objects, _list_index_keys)
+        return index_by(self.objects, list_index_keys)
 
     def trace(self, url: str, namespace: str) -> Route:
         """Follow a URL that a Pod in `namespace` connects to."""
@@ -199,12 +218,11 @@ class Routes:
     def list_configuration(self, workload: Document) -> list[Document]:
         """Return a workload and the ConfigMaps that it reads."""
         documents = [workload]
-        for reference in list_data_references(workload):
-            if reference.kind == "ConfigMap":
-                found = self.select(workload.ref.namespace or "", "ConfigMap", reference.name)
-                # Without a namespace, a workload would read the ConfigMaps of all its namesakes.
-                own = [copy for copy in found if copy.path == workload.path and not workload.ref.namespace]
-                documents += own or found
+        for name in _list_config_maps(workload):
+            found = self.select(workload.ref.namespace or "", "ConfigMap", name)
+            # Without a namespace, a workload would read the ConfigMaps of all its namesakes.
+            own = [copy for copy in found if copy.path == workload.path and not workload.ref.namespace]
+            documents += own or found
         return documents
 
     def list_gateways(self, route: Document) -> Iterator[Document]:
@@ -268,7 +286,13 @@ def may_be_same(first: object, second: object) -> bool:
     return first == second or not first or not second or "${" in f"{first}{second}"
 
 
-def _list_index_keys(document: Document) -> Iterator[tuple[str, ...]]:
+@per_object
+def list_index_keys(document: Document) -> list[tuple[str, ...]]:
+    """Return the keys by which `Routes.select` finds an object."""
+    return list(_find_index_keys(document))
+
+
+def _find_index_keys(document: Document) -> Iterator[tuple[str, ...]]:
     ref, spec = document.ref, document.value.get("spec")
     name = ref.name or ""
     yield from ((ref.kind,), (ref.kind, name), ("in namespace", ref.namespace or ""))
@@ -346,17 +370,15 @@ class _Tracer:
 
     def _list_upstreams(self, workload: Document, namespace: str) -> _Hops:
         """Continue from a workload that may be a proxy to the Services that its configuration names."""
+        # A server also names its database, which no agent can send requests to.
+        read = list_addresses if is_proxy(workload) else _list_upstream_addresses
         for document in self._routes.list_configuration(workload):
-            for setting in _list_settings(document):
-                # A server also names its database, which no agent can send requests to.
-                if not is_proxy(workload) and not _UPSTREAM.search(setting):
-                    continue
-                for address in find_addresses(setting):
-                    # Most addresses are not MCP servers, so one that leads nowhere is no dead end.
-                    hops = _Tracer(self._routes).resolve_url(address, namespace)
-                    if "kagent-tools" in address:
-                        hops = self.resolve_url(address, namespace)
-                    yield from (hop for hop in hops if hop[0].ref.kind in ("Service", "MCPServer"))
+            for address in read(document):
+                # Most addresses are not MCP servers, so one that leads nowhere is no dead end.
+                hops = _Tracer(self._routes).resolve_url(address, namespace)
+                if "kagent-tools" in address:
+                    hops = self.resolve_url(address, namespace)
+                yield from (hop for hop in hops if hop[0].ref.kind in ("Service", "MCPServer"))
 
     def resolve_url(self, url: str, namespace: str) -> _Hops:
         parts = _URL.match(url.strip())

@@ -11,7 +11,7 @@ from kagent_review.access.evaluation import Access, evaluate
 from kagent_review.inventory.view import open_view
 from tests.review.access.objects import Json
 from tests.review.access.scenarios import BASE, GAINS, ROUTINE
-from tests.review.inventory.repository import Repository, application
+from tests.review.inventory.repository import Repository, application, building_everything
 
 pytestmark = pytest.mark.slow
 
@@ -62,7 +62,7 @@ def read(repo: Repository) -> list[Access]:
 
 
 @pytest.mark.parametrize("name", FLAT)
-def test_example_in_another_layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+def test_example_in_another_layout(tmp_path: Path, name: str) -> None:
     rule, base, edit = EXAMPLES[name]
     repositories = Repository(tmp_path / "base"), Repository(tmp_path / "head")
     scatter(repositories[0], BASE | base)
@@ -71,7 +71,8 @@ def test_example_in_another_layout(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     rules = {finding.rule for finding in compare_access(*versions).findings}
     assert rule in rules if rule else not rules
 
-    monkeypatch.setattr("kagent_review.inventory.kinds.KustomizeSource.may_affect", lambda *_: True)
     for repo, version in zip(repositories, versions, strict=True):
         if not all(source.is_tried for access in version for source in access.environment.stacks):
-            assert [access.grant_set for access in read(repo)] == [access.grant_set for access in version]
+            with building_everything():
+                complete = read(repo)
+            assert [access.grant_set for access in complete] == [access.grant_set for access in version]

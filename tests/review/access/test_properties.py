@@ -5,14 +5,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
-from unittest.mock import patch
 
 import pytest
 import yaml
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from kagent_review.inventory.kinds import KustomizeSource
 from tests.render.sources.git_repositories import git
 from tests.review.access.objects import (
     ADMIN,
@@ -30,7 +28,7 @@ from tests.review.access.objects import (
     workload,
 )
 from tests.review.access.scenarios import OTHER, VIEW, files, ingress
-from tests.review.inventory.repository import Repository
+from tests.review.inventory.repository import Repository, building_everything
 from tests.support import repeats
 
 # Each list runs roughly from safe to risky, so that an edit can go either way.
@@ -184,7 +182,7 @@ def test_comments_layout_and_extra_builds_change_nothing(fleet: Fleet, deployer:
         assert commits.findings(0, 1) == commits.findings(1, 0) == []
         expected = commits.abilities(0)
         assert commits.abilities(1) == expected
-        with patch.object(KustomizeSource, "is_needed", return_value=True):
+        with building_everything():
             assert commits.abilities(0) == expected
 
 

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch as replace_attribute
 
 import yaml
 
+from kagent_review.inventory.reasons import BuildReason
 from tests.render.sources.git_repositories import git
 from tests.running import Run, run, tree
 from tests.support import REPOSITORY
@@ -64,6 +68,17 @@ def application(path: str = "base", **source: Any) -> dict[str, Any]:
         "metadata": {"name": "a"},
         "spec": spec,
     }
+
+
+@contextmanager
+def building_everything() -> Iterator[None]:
+    """Turn off the lazy search: build every source, whether or not it has a deployer."""
+    search = "kagent_review.inventory.search"
+    with (
+        replace_attribute(f"{search}.reason_to_build", return_value=BuildReason.CHANGED),
+        replace_attribute(f"{search}.concerns_agents", return_value=True),
+    ):
+        yield
 
 
 @dataclass

@@ -1,0 +1,26 @@
+"""Manifests that no build includes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from kagent_render.common.formats.document import Document
+from kagent_review.inventory.blobs import Blob
+from kagent_review.inventory.kinds.base import (
+    Context,
+    Source,
+    is_object,
+)
+
+
+class FileSource(Source):
+    """A manifest that no build includes. It counts as deployed as it is written."""
+
+    is_plain = True
+
+    def __init__(self, context: Context, path: str) -> None:
+        super().__init__(context, path, path, None, None)
+        self.files = {path}
+
+    def _read_written(self, _is_wanted: Callable[[Blob], bool], /) -> list[Document]:
+        return list(filter(is_object, self.checkout.documents(self.path)))

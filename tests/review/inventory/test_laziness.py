@@ -1,0 +1,214 @@
+"""The search builds few sources, and must give the review that building all of them would give."""
+
+import re
+import tempfile
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+import yaml
+from hypothesis import HealthCheck, Phase, given, settings
+from hypothesis import strategies as st
+
+from tests.render.sources.git_repositories import git
+from tests.review.access.objects import (
+    RBAC,
+    Json,
+    agent,
+    binding,
+    grant,
+    manifest,
+    model,
+    remote,
+    role,
+    rule,
+    to_yaml,
+    uses,
+    workload,
+)
+from tests.review.inventory.repository import Repository, application, building_everything, flux
+from tests.running import run
+from tests.support import repeats
+
+_SECRETS = rule("get list", "secrets")
+
+
+class Account(NamedTuple):
+    """The account that an untouched source gives a role to, and what lets the agent use it."""
+
+    namespace: str
+    name: str
+    of_server: str
+    objects: list[Json]
+
+
+_ACCOUNTS = {
+    "the server's": Account("ops", "tools", "tools", []),
+    "default": Account("ops", "default", "default", []),
+    "taken over": Account("shop", "robot", "tools", grant("shop/pods", rule("create", "pods"))),
+    "taken over twice": Account(
+        "mall",
+        "robot",
+        "tools",
+        [*grant("shop/pods", rule("create", "pods")), binding("mall/edit", "edit", "shop/clerk")],
+    ),
+}
+
+
+def replace_field(path: str, value: object, kind: str = "ClusterRoleBinding") -> Json:
+    return {"target": {"kind": kind}, "patch": yaml.safe_dump([{"op": "add", "path": path, "value": value}])}
+
+
+def kustomization(*objects: Json, directory: str = "team", **fields: object) -> Json:
+    return {
+        f"{directory}/all.yaml": to_yaml(list(objects)),
+        f"{directory}/kustomization.yaml": {"resources": ["all.yaml"], **fields},
+    }
+
+
+def list_disguises(account: Account) -> dict[str, Json]:
+    """Return ways in which `team/` lets an account read all Secrets. Few of its manifests say so."""
+    namespace, name = account[:2]
+    subject = {"kind": "ServiceAccount", "name": name, "namespace": namespace}
+    reader = role("reader", _SECRETS)
+
+    def bound(written: str) -> list[Json]:
+        return [reader, binding("reader", "reader", written)]
+
+    def own(written: str) -> list[Json]:
+        return [manifest("ServiceAccount", written), *bound(written)]
+
+    def deployed(written: str, *others: Json, **options: object) -> Json:
+        inner = kustomization(*bound(written), directory="inner")
+        return inner | kustomization(flux("inner", "inner", **options), *others)
+
+    redirect = replace_field("/subjects/0", subject)
+    variables = {"SPACE": namespace, "WHO": name}
+    settings = manifest("ConfigMap", "flux-system/settings", data=variables)
+    copies = [
+        {
+            "source": {"kind": "ConfigMap", "fieldPath": f"data.{variable}"},
+            "targets": [{"select": {"kind": "ClusterRoleBinding"}, "fieldPaths": [f"subjects.0.{key}"]}],
+        }
+        for variable, key in (("SPACE", "namespace"), ("WHO", "name"))
+    ]
+    group = {"kind": "Group", "name": f"system:serviceaccounts:{namespace}", "apiGroup": RBAC}
+    return {
+        "as written": kustomization(*bound(f"{namespace}/{name}")),
+        "group": kustomization(reader, binding("reader", "reader", subject=group)),
+        "patch": kustomization(*bound("far/other"), patches=[redirect]),
+        "patched group": kustomization(*bound("far/other"), patches=[replace_field("/subjects/0", group)]),
+        "patched namespace": kustomization(
+            *bound(f"far/{name}"), patches=[replace_field("/subjects/0/namespace", namespace)]
+        ),
+        "patched name": kustomization(
+            *bound(f"{namespace}/other"), patches=[replace_field("/subjects/0/name", name)]
+        ),
+        "component": kustomization(*bound("far/other"), components=["../part"])
+        | {"part/kustomization.yaml": {"kind": "Component", "patches": [redirect]}},
+        "namespace": kustomization(*own(f"far/{name}"), namespace=namespace),
+        "name prefix": kustomization(*own(f"{namespace}/{name[2:]}"), namePrefix=name[:2]),
+        "replacements": kustomization(*bound("far/other"), settings, replacements=copies),
+        "nested patch": deployed("far/other", patches=[redirect]),
+        "nested variables": deployed("${SPACE}/${WHO}", postBuild={"substitute": variables}),
+        "nested variables from a ConfigMap": deployed(
+            "${SPACE}/${WHO}",
+            settings,
+            postBuild={"substituteFrom": [{"kind": "ConfigMap", "name": "settings"}]},
+        ),
+    }
+
+
+class Layout(NamedTuple):
+    """How the agent's directory and `team/` are deployed."""
+
+    agents: str
+    team: str
+
+
+def write_layout(layout: Layout, account: Account, tools: str) -> Json:
+    objects = [agent(uses(tools)), model(), remote(), *workload(account=account.of_server), *account.objects]
+    objects.append(manifest("ServiceAccount", "ops/tools"))
+    files = kustomization(*objects, directory="agents")
+    files |= kustomization(manifest("ConfigMap", "wiki/page"), directory="wiki")
+    files["cluster/wiki.yaml"] = flux("wiki", "wiki")
+    if layout.agents == "overlays by hand":
+        files |= {f"{name}/kustomization.yaml": {"resources": ["../agents"]} for name in ("dev", "prod")}
+    for name, deployer in layout._asdict().items():
+        if deployer == "flux":
+            files[f"cluster/{name}.yaml"] = flux(name, name)
+        elif deployer == "nested flux":
+            files[f"{name}-apps/{name}.yaml"] = flux(name, name)
+            files[f"cluster/{name}.yaml"] = flux(f"{name}-apps", f"{name}-apps")
+        elif deployer == "argocd":
+            files[f"cluster/{name}.yaml"] = application(name) | {"metadata": {"name": name}}
+    return files
+
+
+def review(repo: Repository) -> tuple[object, ...]:
+    shown, compared = repo.run("show").json, repo.run("diff").json
+    abilities = [(found["environment"], found["deployed"], found["abilities"]) for found in shown["agents"]]
+    return abilities, compared["findings"], compared["widens"]
+
+
+def check_layout(layout: Layout, account: Account, team: Json) -> None:
+    with tempfile.TemporaryDirectory() as directory:
+        repo = Repository(Path(directory))
+        git(repo.path, "init", "--quiet")
+        repo.write(write_layout(layout, account, "k8s_get_events") | team)
+        repo.commit()
+        repo.write(write_layout(layout, account, "k8s_get_resources k8s_apply_manifest"))
+        with building_everything():
+            complete = review(repo)
+        # Otherwise the disguise has no effect, and proves nothing.
+        assert re.search(r"ClusterRole \w*reader", str(complete[0]))
+        assert review(repo) == complete
+
+
+_deployers = ["flux", "nested flux", "argocd", "by hand"]
+_layouts = st.builds(Layout, st.sampled_from([*_deployers, "overlays by hand"]), st.sampled_from(_deployers))
+_DISGUISES = list(list_disguises(_ACCOUNTS["default"]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("disguise", _DISGUISES)
+# Shrinking a failure takes longer than CI allows a test.
+@settings(
+    max_examples=repeats(3, long=20),
+    deadline=None,
+    suppress_health_check=list(HealthCheck),
+    phases=[Phase.generate],
+)
+@given(_layouts, st.sampled_from(list(_ACCOUNTS.values())))
+def test_building_everything_gives_the_same_review(disguise: str, layout: Layout, account: Account) -> None:
+    check_layout(layout, account, list_disguises(account)[disguise])
+
+
+def test_overlays_that_are_applied_by_hand_stay_apart_beside_unrelated_flux_objects(bare: Repository) -> None:
+    files = write_layout(
+        Layout("overlays by hand", "by hand"), _ACCOUNTS["the server's"], "k8s_get_resources"
+    )
+    admin = {"all.yaml": to_yaml([binding("admin", "cluster-admin")])}
+    admin["kustomization.yaml"] = "resources: [../agents, all.yaml]"
+    bare.write(files | {f"dev/{name}": text for name, text in admin.items()})
+    bare.commit()
+    bare.write({f"prod/{name}": text for name, text in admin.items()})
+    findings = bare.run("diff").json["findings"]
+    assert {finding["environment"] for finding in findings if finding["rule"] == "ability"} == {"prod"}
+
+
+def test_verbose_says_why_each_source_was_built(bare: Repository) -> None:
+    account = _ACCOUNTS["the server's"]
+    bare.write(write_layout(Layout("flux", "flux"), account, "k8s_get_events"))
+    bare.write(list_disguises(account)["patch"])
+    bare.commit()
+    lines = [
+        "built cluster/agents.yaml (agents), because it has an object on an agent's path",
+        "built cluster/team.yaml (team), because "
+        "a patch, template or variable names something on an agent's path",
+    ]
+    assert run("show", "-v", "--offline", cwd=bare.path).err.splitlines() == lines
+    bare.write(kustomization(manifest("ConfigMap", "wiki/other"), directory="wiki"))
+    lines.append("built cluster/wiki.yaml (wiki), because it has changed")
+    assert run("diff", "-v", "--offline", cwd=bare.path).err.splitlines() == lines
+    assert not run("diff", "--offline", cwd=bare.path).err
