@@ -115,8 +115,10 @@ def git_with_token(*arguments: str) -> bool:
 
 def require_commit(revision: str, remedy: str = "set `fetch-depth: 0` in actions/checkout") -> str:
     """Return a commit's ID. Fetch it if a shallow checkout or a force push has left it out."""
-    # actions/checkout creates no local branch but the one that it checks out.
-    if commit := resolve(revision) or resolve(f"refs/remotes/origin/{revision}"):
+    # Git prefers a tag to a branch of the same name, and anyone who can push may create a tag.
+    is_commit = re.fullmatch(r"[\da-f]{40,64}|HEAD\b.*", revision)
+    branch = "" if is_commit else resolve(f"refs/remotes/origin/{revision.removeprefix('origin/')}")
+    if commit := branch or resolve(revision):
         return commit
     depth = ["--unshallow"] if git("rev-parse", "--is-shallow-repository") == "true" else []
     name = revision.removeprefix("origin/")
@@ -182,8 +184,9 @@ def find_base(name: str, event: Json) -> str:
     """Return the commit with which to compare HEAD, or raise `ReviewError`."""
     if read_input("base"):
         base = require_commit(read_input("base"), "check the input `base`")
-        # After a push to `main`, `base: main` is the new commit itself.
-        if name != "push" or base != resolve("HEAD"):
+        # A base that already has the commit would excuse all of it, as `main` does after a push to `main`.
+        proposed = get(event, "pull_request", "head", "sha") or resolve("HEAD")
+        if git("merge-base", base, proposed) != proposed:
             return base
     if name == "pull_request":
         return _find_target(event)
@@ -195,7 +198,8 @@ def find_base(name: str, event: Json) -> str:
         by_hand = f"after a force push, run `kagent-render diff {before} HEAD` in a clone that has it"
         return require_commit(before, f"set `fetch-depth: 0` in actions/checkout or, {by_hand}")
     raise ReviewError(
-        f"this `{name}` event has no base; set the input `base`, or `diff: false` to only check"
+        f"this `{name}` event has no base; set the input `base` to an earlier commit, "
+        "or `diff: false` to only check"
     )
 
 

@@ -29,16 +29,21 @@ _NOUN: Final = re.compile(
     r"|(api|auth|access|bearer)_tokens"
     r"|(access|private|master|encryption|signing|license|app|application|auth|client|subscription)_?key)(?![a-z])"
 )
-_LAST_NOUN: Final = re.compile(r"(^|_)(pass|pwd?|pat|pin|sig|salt|cookie|authorization)$")
+_LAST_NOUN: Final = re.compile(r"(^|_)(pass|pwd?|pat|pin|sig|hmac|salt|cookie|authorization)$")
 _PARENT: Final = re.compile(r"(\w*_)?(password|token|secret|credential|api_?key)s?")
 _DESCRIPTOR: Final = re.compile(
     r"(^|_)(name|namespace|ref|from|file|path|dir|mount|env|var|field|header|prefix|label|annotation|description"
     r"|mode|type|kind|class|format|method|provider|store|backend|manager|source|engine|policy|strategy|version"
-    r"|url|uri|host|endpoint|port|region|project|image|id|arn|role|account|issuer|audience|scope|user|username"
-    r"|email|timeout|ttl|interval|expir\w+|lifetime|rotation|length|limit|threshold|budget|count|size|usage)"
-    r"(?<!user(?=s))s?(_|$)"
+    r"|url|uri|host|endpoint|port|region|project|image|arn|role|account|issuer|audience|scope"
+    r"|timeout|ttl|interval|expir\w+|lifetime|rotation|length|limit|threshold|budget|count|size|usage)"
+    r"s?(_|$)"
 )
 """Matches a word that says where or what a credential is, as in `TOKEN_FILE`. Such a setting holds none."""
+_OWNER: Final = re.compile(r"(^|_)(id|user|username|email|keys?)$")
+"""Matches what says whose the credentials around it are, as in `credentials: {user: ...}`."""
+_SWITCH: Final = re.compile(r"--(no|allow|enable|disable|skip|require|use)-|(?i:(--)?max)(?![a-z])")
+"""Matches a setting that is only about credentials, such as `--no-token` or `maxTokens`."""
+_KEY: Final = re.compile(r"(?i:(?<!topology)(?<!sort)(?<!partition)[-_]key)$|^KEY$")
 _SECRET_REFERENCE: Final = re.compile(
     r"(?i:(existing|pull|tls|cert|external|sealed)[-_]?secret)"
     r"|([aA]piKey|[pP]assword|[tT]oken|[cC]redentials?)Secret(Key)?$|([pP]assword|[tT]oken)Key$"
@@ -60,16 +65,16 @@ def _to_snake_case(name: str) -> str:
 def is_credential_name(name: str, parent: str = "") -> bool:
     """Return whether a setting's name, or that of the mapping around it, says that it holds a credential."""
     words = _to_snake_case(name)
-    if _SECRET_REFERENCE.search(name) or words.startswith("max_"):
+    if _SECRET_REFERENCE.search(name) or _SWITCH.match(name):
         return False
-    if _LAST_NOUN.search(words) or re.search(r"(?i)(?<!topology)[-_]key$", name) or name == "KEY":
+    if _LAST_NOUN.search(words) or _KEY.search(name):
         return True
     # Any other word after the noun only says whose it is, as in `API_KEY_DEFAULT`.
     if any(not _DESCRIPTOR.search(words[noun.end() :]) for noun in _NOUN.finditer(words)):
         return True
     # In `credentials: {admin: ...}`, only the parent says what the value is.
     is_inside = _PARENT.fullmatch(_to_snake_case(parent)) and not _SECRET_REFERENCE.search(parent)
-    return bool(is_inside) and not _DESCRIPTOR.search(words) and words not in ("key", "keys")
+    return bool(is_inside) and not _DESCRIPTOR.search(words) and not _OWNER.search(words)
 
 
 def is_identifier_name(name: str) -> bool:
@@ -80,13 +85,17 @@ def is_identifier_name(name: str) -> bool:
 # Values
 
 _SCHEME: Final = r"(?i:(?:bearer|basic|token) +)?"
-_EXPRESSION: Final = re.compile(
+_PLACEHOLDER: Final = re.compile(
     rf"{_SCHEME}("
     r"\$+(\{[^{}:]*(:[-=?]?)?\}|\{\{.*\}\}|[A-Z_][A-Z_\d]*|[a-z_]+|\d|\(.*)|%s"  # A shell, Flux or CI.
-    r"|\{[{%].*|<[^<>]*>|os\.environ/\w+"  # A template or a placeholder.
-    r"|(\w+\()*((var|local|data|module|each|[a-z]+_\w+)\.\w.*|file\(.*)"  # Terraform.
-    r")|\{.*|\[\]?|[|>][-+\d]*|<<-?['\"]?\w+['\"]?|"  # The value follows.
+    r"|\{[{%].*|<[^<>]*>|os\.environ/\w+"  # A template.
+    r")|"
 )
+"""Matches a string that something else replaces."""
+_OPENING: Final = re.compile(r"\{.*|\[\]?|[|>][-+\d]*|<<-?['\"]?\w+['\"]?")
+"""Matches the start of a mapping, a list or a block, unless it is in quotes."""
+_TERRAFORM: Final = re.compile(r"(\w+\()*((var|local|data|module|each|[a-z]+_\w+)\.\w.*|file\(.*)")
+"""Matches an expression, unless it is in quotes."""
 _SETTING: Final = re.compile(
     r"(?i)true|false|yes|no|on|off|0|1|null|none|enabled|disabled|required|optional|read|write|string"
     r"|\w+://\S*|[.~]?/\S+/\S+"
@@ -96,7 +105,21 @@ _SETTING: Final = re.compile(
 
 def is_literal(value: str) -> bool:
     """Return whether a value could itself be a credential, unlike a variable, a switch or a path."""
-    return not _EXPRESSION.fullmatch(value.strip()) and not _SETTING.fullmatch(value.strip())
+    return not _PLACEHOLDER.fullmatch(value.strip()) and not _SETTING.fullmatch(value.strip())
+
+
+_LONG_HEXADECIMAL: Final = re.compile(r"[\da-f]{64}|[\da-f]{128}")
+_DIGEST_NAME: Final = re.compile(r"(?i)sha|hash|digest|sum|commit|rev|print|pin|annotation|id$")
+
+
+def is_credential(value: str, name: str, parent: str = "") -> bool:
+    """Return whether the whole value of a setting is a credential. `parent` names the mapping around it."""
+    # `openssl rand -hex 32` looks like a digest, so only its name can say that it is one.
+    if name and _LONG_HEXADECIMAL.fullmatch(value):
+        is_digest = _DIGEST_NAME.search(name) or _DIGEST_NAME.search(parent) or is_identifier_name(name)
+        if not is_digest:
+            return True
+    return is_literal(value) and is_credential_name(name, parent)
 
 
 _MIN_RANDOM_LENGTH: Final = 16
@@ -149,7 +172,9 @@ def _find_random_words(text: str) -> Iterator[Span]:
 
 
 _PASSWORDS: Final = re.compile(
-    r"://[^\s/:@]{0,200}:(?!\d+/)([^\s@]{1,200})@(?!sha256:)"  # In a URL.
+    # In a URL, up to the last `@` before the host. Only HTTP clients are sure to end the host at `?` or `#`.
+    r"(?:https?://[^\s/:]{0,200}:(?!\d*[/?#])|(?<!http)(?<!https)://[^\s/:]{0,200}:(?!\d+/))"
+    r"([^\s@]{0,200}(?:@[^\s@/?#\"',]{0,200}){0,5})@(?!sha256:)"
     r"|\w:([^\s:@]{1,200})@tcp\("  # In Go's form of a MySQL address.
     r"|(?<!\S)(?:-u|--user)[ =][\"']?[\w.@-]{1,80}:(?!\d+\b)([^\s\"']+)"  # In curl's option.
     r"|\b(?:mysql\w*|sshpass|login)\b[^\n|;&]{0,200}? -p ?[\"']?([^\s\"']+)"  # Elsewhere, it is a port.
@@ -176,7 +201,7 @@ def find_credentials(text: str, name: str = "") -> Iterator[Span]:
         yield from (key.span() for key in _UUID.finditer(text, *url.span(1)))
     for command in _SECRET_COMMAND.finditer(text):
         for match in _FROM_LITERAL.finditer(text, *command.span()):
-            if not _EXPRESSION.fullmatch(value := match[1].lstrip("\"'")):
+            if not _PLACEHOLDER.fullmatch(value := match[1].lstrip("\"'")):
                 yield match.end() - len(value), match.end()
     yield from _find_in_lines(text, name)
 
@@ -205,15 +230,21 @@ _WORD: Final = re.compile(
     rf"{_SCHEME}(?:\$?\{{\{{.{{0,200}}?\}}\}}|\$\{{[^{{}}]*\}}|\[[^\]{{]*\]|[^\s\"',;&}}\]\\])*+"
 )
 _REST_OF_LINE: Final = re.compile(r"(?:&\S+ +)?(.*?),?[ \t\r]*(?: #.*)?$")
+_BRACE: Final = re.compile("[{}]")
+_MAX_ENTRY_LINES: Final = 10
 _LABELS: Final = ("name", "key", "path")
 """A variable, a header and a JSON patch give the name of their `value` in one of these."""
 
 
 class _Assignment(NamedTuple):
+    """A setting in a line. `brace` is the column of the innermost `{` before it that is still open, or -1."""
+
     name: str
     value: str
     span: Span
     parents: tuple[str, ...]
+    brace: int
+    is_code: bool
 
 
 def list_parents(lines: Sequence[str]) -> list[tuple[str, ...]]:
@@ -262,7 +293,6 @@ class _LineReader:
         self._is_secret = bool(_SECRET_KIND.search(document))
         # In an ExternalSecret, or beside a `secretName`, `secretKey` only says which of a Secret's keys.
         self._refers_to_secret = "remoteRef" in document or "secretName" in document
-        self._label = ""
 
     def read(self) -> Iterator[list[Span]]:
         """Yield the columns of the credentials in each line."""
@@ -279,8 +309,6 @@ class _LineReader:
 
     def _read_code(self, index: int) -> Iterator[Span]:
         line, assignments = self._lines[index], self._assignments[index]
-        if line.lstrip().startswith(("- ", "}")):
-            self._label = ""
         identifiers = []
         for found in assignments:
             if self._is_credential(found, index):
@@ -300,15 +328,18 @@ class _LineReader:
         parents, assignments = self._parents[index], self._assignments[index]
         item = _read_item(self._lines[index])
         is_named = any(found.value for found in assignments) or _BLOCK.fullmatch(item[0])
+        if _OPENING.fullmatch(item[0]) or not any(map(str.isalnum, item[0])):
+            return
         if self._is_secret_data(parents[:-1]) or (not is_named and self._is_secret_data(parents)):
-            if not _EXPRESSION.fullmatch(item[0]) and any(map(str.isalnum, item[0])):
+            if not _PLACEHOLDER.fullmatch(item[0]):
                 yield item.span()
-        elif not is_named and is_literal(item[0]) and any(map(str.isalnum, item[0])):
+        elif not is_named and is_literal(item[0]) and not item[0].startswith("--"):
             option = _read_item(self._lines[index - 1])[0] if index else ""
-            name = option if re.fullmatch(r"--[\w.-]+", option) else "".join(parents[-1:])
-            if name == "value":
-                name = self._label
-            if is_credential_name(name) and " " not in name and not item[0].startswith("--"):
+            names = [option] if re.fullmatch(r"--[\w.-]+", option) else list(parents[-1:])
+            if names == ["value"]:
+                opening = next((at for at in range(index, 0, -1) if len(self._parents[at]) < len(parents)), 0)
+                names = self._list_labels(opening, -1)
+            if any(" " not in name and is_credential_name(name) for name in names):
                 yield item.span()
 
     def _is_secret_data(self, parents: Sequence[str]) -> bool:
@@ -318,26 +349,51 @@ class _LineReader:
 
     def _is_credential(self, found: _Assignment, index: int) -> bool:
         name, parent = found.name, "".join(found.parents[-1:])
-        if self._is_secret_data(found.parents) or (name == "value" and parent == "set_sensitive"):
-            return not _EXPRESSION.fullmatch(found.value)
-        if name in _LABELS:
-            self._label = self._label or found.value
-        elif name in ("value", "default"):
-            name = self._label or self._find_next_label(index) or parent
-        elif name == "secretKey" and self._refers_to_secret:
+        if found.is_code:
             return False
-        if name == "key" and self._lines[index][: found.span[0]].endswith(("?key=", "&key=")):
-            name = "api_key"
-        if found.name == "value" and is_literal(found.value):
-            self._label = ""
-        return is_literal(found.value) and is_credential_name(name, "" if " " in parent else parent)
+        if self._is_secret_data(found.parents) or (name == "value" and parent == "set_sensitive"):
+            return not _PLACEHOLDER.fullmatch(found.value)
+        if name == "secretKey" and self._refers_to_secret:
+            return False
+        names = [name]
+        if name in ("value", "default"):
+            names = self._list_labels(index, found.brace) or [parent]
+        elif self._lines[index][: found.span[0]].endswith(("?key=", "&key=")):
+            names = ["api_key"]
+        return any(is_credential(found.value, name, "" if " " in parent else parent) for name in names)
 
-    def _find_next_label(self, index: int) -> str:
-        """Return the name that follows its `value`, in the same line or in the next."""
-        later = list(self._assignments[index])
-        if self._lines[index + 1 :][:1] and not self._lines[index + 1].lstrip().startswith("- "):
-            later += self._assignments[index + 1]
-        return next((found.value for found in later if found.name in _LABELS), "")
+    def _list_labels(self, index: int, brace: int) -> list[str]:
+        """Return what a `value` may be called: each of `_LABELS` in the same mapping or block."""
+
+        def read(at: int) -> list[_Assignment]:
+            return [found for found in self._assignments[at] if found.name in _LABELS]
+
+        labels = [found for found in read(index) if found.brace == brace]
+        if labels:
+            return [found.value for found in labels]
+        depth, is_first = _measure_indentation(self._lines[index])
+        # The mapping starts at a list marker or at a line that is indented less. Either may have the label.
+        for at in () if is_first else reversed(range(max(index - _MAX_ENTRY_LINES, 0), index)):
+            indentation, is_item = _measure_indentation(self._lines[at], depth)
+            labels += read(at) if indentation <= depth else ()
+            if indentation < depth or (is_item and indentation == depth):
+                break
+        for at in range(index + 1, min(index + _MAX_ENTRY_LINES, len(self._lines))):
+            indentation, is_item = _measure_indentation(self._lines[at], depth)
+            if indentation < depth or (is_item and indentation == depth):
+                break
+            labels += read(at) if indentation == depth or brace >= 0 else ()
+        return [found.value for found in labels]
+
+
+def _measure_indentation(line: str, default: int = 0) -> tuple[int, bool]:
+    """Return where a line starts after any list markers, and whether it has one."""
+    start = _LINE_START.match(line)
+    assert start is not None
+    rest = line[start.end() :].rstrip()
+    # A template's action may have any indentation.
+    is_aside = not start[1] and (not rest or rest.startswith(("{{", "{%")))
+    return default if is_aside else start.end(), bool(start[1])
 
 
 def _read_item(line: str) -> re.Match[str]:
@@ -352,24 +408,43 @@ def _read_item(line: str) -> re.Match[str]:
 def _list_assignments(line: str, parents: tuple[str, ...]) -> list[_Assignment]:
     assignments: list[_Assignment] = []
     position = 0
-    inline: list[str] = []  # The name before each brace that is open, as in `stringData: {a: b}`.
+    braces: list[tuple[str, int]] = []  # The name before each open one, as in `stringData: {a: b}`.
     name = ""
     for match in _ASSIGNMENT.finditer(line):
-        for brace in re.findall("[{}]", line[position : match.start()]):
-            inline, name = [*inline[-20:], name] if brace == "{" else inline[:-1], ""
+        for brace in _BRACE.finditer(line, position, match.start()):
+            braces, name = [*braces[-20:], (name, brace.start())] if brace[0] == "{" else braces[:-1], ""
         position, name = match.end(), match["option"] or match["name"]
         # In an image or an ARN, a colon without a space separates the parts of one name.
         if match[0].endswith(":") and line[match.start() - 1 : match.start()] in ("/", ":"):
             continue
-        if quoted := _QUOTED.match(line, position):
-            span = quoted.span(2)
-        elif match["spaced"] and not assignments and not line[: match.start()].strip(" \t-\"'"):
-            rest = _REST_OF_LINE.match(line, position, position + 2000)
-            span = rest.span(1) if rest else (position, len(line))
-        else:
-            word = _WORD.match(line, position, position + 2000)
-            span = word.span() if word else (position, position)
+        quoted = _QUOTED.match(line, position)
+        span = quoted.span(2) if quoted else _find_bare_value(line, match, is_first=not assignments)
+        value = line[span[0] : span[1]]
+        is_code = not quoted and (
+            _OPENING.fullmatch(value) or ("=" in match[0] and _TERRAFORM.fullmatch(value))
+        )
+        around = (*parents, *(outer for outer, _ in braces if outer))
         assignments.append(
-            _Assignment(name, line[span[0] : span[1]], span, (*parents, *filter(None, inline)))
+            _Assignment(name, value, span, around, braces[-1][1] if braces else -1, bool(is_code))
         )
     return assignments
+
+
+def _find_bare_value(line: str, assignment: re.Match[str], *, is_first: bool) -> Span:
+    """Return the extent of a value that does not start with a quote."""
+    start, before = assignment.end(), line[: assignment.start()]
+    word = _WORD.match(line, start, start + 2000)
+    span = word.span() if word else (start, start)
+    # In `--set "a.password=b c"`, the quotes are around the name too. Helm ends the value at the next name.
+    if (
+        before.endswith(("'", '"'))
+        and "=" in assignment[0]
+        and before[-1] not in assignment[0]
+        and is_literal(line[start : span[1]])
+    ):
+        rest = re.compile(rf"(?:(?!{before[-1]}|,[\w.-]+=|\\n).)*").match(line, start, start + 2000)
+        return rest.span() if rest else span
+    if assignment["spaced"] and is_first and not before.strip(" \t-\"'"):
+        rest = _REST_OF_LINE.match(line, start, start + 2000)
+        return rest.span(1) if rest else (start, len(line))
+    return span

@@ -1,7 +1,7 @@
 """Hide the credentials in what a command prints. Everything else is shown, as it is in Git.
 
 This avoids making more copies of a committed credential, and cannot find them all: a password of plain words
-under an ordinary name is shown. A cluster's values are not in Git, so its free-form ones are hidden too.
+under an ordinary name is shown. A cluster's values are not in Git, so only the safe kinds are shown.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import ReadError
-from kagent_render.manifests.detection import PROSE, find_credentials, is_credential_name, is_literal
+from kagent_render.manifests.detection import PROSE, find_credentials, is_credential
 
 HIDDEN: Final = "(not shown)"
 HIDDEN_NEW: Final = "(new value, not shown)"
@@ -26,8 +26,15 @@ _FREE_FORM: Final = re.compile(
     r"|command|cmd|(binary)?data|config|values?"
 )
 """Matches the fields in which the owner invents the keys or words, so that no schema says what a value is."""
+_SAFE_FIELD: Final = re.compile(
+    r"(?i)|.*(name|namespace|image|tag|version|ref|model|modelConfig|kind|group|type|provider|runtime|mode|policy"
+    r"|protocol|secret|key|approval|effort|region|project(id)?|mountPath|url|endpoint|location|host|domain|origin)s?"
+)
+"""Matches the fields that name an object, a choice or an address. A value without a field is an address."""
+_QUANTITY: Final = re.compile(r"-?[\d.]+([KMGT]i?|m)?|([\d.]+(h|ms?|s))+")
+_PAIR: Final = re.compile(r"([\w.-]+)=((?:(?!,[\w.-]+=)[^$\n])+)")
 _REFERENCE: Final = re.compile(r".*Ref|valueFrom|existing.*")
-_QUERY: Final = re.compile(r"://[^\s?#]{0,2000}[?#](\S+)")
+_QUERY_OR_USER: Final = re.compile(r"[?#](\S+)|://([^\s/?#]{1,400})@")
 _MAY_HOLD_SECRET: Final = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData|secretGenerator""")
 
 
@@ -118,10 +125,17 @@ class _Hider:
             if path and path[-1] in COMMANDS and re.fullmatch(r"--[a-z][\w.-]*|-\w", str(item)):
                 shown.append(self._hide_text(str(item), "name"))
                 option = (str(item),)
+            elif (pair := _PAIR.fullmatch(str(item))) and self._is_credential_pair(pair, option):
+                shown.append(f"{pair[1]}={self._mask(pair[2])}")
+                option = ()
             else:
                 shown.append(self.hide(item, (*path, *option)))
                 option = ()
         return shown
+
+    def _is_credential_pair(self, pair: re.Match[str], option: tuple[str, ...]) -> bool:
+        """Return whether an item is `NAME=CREDENTIAL`, with any spaces in it. After `-c`, it is a script."""
+        return not self._is_live and option != ("-c",) and is_credential(pair[2], pair[1])
 
     def _is_hidden_whole(self, text: str, path: tuple[str, ...]) -> bool:
         if "stringData" in path:
@@ -132,6 +146,8 @@ class _Hider:
             return text.lower() not in ("true", "false")
         if name in PROSE:
             return False
+        if self._is_live and not (_SAFE_FIELD.fullmatch(name) or _QUANTITY.fullmatch(text)):
+            return True
         # In an ExternalSecret, `secretKey` only says which of a Secret's keys.
         if name == "secretKey" and (is_reference or path[:2] == ("spec", "data")):
             return False
@@ -139,12 +155,12 @@ class _Hider:
             return bool(re.match(r"[^:]*:\D", text))  # `USER:PASSWORD`, unlike `UID:GID`.
         if name in ("value", "default"):
             name, parent = parent, ""
-        return is_credential_name(name, parent) and is_literal(text)
+        return is_credential(text, name, parent)
 
     def _hide_text(self, text: str, name: str) -> str:
         spans = list(find_credentials(text, name))
         if self._is_live and name not in PROSE:
-            spans += (url.span(1) for url in _QUERY.finditer(text))
+            spans += (part.span(part.lastindex or 0) for part in _QUERY_OR_USER.finditer(text))
         parts, position = [], 0
         for start, end in sorted(spans, key=lambda span: (span[0], -span[1])):
             if end > position:

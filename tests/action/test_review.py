@@ -203,6 +203,15 @@ def test_base_may_be_a_branch_in_any_checkout(github: GitHub, tmp_path: Path, op
 def test_base_that_is_the_pushed_commit_excuses_nothing(github: GitHub) -> None:
     event = {"before": git(github.path, "rev-parse", "main"), "after": github.gain()}
     assert github.job.review("push", event, INPUT_BASE="topic") == 1
+    assert github.job.review("pull_request", github.make_event("opened"), INPUT_BASE="topic") == 1
+    assert github.job.review("workflow_dispatch", {}, INPUT_BASE="topic") == 2
+
+
+def test_tag_does_not_replace_the_base_branch(github: GitHub) -> None:
+    git(github.path, "update-ref", "refs/remotes/origin/main", "main")
+    git(github.path, "tag", "main", github.gain())
+    commit(github.path)
+    assert github.job.review("workflow_dispatch", {}, INPUT_BASE="main") == 1
 
 
 @pytest.mark.parametrize(

@@ -76,7 +76,15 @@ CLERK = v1_agent("clerk", "k8s_get_resources", "kagent-tool-server")
 CODER = v1_agent("coder", "start_sandbox_process") | settings(NO_BASH) | bench()
 VALUES = installer("a.yaml") | {"setup/a.yaml": f"config: {{runtimeDefaults: {{{NO_BASH}}}}}"}
 KEY = {"header": "x-key", "secretKeyRef": {"name": "billing", "key": "token"}}
+CAPTURED = settings(f"telemetry: {{{TRACES}, captureContent: true}}")
+OPTED_OUT = CAPTURED | harness(**{CAPTURE: "NO_CONTENT"})
 EDITS = {
+    "Harness opts out": (CAPTURED | harness(), OPTED_OUT, ""),
+    "Harness opts out in other words": (OPTED_OUT, harness(**{CAPTURE: "false"}), ""),
+    "Harness reverses its opt-out": (OPTED_OUT, harness(**{CAPTURE: "SPAN_ONLY"}), "credential"),
+    "Harness drops its opt-out": (OPTED_OUT, harness(), "credential"),
+    "Harness drops an opt-out of nothing": (TRACED | harness(**{CAPTURE: "false"}), harness(), ""),
+    "Harness exports again": (TRACED | harness(OTEL_SDK_DISABLED="true"), harness(), "credential"),
     "traces": ({}, settings(f"telemetry: {{{TRACES}}}"), "credential"),
     "controller's logs": (
         {},

@@ -91,7 +91,9 @@ spec:
     deployment:
       env: [{name: MODE, value: tulipagentvariable}]
       annotations: {note: tulippodannotation}
-      extraContainers: [{name: side, image: side:1, command: [tulipside], args: [-c, tulipscript]}]
+      extraContainers:
+      - {name: side, image: side:1, command: [tulipside], args: [-c, tulipscript], workingDir: tulipdirectory,
+         livenessProbe: {httpGet: {path: "/health?key=tulipprobe"}}}
       volumes: [{name: a, csi: {driver: a, volumeAttributes: {b: tulipattribute}}}]
     tools:
     - type: McpServer
@@ -131,7 +133,7 @@ kind: RemoteMCPServer
 metadata: {name: docs}
 spec:
   description: Docs
-  url: https://docs.example.com/mcp?team=tulipdocs
+  url: https://tulipuser@docs.example.com/mcp?team=tulipdocs
   headersFrom: [{name: A, value: tulipdocsheader}]
 ---
 apiVersion: api.kagent.dev/v1alpha3
