@@ -41,8 +41,8 @@ show:
             items: {type: object, required: [service, way, guards, deployed, via]}
           ignoredValues:
             type: array
-            description: The Helm values that look like switches for bundled agents, but that kagent's chart ignores.
-            items: {type: object, required: [path, value]}
+            description: The Helm values that look like switches for bundled agents, but that kagent's chart ignores. `switch` is the one that works, or empty.
+            items: {type: object, required: [path, value, switch]}
     proposedConfig: {type: string, description: "A `kagent-render.yaml` that follows the remedies in `unreviewed`, or empty."}
     agents:
       type: array

@@ -19,7 +19,9 @@ from kagent_render.sources.files.parsing import mentions_deployer, mentions_kage
 _Fact = TypeVar("_Fact")
 
 _RENAMES: Final = re.compile(rb"nameprefix|namesuffix|generator|replacements|/metadata/name|name:.*\$\{")
-_SHARED_ROLE: Final = re.compile(rb"system:(serviceaccounts|authenticated)|k8s\.io/aggregate-to")
+_AFFIX: Final = re.compile(rb"name(prefix|suffix)|(prefix|suffix)transformer")
+_COPIES: Final = re.compile(rb"\b(replacements|vars)\W{0,2}:")
+_GROUP: Final = re.compile(rb"system:(serviceaccounts|authenticated|\$)")
 _PARTIAL_NAME: Final = re.compile(r"(?<![\w-])([\w-]*+)\$\{[^{}]*\}([\w-]*)")
 _VARIABLE_KIND: Final = re.compile(rb"(?m)^(?:kind|apiVersion):.*\$\{")
 
@@ -66,8 +68,10 @@ class Blob:
     @cached_property
     def names(self) -> frozenset[str]:
         """Everything that could be a kind or a name."""
-        text = _without_repeats(self._visible.decode(errors="replace"))
-        return frozenset(re.findall(r"\w[\w-]*", text))
+        tokens = re.findall(r"\w[\w.:-]*", _without_repeats(self._visible.decode(errors="replace")))
+        # `tools.ops:80` has the name of a Service, and `team:reader` is the whole name of a role.
+        parts = re.findall(r"\w[\w-]*", " ".join(tokens))
+        return frozenset([*parts, *(token.rstrip(".:") for token in tokens)])
 
     @cached_property
     def words(self) -> set[str]:
@@ -96,9 +100,19 @@ class Blob:
         return b"${" in self.data and bool(_VARIABLE_KIND.search(self.data))
 
     @cached_property
-    def has_shared_role(self) -> bool:
-        """Whether it may give a role to a group of accounts, or add rules to another role."""
-        return bool(_SHARED_ROLE.search(self.data))
+    def has_affix(self) -> bool:
+        """Whether it may put a prefix or a suffix on the names of objects."""
+        return bool(_AFFIX.search(self._visible.lower()))
+
+    @cached_property
+    def copies_fields(self) -> bool:
+        """Whether it may copy any text of one object into another."""
+        return bool(_COPIES.search(self._visible.lower()))
+
+    @cached_property
+    def names_group(self) -> bool:
+        """Whether it names a group that has ServiceAccounts in it."""
+        return bool(_GROUP.search(self._visible))
 
 
 class Blobs:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -11,10 +11,20 @@ from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_review.inventory.blobs import split_words
 from kagent_review.inventory.links.graph import ObjectGraph
-from kagent_review.inventory.links.references import ANY
+from kagent_review.inventory.links.references import (
+    ANY,
+    RBAC_GROUP,
+    Reference,
+    list_references,
+    list_subjects,
+)
+from kagent_review.inventory.links.routes import NamespacedName, may_be_same
 
 DEFAULT_NAMESPACE: Final = "kagent"
 ROLE_KINDS: Final = frozenset(("RoleBinding", "ClusterRoleBinding", "ClusterRole", "Role"))
+COMMON_NAMES: Final = frozenset(("", ANY, "default", "view", "edit", "admin", "cluster-admin"))
+"""Kubernetes defines these, and they are common words. A text that has one does not refer to our object."""
+BUILT_IN_LABELS: Final = frozenset(f"{RBAC_GROUP}/aggregate-to-{role}" for role in ("view", "edit", "admin"))
 
 _TARGET_KINDS: Final = (
     "Service",
@@ -35,7 +45,12 @@ class Needs:
         reached: The objects that they depend on, whether built or only written.
         names: The words of each name that nothing is known to provide.
         targets: The names of the Services, accounts and roles in `reached`. Any object may point at these.
-        namespaces: The namespaces whose accounts an agent uses, or may be able to take over.
+        accounts: The ServiceAccounts that they use. The namespace of one may be empty, if it is unknown.
+        footholds: The namespaces whose accounts they may take over. An empty one stands for any.
+        namespaces: The namespaces of the objects in `reached`, and `footholds`.
+        roles: The names of the roles of all those accounts.
+        role_labels: The keys of the labels that aggregate a ClusterRole into one of those roles.
+        references: All that they refer to, and what the sources that are in the search look up.
         consulted: The further objects that the risk rules read.
         releases: The labels of the releases that may provide a missing Service.
     """
@@ -43,18 +58,31 @@ class Needs:
     reached: set[Document] = field(default_factory=set)
     names: list[set[str]] = field(default_factory=list)
     targets: set[str] = field(default_factory=set)
+    accounts: set[NamespacedName] = field(default_factory=set)
+    footholds: set[str] = field(default_factory=set)
     namespaces: set[str] = field(default_factory=set)
+    roles: set[str] = field(default_factory=set)
+    role_labels: set[str] = field(default_factory=set)
+    references: set[Reference] = field(default_factory=set)
     consulted: set[Document] = field(default_factory=set)
     releases: set[str] = field(default_factory=set)
 
 
-def find_needs(graph: ObjectGraph, start: Sequence[Document]) -> Needs:
-    """Follow the references of some objects: agents, kagent's parts, and their deployers' settings."""
+def find_needs(graph: ObjectGraph, start: Sequence[Document], is_built: Callable[[Document], bool]) -> Needs:
+    """Follow the references of some objects: agents, kagent's parts, and their deployers' settings.
+
+    `is_built` returns whether an object is the result of a build, and so has its final namespace.
+    """
     reached = set(graph.follow(start))
     for service in (*graph.list_chart_services(), *graph.dead_ends):
         reached.update(graph.list_in_front(*service))
     needs = Needs(reached, _list_missing_names(graph), _list_targets(graph, reached))
-    needs.namespaces = _find_namespaces(graph, reached)
+    needs.references.update(graph.list_followed())
+    for kind, namespace, name, *_ in needs.references:
+        if kind == "ServiceAccount":
+            needs.accounts.add((namespace or "", name))
+    _follow_roles(graph, needs, is_built)
+    needs.namespaces = {document.ref.namespace or DEFAULT_NAMESPACE for document in reached} | needs.footholds
     if start:
         needs.consulted.update(graph.list_consulted(reached))
         # kagent runs a server even if no agent uses it.
@@ -79,18 +107,52 @@ def _list_targets(graph: ObjectGraph, reached: set[Document]) -> set[str]:
     names = {name for _, name in graph.dead_ends}
     names.update(reference.name for reference in graph.missing if reference.kind in _TARGET_KINDS)
     names.update(found.ref.name or "" for found in reached if found.ref.kind in _TARGET_KINDS)
-    # Kubernetes defines these, and they are common words.
-    return names - {"", "default", "view", "edit", "admin", "cluster-admin"}
+    return names - COMMON_NAMES
 
 
-def _find_namespaces(graph: ObjectGraph, reached: set[Document]) -> set[str]:
-    """Return `Needs.namespaces`. Any role in a namespace may allow taking over the accounts there."""
-    found = list({document.ref.namespace or DEFAULT_NAMESPACE for document in reached})
-    by_subjects: dict[str, set[str]] = {}
-    for binding in graph.objects:
-        if binding.ref.kind == "RoleBinding" and binding.ref.namespace:
-            by_subjects.setdefault(repr(binding.value.get("subjects")), set()).add(binding.ref.namespace)
-    for namespace in found:
-        for subjects in [text for text in by_subjects if namespace in text]:
-            found += by_subjects.pop(subjects)
-    return set(found)
+def _follow_roles(graph: ObjectGraph, needs: Needs, is_built: Callable[[Document], bool]) -> None:
+    """Add the roles of the accounts that agents use or can take over.
+
+    Whoever can run a Pod in a namespace can use every account there. This must find at least the namespaces
+    that `Accounts.list_powers` in access/powers.py does, so it assumes that any role allows running a Pod.
+    """
+    bindings = [*graph.select("", "RoleBinding"), *graph.select("", "ClusterRoleBinding")]
+    pending = [found for found in needs.reached if found.ref.kind in (*ROLE_KINDS, "PlatformAgent")]
+    seen = set(pending)
+    for document in pending:
+        found = _find_roles(graph, needs, document) if document.ref.kind in ROLE_KINDS else []
+        for namespace in _list_footholds(document) - needs.footholds if is_built(document) else ():
+            needs.footholds.add(namespace)
+            for binding in bindings:
+                if any(may_be_same(home, namespace) for home, _ in list_subjects(binding)):
+                    found.append(binding)
+        new = set(found) - seen
+        seen |= new
+        pending += new
+    needs.consulted |= seen
+
+
+def _list_footholds(document: Document) -> set[str]:
+    """Return the namespaces in which an object gives a role. kube-agents creates one for a PlatformAgent."""
+    if document.ref.kind not in ("RoleBinding", "PlatformAgent"):
+        return set()
+    # Without a namespace, a binding gets that of its account.
+    homes = {home for home, _ in list_subjects(document)} if document.ref.kind == "RoleBinding" else {""}
+    namespaces = {document.ref.namespace} if document.ref.namespace else homes
+    return {"" if "${" in namespace else namespace for namespace in namespaces}
+
+
+def _find_roles(graph: ObjectGraph, needs: Needs, document: Document) -> list[Document]:
+    """Return the role of a binding, or the roles that a ClusterRole aggregates, and note their names."""
+    references = list(list_references(document))
+    # It may aggregate a built-in role, which is not in Git and aggregates others in turn.
+    if document.value.get("aggregationRule"):
+        references += (Reference("ClusterRole label", None, key) for key in BUILT_IN_LABELS)
+    roles = []
+    for kind, namespace, name, *_ in references:
+        if kind == "ClusterRole label":
+            needs.role_labels.add(name)
+        elif name not in COMMON_NAMES:
+            needs.roles.add(name)
+        roles += graph.find(kind, namespace, name)
+    return roles

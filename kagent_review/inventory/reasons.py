@@ -6,21 +6,22 @@ tests/review/inventory/test_laziness.py checks that building everything gives th
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import StrEnum
 from typing import Final
 
-from kagent_review.inventory.blobs import Blob
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.objects import get_field, get_list, walk_strings
+from kagent_review.inventory.blobs import Blob, per_object
 from kagent_review.inventory.kinds.base import Source
 from kagent_review.inventory.kinds.helm import HelmSource
 from kagent_review.inventory.kinds.kustomize import KustomizeSource
-from kagent_review.inventory.links.graph import ObjectGraph
-from kagent_review.inventory.links.routes import MESH_ROOT, may_be_same
-from kagent_review.inventory.needs import ROLE_KINDS, Needs
+from kagent_review.inventory.links.graph import ObjectGraph, list_value_addresses
+from kagent_review.inventory.links.references import list_mentions, list_provided, read_service_url
+from kagent_review.inventory.links.routes import MESH_ROOT, list_addresses, list_index_keys, may_be_same
+from kagent_review.inventory.needs import BUILT_IN_LABELS, COMMON_NAMES, ROLE_KINDS, Needs
 
 _NAMESPACE_WIDE: Final = frozenset(("AuthorizationPolicy", "PeerAuthentication", "ExternalSecret"))
-_SHARED_ROLE: Final = re.compile(rb"system:(serviceaccounts|authenticated)|aggregate-to")
 
 
 class BuildReason(StrEnum):
@@ -111,15 +112,60 @@ def _check_kustomization(source: KustomizeSource, needs: Needs) -> BuildReason |
     for before, after in {part for text in source.texts for part in text.partial_names}:
         if any(f"{before}{name}{after}" in needs.targets for name in edited):
             return BuildReason.NAMES_TARGET
-    names = _list_names([values, *source.texts])
-    is_near = names & (needs.namespaces | needs.targets)
-    if (
-        needs.reached
-        and names & ROLE_KINDS
-        and (is_near or any(text.has_shared_role for text in (values, *source.texts)))
-    ):
+    edits = [values, *source.edits]
+    if _may_bind_role(source, needs, edits) or _may_supply_role(source, needs, edits, needs.role_labels):
         return BuildReason.ROLE
     return None
+
+
+def _may_bind_role(source: Source, needs: Needs, edits: Sequence[Blob]) -> bool:
+    """Return whether the subject of a binding may become an account that an agent can use.
+
+    A build assembles each subject from what the bindings say and from the words of its `edits`.
+    """
+    texts = [*source.texts, *edits]
+    if not needs.accounts or not any(text.may_contain(b"RoleBinding") for text in texts):
+        return False
+    has_affix = any(text.has_affix for text in edits)
+    # The words of whole files are a first test, which saves parsing most of them.
+    if not has_affix and not _names_account(needs, texts):
+        return False
+    subjects: list[object] = []
+    for document in source.search(lambda text: text.may_contain(b"subjects")):
+        if written := get_list(document.value, "subjects"):
+            subjects += [document.ref.namespace, *written]
+    if has_affix:
+        names = {str(get_field(subject, "name")) for subject in subjects}
+        if any(part in name for part in names for _, name in needs.accounts):
+            return True
+    return _names_account(
+        needs, [source.context.blobs.scan(" ".join(walk_strings(subjects)).encode(errors="replace")), *edits]
+    )
+
+
+def _names_account(needs: Needs, texts: Sequence[Blob]) -> bool:
+    def has(name: str) -> bool:
+        return not name or any(name in text.names for text in texts)
+
+    if any(text.names_group for text in texts) or any(map(has, needs.footholds)):
+        return True
+    # Every namespace has an account named `default`, so that word alone says nothing.
+    return any(has(name) and (name != "default" or has(namespace)) for namespace, name in needs.accounts)
+
+
+def _may_supply_role(source: Source, needs: Needs, edits: Sequence[Blob], labels: set[str]) -> bool:
+    """Return whether `edits` may give a role the name that a binding has, or a label that aggregates it."""
+    if not any(text.names & ROLE_KINDS for text in source.texts):
+        return False
+    # A JSON patch writes the slash in a label's key as `~1`.
+    endings = [label.rpartition("/")[2].encode(errors="replace") for label in labels]
+    if any(text.names & needs.roles or (endings and text.may_contain(*endings)) for text in edits):
+        return True
+    if not needs.roles or not any(text.has_affix for text in edits):
+        return False
+    written = source.search(lambda text: bool(text.names & ROLE_KINDS))
+    names = {found.ref.name or "" for found in written if found.ref.kind in ("Role", "ClusterRole")}
+    return any(part in role for part in names for role in needs.roles)
 
 
 def _list_names(texts: Iterable[Blob]) -> set[str]:
@@ -129,7 +175,9 @@ def _list_names(texts: Iterable[Blob]) -> set[str]:
 def _check_chart(source: HelmSource, needs: Needs) -> BuildReason | None:
     """Return why a local chart may print something on an agent's path. Templates have only words to go by."""
     names = source.names
-    if any(name in names or name.startswith(f"{source.release.name}-") for name in needs.targets):
+    if any(
+        name in names or name.startswith(f"{source.release.name}-") for name in needs.targets | needs.roles
+    ):
         return BuildReason.NAMES_TARGET
     if not needs.reached:
         return None
@@ -142,23 +190,62 @@ def _check_chart(source: HelmSource, needs: Needs) -> BuildReason | None:
         return None
     # A binding's subject is in the release's namespace, in one that the chart names, or in all of them.
     namespace = source.release.namespace or "${"
-    is_near = "${" in namespace or not needs.namespaces.isdisjoint((namespace, *names))
-    is_shared = any(_SHARED_ROLE.search(text.data) for text in source.texts)
+    is_near = (
+        "${" in namespace or "" in needs.footholds or not needs.namespaces.isdisjoint((namespace, *names))
+    )
+    labels = [label.encode(errors="replace") for label in needs.role_labels]
+    is_shared = any(text.names_group or text.may_contain(b"aggregate-to", *labels) for text in source.texts)
     return BuildReason.ROLE if is_near or is_shared else None
 
 
 def concerns_agents(source: Source, needs: Needs) -> bool:
-    """Return whether a source mentions kagent, or has or names something on an agent's path."""
-    # Every operator adds rules to the built-in roles.
-    if any(found in needs.reached and found.ref.kind != "ClusterRole" for found in source.objects):
-        return True
+    """Return whether a source without a deployer mentions kagent, or names something on an agent's path.
 
-    def has_mention(text: Blob) -> bool:
-        return text.mentions_kagent or not text.names.isdisjoint(needs.targets)
-
+    Until it does, it stays out of the search. An overlay of other software often has no namespace, so its
+    policies and workloads would match every agent's, and building it can take minutes.
+    """
     texts = [source.context.blobs.scan(source.identity[1].encode(errors="replace")), *source.texts[1:]]
     # A comment must not change access.
-    return any(has_mention(text) and has_mention(text.without_comments) for text in texts)
+    if any(text.mentions_kagent and text.without_comments.mentions_kagent for text in texts):
+        return True
+    # Every operator adds rules to the built-in roles.
+    labels = needs.role_labels - BUILT_IN_LABELS
+    wanted = needs.targets | needs.roles
+    # In a complete object, we know which fields are names. In a patch or a template, any word may be one.
+    edits = source.edits if isinstance(source, KustomizeSource) else texts
+    for text in (*edits, *(text for text in texts if text.variables)):
+        if text.names & wanted and text.without_comments.names & wanted:
+            return True
+    known = wanted.union(reference.name for reference in needs.references) - COMMON_NAMES
+    endings = [label.encode(errors="replace") for label in labels]
+    for document in source.search(lambda text: bool(text.names & known) or text.may_contain(*endings)):
+        if _list_link_names(document) & (wanted | labels) or _is_referred_to(document, needs):
+            return True
+    if isinstance(source, KustomizeSource):
+        return _may_bind_role(source, needs, edits) or _may_supply_role(source, needs, edits, labels)
+    return False
+
+
+@per_object
+def _list_link_names(document: Document) -> set[str]:
+    """Return the object's own names, and those of the Services, accounts and routes that it points at."""
+    references = list(list_mentions(document))
+    for url in (*list_addresses(document), *list_value_addresses(document)):
+        references += read_service_url(url, None)
+    names = {reference.name for reference in references}
+    names.update(str(name) for *_, name in list_provided(document))
+    for key in list_index_keys(document):
+        if key[0] != "in namespace":
+            names.add(key[-1])
+    return names
+
+
+def _is_referred_to(document: Document, needs: Needs) -> bool:
+    for kind, home, name in list_provided(document):
+        for reference in () if str(name) in COMMON_NAMES else needs.references:
+            if (reference.kind, reference.name) == (kind, name) and may_be_same(home, reference.namespace):
+                return True
+    return False
 
 
 def find_server_releases(sources: Iterable[Source], graph: ObjectGraph) -> Iterator[str]:

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.formats.document import as_list, as_mapping
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.sources.files.checkout import CHART_FILE
@@ -22,8 +23,10 @@ _SWITCH: Final = re.compile(r"(?i)(.*\.)?(agents\.[\w-]+|[\w-]*(?<!k)agents?)(\.
 _Path = tuple[str, ...]
 
 
-def list_ignored_switches(files: Mapping[str, bytes], layers: Sequence[object]) -> list[str]:
-    """Return paths such as `agents.k8s-agent.enabled`, starting with those that should turn an agent off.
+def list_ignored_switches(files: Mapping[str, bytes], layers: Sequence[object]) -> dict[str, str]:
+    """Map paths such as `agents.k8s-agent.enabled` to the switch that works, or to "" if there is none.
+
+    Those that should turn an agent off come first.
 
     Args:
         files: A chart and its dependencies, as Helm gets them. It may be a wrapper around kagent's.
@@ -31,21 +34,14 @@ def list_ignored_switches(files: Mapping[str, bytes], layers: Sequence[object]) 
     """
     charts = dict(_read_charts(files))
     if "kagent" not in charts:
-        return []
+        return {}
     prefix: _Path = ()
     for metadata, _ in charts.values():
         for dependency in get_list(metadata, "dependencies"):
             if get_field(dependency, "name") == "kagent":
                 prefix = (str(dependency.get("alias") or "kagent"),)
 
-    metadata, defaults = charts["kagent"]
-    known = set(dict(_walk(defaults)))
-    for dependency in get_list(metadata, "dependencies"):
-        for condition in str(get_field(dependency, "condition")).split(","):
-            known.add(tuple(condition.strip().split(".")))
-        if subchart := charts.get(dependency["name"]):
-            known.update(dict(_walk(subchart[1], (dependency.get("alias") or dependency["name"],))))
-
+    known, switches = _read_settings(charts)
     ignored = {}
     for layer in layers:
         for path, value in _walk(layer):
@@ -58,8 +54,49 @@ def list_ignored_switches(files: Mapping[str, bytes], layers: Sequence[object]) 
                 is_ignored = not is_known or (own in known and isinstance(value, str))
             is_switch = _SWITCH.fullmatch(".".join(path)) or (own and (f"{own[0]}-agent", *own[1:]) in known)
             if is_ignored and is_switch and str(value).lower() in ("true", "false"):
-                ignored[".".join(f'"{key}"' if "." in key else key for key in path)] = value is True
-    return sorted(ignored, key=ignored.__getitem__)
+                ignored[path] = value is True
+    remedies = {}
+    for path in sorted(ignored, key=ignored.__getitem__):
+        switch = switches.get(_name_agent(path))
+        remedies[_format_path(path)] = _format_path((*prefix, *switch) if switch else ())
+    return remedies
+
+
+def _read_settings(charts: Mapping[str, tuple[object, object]]) -> tuple[set[_Path], dict[str, _Path]]:
+    """Return the paths of the values that kagent's chart has, and the switch for each `_name_agent`."""
+    metadata, defaults = charts["kagent"]
+    known, conditions = set(dict(_walk(defaults))), list[_Path]()
+    for dependency in get_list(metadata, "dependencies"):
+        for condition in str(get_field(dependency, "condition") or "").split(","):
+            conditions.append(tuple(condition.strip().split(".")))
+        if subchart := charts.get(dependency["name"]):
+            known.update(dict(_walk(subchart[1], (dependency.get("alias") or dependency["name"],))))
+    # A subchart's first condition decides whether it is installed, whatever other values it has.
+    switches = [*sorted(known, key=len, reverse=True), *reversed(conditions)]
+    return {*known, *conditions}, {_name_agent(path): path for path in switches if path[-1:] == ("enabled",)}
+
+
+def format_remedy(switches: Mapping[str, str]) -> str:
+    """Say what to write in place of some results of `list_ignored_switches`."""
+    if not any(switches.values()):
+        return "see `helm show values` for its switches"
+    names = format_list(list(dict.fromkeys(filter(None, switches.values()))), 3)
+    # The switch itself is ignored if its value is a string.
+    return (
+        f"set {names} to true or false, without quotes"
+        if switches.keys() & switches.values()
+        else f"use {names}"
+    )
+
+
+def _name_agent(switch: _Path) -> str:
+    """Return `k8s` for `agents.k8s.enabled`, `kagent.k8sAgent` and `k8s-agent.disabled`."""
+    keys = [key for key in ".".join(switch).lower().split(".") if not re.fullmatch("(en|dis)abled?", key)]
+    return re.sub(r"[-_]", "", "".join(keys[-1:])).removesuffix("agent")
+
+
+def _format_path(path: _Path) -> str:
+    return ".".join(f'"{key}"' if "." in key else key for key in path)
 
 
 def _walk(value: object, path: _Path = ()) -> Iterator[tuple[_Path, object]]:

@@ -15,6 +15,7 @@ from kagent_render.manifests.toolpins import Ability
 from kagent_review.access.checks import format_checks
 from kagent_review.access.entrances import NO_DEPLOYER
 from kagent_review.access.report import format_names
+from kagent_review.inventory.switches import format_remedy
 from kagent_review.show.revisions import format_revisions_markdown, is_rendered
 
 _Json = dict[str, Any]
@@ -139,12 +140,12 @@ def summarize_installations(report: _Json) -> dict[str, list[str]]:
     installations = report["installations"]
     logins: dict[str, list[str]] = {}
     entrances: dict[tuple[bool, bool, str], list[str]] = {}
-    ignored: dict[str, list[str]] = {}
+    ignored: dict[str, dict[str, str]] = {}
     shells, deployed = [], {entry["environment"] for entry in installations if entry["deployed"]}
     for installation in installations:
         shells += installation["shells"]
         for entry in installation["ignoredValues"]:
-            ignored.setdefault(entry["path"], []).append(entry["value"])
+            ignored.setdefault(entry["path"], {})[entry["value"]] = entry["switch"]
         if installation["deployed"]:
             logins.setdefault(installation["loginMode"] or "unknown", []).append(installation["environment"])
         for entrance in installation["entrances"]:
@@ -170,7 +171,7 @@ def summarize_installations(report: _Json) -> dict[str, list[str]]:
         rows = {"Shell": [shell] if shells else [], "Entrances": ways}
     for path, values in ignored.items():
         rows.setdefault("Ignored", []).append(
-            f"kagent's chart ignores {format_names(values)} ({path}); see `helm show values` for its switches"
+            f"kagent's chart ignores {format_names(values)} ({path}); {format_remedy(values)}"
         )
     return rows
 

@@ -32,6 +32,7 @@ from kagent_render.sources.files.checkout import (
 )
 from kagent_review.inventory.blobs import Blob, Blobs, split_words
 from kagent_review.inventory.links.graph import ObjectGraph
+from kagent_review.inventory.links.references import Reference
 from kagent_review.inventory.needs import Needs
 from kagent_review.inventory.units import (
     digest_units,
@@ -278,6 +279,10 @@ class Source:
     def list_variables(self) -> set[str]:
         """Return the Flux variables whose values come from outside `inputs`."""
         return set()
+
+    def list_lookups(self) -> list[Reference]:
+        """Return the objects that decide what it builds, such as a repository or a ConfigMap of variables."""
+        return []
 
     def list_gaps(self, _needs: Needs, /) -> list[Gap]:
         """Return `gaps` with their final grants, given all that agents depend on."""

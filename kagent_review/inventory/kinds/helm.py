@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import Final
 
+from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, walk_strings
@@ -95,8 +96,9 @@ class ReleaseReader:
             unchanged = [
                 source for source in (earlier.sources if earlier else ()) if source.release == release
             ]
+            label = f"{definition.path} ({names})"
             reading.sources += unchanged[:1] or [
-                HelmSource(self._context, f"{definition.path} ({names})", release, parent, definition)
+                HelmSource(self._context, label, release, parent, definition, list(reading.lookups))
             ]
         self._readings[parent, definition] = reading
         return reading.sources
@@ -130,9 +132,10 @@ class HelmSource(Source):
         release: Release,
         parent: Source | None = None,
         definition: Document | None = None,
+        lookups: Sequence[_Lookup] = (),
     ) -> None:
         super().__init__(context, label, release.position.path, parent, definition)
-        self.release, self.order = release, release.order
+        self.release, self.order, self._lookups = release, release.order, lookups
         self.identity = (
             label,
             repr([release.chart, release.namespace, release.values, release.flags, release.post_renderers]),
@@ -199,6 +202,10 @@ class HelmSource(Source):
         ]
         return [*self.chain[:-1], *owners]
 
+    def list_lookups(self) -> list[Reference]:
+        """See `Source`."""
+        return [Reference(*lookup) for lookup in self._lookups]
+
     def replaces(self, earlier: Source, /) -> bool:
         """See `Source`."""
         return (
@@ -208,9 +215,9 @@ class HelmSource(Source):
             and len(earlier.release.unread_values) > len(self.release.unread_values)
         )
 
-    def list_ignored_switches(self) -> list[str]:
-        """Return the values that look like switches for kagent's bundled agents, and have no effect."""
-        return list_ignored_switches(self._build.files, self.layers) if self.is_built and self.matters else []
+    def list_ignored_switches(self) -> dict[str, str]:
+        """Map each switch for a bundled agent that has no effect to the one that works, or to ""."""
+        return list_ignored_switches(self._build.files, self.layers) if self.is_built and self.matters else {}
 
     def list_claimed(self) -> set[str]:
         """Return the files that Helm uses. A chart's directory may also hold manifests and other values."""
@@ -390,10 +397,6 @@ class HelmSource(Source):
         """Record a gap for each entry of `valuesFrom` whose content is unknown."""
         for reference, copies in self.release.unread_values:
             secrets = [(copy.value, self.context.owners[copy][0].digest_secret(copy)) for copy in copies]
-            error = (
-                "this release takes values from a Secret, or from outside Git",
-                "take only credentials from there, each with a `targetPath`, or use `--cluster`",
-            )
             # A value that can only be a credential may be rotated.
             is_credential = CREDENTIAL_KEY.search(str(get_field(reference, "targetPath")))
             is_tuning = not without_tuning(read_set_flag(f"--set={get_field(reference, 'targetPath')}=x"))
@@ -401,6 +404,12 @@ class HelmSource(Source):
                 name = f"the values in {get_field(reference, 'kind')} {get_field(reference, 'name')}"
                 result.overrides[f"{name} {get_field(reference, 'valuesKey')}"] = name
             unit = [reference, None if is_credential else secrets]
+            remedy = "take only credentials from there, each with a `targetPath`, or use `--cluster`"
+            if is_credential or is_tuning:
+                remedy = "confirm that this one value should change"
+            elif target := sanitize_text(str(get_field(reference, "targetPath") or "")):
+                remedy = f"if `{target}` is no secret, move it to `values`; otherwise use `--cluster`"
+            error = "this release takes values from a Secret, or from outside Git", remedy
             gap = self._make_gap(
                 error, [reference, secrets], [self.path, *(copy.path for copy in copies)], [unit]
             )

@@ -43,7 +43,7 @@ from kagent_review.inventory.kinds.base import (
     is_object,
     names_agents,
 )
-from kagent_review.inventory.links.references import is_agent
+from kagent_review.inventory.links.references import Reference, is_agent, list_provided
 from kagent_review.inventory.needs import Needs
 from kagent_review.inventory.units import (
     digest_units,
@@ -99,8 +99,12 @@ class KustomizeSource(Source):
     @cached_property
     def _deferred(self) -> list[Candidate]:
         """The builds that this one deploys, if their files are known without building it."""
-        # Clusters are told apart by what their outermost builds deploy, so those cannot wait.
-        builds = self.context.finder.descend(self.candidate) if self.parent and not self._is_foreign else []
+        # Clusters are told apart by what their roots deploy, so those cannot wait. A Flux Kustomization that
+        # nothing lists is only an application, unless it deploys itself, as `flux bootstrap` arranges.
+        deployer = self.candidate.deployer
+        is_application = deployer and deployer.kind == "flux" and self.path not in self.candidate.plan.inputs
+        may_wait = (self.parent or is_application) and not self._is_foreign
+        builds = self.context.finder.descend(self.candidate) if may_wait else []
         for build in builds if len(builds) > 1 else ():
             plan = build.plan
             if plan.errors or plan.dropped or not plan.resources or any("${" in path for path in plan.inputs):
@@ -149,15 +153,20 @@ class KustomizeSource(Source):
 
     @cached_property
     def edits(self) -> list[Blob]:
-        """The texts that can change the written objects: its deployer, kustomizations and patches."""
-        return [self.texts[0], *map(self.context.scan, self.files - self.candidate.plan.resources)]
+        """The texts that can change the written objects: deployers, kustomizations and patches."""
+        written = self.candidate.plan.resources.union(*(inner.plan.resources for inner in self._deferred))
+        paths = (self.files - written).union(inner.path for inner in self._deferred)
+        edits = [self.texts[0], *map(self.context.scan, paths)]
+        # With `replacements`, any value of any object can end up in a name.
+        return self.texts if any(text.copies_fields for text in edits) else edits
 
     @cached_property
     def name_parts(self) -> set[str]:
         """The words from which the build may assemble names that `objects` do not have yet."""
         if not (self.candidate.plan.dropped or any(text.may_rename for text in self.texts)):
             return set()
-        return set().union(*(text.words for text in self.texts))
+        names = [str(name) for document in self._written for *_, name in list_provided(document)]
+        return split_words(" ".join(names)).union(*(text.words for text in self.edits))
 
     @cached_property
     def _variables(self) -> set[str]:
@@ -212,16 +221,33 @@ class KustomizeSource(Source):
 
     def list_variables(self) -> set[str]:
         """See `Source`."""
-        if not get_field(self._options, "postBuild", "substituteFrom"):
+        builds = (self.candidate, *self._deferred)
+        return set().union(*(self._list_outside_variables(build) for build in builds))
+
+    def _list_outside_variables(self, build: Candidate) -> set[str]:
+        settings = get_field(build.deployer.options, "postBuild") if build.deployer else None
+        if not get_field(settings, "substituteFrom"):
             return set()
-        inline = as_mapping(get_field(self._options, "postBuild", "substitute"))
-        return self._variables - inline.keys()
+        return self._variables - as_mapping(get_field(settings, "substitute")).keys()
+
+    def list_lookups(self) -> list[Reference]:
+        """See `Source`."""
+        references: list[object] = [self._options.get("sourceRef")]
+        for build in (self.candidate, *self._deferred):
+            options = build.deployer.options if build.deployer else {}
+            references += get_list(options, "postBuild", "substituteFrom")
+        return [
+            Reference(str(get_field(reference, "kind")), None, str(get_field(reference, "name")))
+            for reference in references
+            if reference
+        ]
 
     def read_variables(self) -> bytes:
         """Return the values that any known ConfigMap gives to the variables in `list_variables`."""
         values, names = list[object](), sorted(self.list_variables())
-        for reference in get_list(self._options, "postBuild", "substituteFrom"):
-            for copy in self.context.graph.find("ConfigMap", None, str(get_field(reference, "name"))):
+        for reference in self.list_lookups():
+            copies = self.context.graph.find(*reference[:3]) if reference.kind == "ConfigMap" else []
+            for copy in copies:
                 values += filter(None, (get_field(copy.value, "data", name) for name in names))
         return ascii(values).encode()
 
@@ -255,7 +281,9 @@ class KustomizeSource(Source):
             sources=[source for source in others if source is not self._options and get_field(source, "path")]
             or None,
             # A second copy of the ConfigMap could stand in for the one that is really deployed.
-            substituteFrom=list(entry.variable_files) if self.list_variables() else None,
+            substituteFrom=list(entry.variable_files)
+            if self._list_outside_variables(self.candidate)
+            else None,
         )
         # A warning about `kind` means that we cannot tell what one of the objects is.
         problems = [problem for problem in builder.diagnostics if problem.is_error or problem.field == "kind"]

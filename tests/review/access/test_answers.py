@@ -254,7 +254,8 @@ def test_install_script_gets_the_lines_that_list_its_chart(repo: Repository) -> 
     assert (result.status, repo.run("harden", "read-only").status, repo.run("graph").status) == (1, 1, 1)
     assert run("init", cwd=repo.path).status == 0
     written = (repo.path / "kagent-render.yaml").read_text()
-    assert textwrap.indent(written, "  ") in result.out
+    # Only the user may decide that the script needs no review.
+    assert ("!install.sh" in result.out, "!install.sh" in written) == (True, False)
     (entry,) = yaml.safe_load(written)["spec"]["entrypoints"]
     assert entry["helm"].items() >= {"version": "0.10.1", "namespace": "ai"}.items()
     assert entry["helm"]["values"] == ["prod.yaml"]
@@ -262,14 +263,13 @@ def test_install_script_gets_the_lines_that_list_its_chart(repo: Repository) -> 
 
 
 def follow_remedies(repo: Repository) -> list[str]:
-    """Copy the configuration that `show` prints until it prints none, and return the gaps that remain."""
-    for _ in range(3):
-        _, _, printed = output(repo, "show").partition("top kagent-render.yaml:\n")
-        if not printed:
-            return [gap["code"] for gap in repo.run("show").json["unreviewed"]]
-        lines = takewhile(lambda line: line.startswith("  "), printed.splitlines(keepends=True))
-        repo.write({"kagent-render.yaml": textwrap.dedent("".join(lines))})
-    raise AssertionError(printed)
+    """Copy the configuration that `show` prints, once, and return the gaps that remain."""
+    _, _, printed = output(repo, "show").partition("top kagent-render.yaml:\n")
+    lines = takewhile(lambda line: line.startswith("  "), printed.splitlines(keepends=True))
+    repo.write({"kagent-render.yaml": textwrap.dedent("".join(lines))})
+    shown = repo.run("show").json
+    assert not shown["proposedConfig"]
+    return [gap["code"] for gap in shown["unreviewed"]]
 
 
 @pytest.mark.parametrize("existing", [{}, {"kagent-render.yaml": config(target="kagent/v0", sources=["!a"])}])
@@ -425,9 +425,9 @@ def test_ignored_switches(repo: Repository) -> None:
         | {"kagent/values.yaml": {"k8s-agent": {"enabled": True}, "podLabels": {}}}
     )
     ignored = repo.run("show").json["installations"][0]["ignoredValues"]
-    assert {entry["value"] for entry in ignored} == {
-        "agents.k8s-agent.enabled",
-        '"k8s-agent.enabled"',
-        "k8sAgent.enabled",
-        "helm-agent.disabled",
+    assert {entry["value"]: entry["switch"] for entry in ignored} == {
+        "agents.k8s-agent.enabled": "k8s-agent.enabled",
+        '"k8s-agent.enabled"': "k8s-agent.enabled",
+        "k8sAgent.enabled": "k8s-agent.enabled",
+        "helm-agent.disabled": "",
     }

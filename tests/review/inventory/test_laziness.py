@@ -1,9 +1,11 @@
 """The search builds few sources, and must give the review that building all of them would give."""
 
 import re
+import subprocess
 import tempfile
 from pathlib import Path
 from typing import NamedTuple
+from unittest.mock import patch
 
 import pytest
 import yaml
@@ -26,6 +28,7 @@ from tests.review.access.objects import (
     uses,
     workload,
 )
+from tests.review.inventory.fleets import generate_fleet, write_agents
 from tests.review.inventory.repository import Repository, application, building_everything, flux
 from tests.running import run
 from tests.support import repeats
@@ -93,6 +96,8 @@ def list_disguises(account: Account) -> dict[str, Json]:
         for variable, key in (("SPACE", "namespace"), ("WHO", "name"))
     ]
     group = {"kind": "Group", "name": f"system:serviceaccounts:{namespace}", "apiGroup": RBAC}
+    selectors = {"clusterRoleSelectors": [{"matchLabels": {"example.com/team": "a"}}]}
+    aggregating = [role("team", aggregationRule=selectors), binding("team", "team", f"{namespace}/{name}")]
     return {
         "as written": kustomization(*bound(f"{namespace}/{name}")),
         "group": kustomization(reader, binding("reader", "reader", subject=group)),
@@ -109,6 +114,12 @@ def list_disguises(account: Account) -> dict[str, Json]:
         "namespace": kustomization(*own(f"far/{name}"), namespace=namespace),
         "name prefix": kustomization(*own(f"{namespace}/{name[2:]}"), namePrefix=name[:2]),
         "replacements": kustomization(*bound("far/other"), settings, replacements=copies),
+        "aggregated role": kustomization(*aggregating)
+        | kustomization(reader, directory="roles", labels=[{"pairs": {"example.com/team": "a"}}])
+        | {"cluster/roles.yaml": flux("roles", "roles")},
+        "renamed role": kustomization(binding("reader", "a.reader", f"{namespace}/{name}"))
+        | kustomization(reader, directory="roles", namePrefix="a.")
+        | {"cluster/roles.yaml": flux("roles", "roles")},
         "nested patch": deployed("far/other", patches=[redirect]),
         "nested variables": deployed("${SPACE}/${WHO}", postBuild={"substitute": variables}),
         "nested variables from a ConfigMap": deployed(
@@ -161,7 +172,7 @@ def check_layout(layout: Layout, account: Account, team: Json) -> None:
         with building_everything():
             complete = review(repo)
         # Otherwise the disguise has no effect, and proves nothing.
-        assert re.search(r"ClusterRole \w*reader", str(complete[0]))
+        assert re.search(r"ClusterRole [\w.]*reader", str(complete[0]))
         assert review(repo) == complete
 
 
@@ -195,6 +206,45 @@ def test_overlays_that_are_applied_by_hand_stay_apart_beside_unrelated_flux_obje
     bare.write({f"prod/{name}": text for name, text in admin.items()})
     findings = bare.run("diff").json["findings"]
     assert {finding["environment"] for finding in findings if finding["rule"] == "ability"} == {"prod"}
+
+
+def test_platform_agent_can_take_over_the_accounts_beside_it(bare: Repository) -> None:
+    spec = {"harness": {"clusterName": "a", "location": "b", "projectId": "c"}}
+    warden = manifest("PlatformAgent", "shop/warden", "kubeagents.x-k8s.io/v1alpha1", spec=spec)
+    bare.write({"warden.yaml": warden} | list_disguises(_ACCOUNTS["taken over"])["patch"])
+    with building_everything():
+        complete = bare.run("show").json["agents"]
+    assert "ClusterRole reader" in str(complete)
+    assert bare.run("show").json["agents"] == complete
+
+
+def test_variables_come_from_a_source_without_a_deployer(bare: Repository) -> None:
+    bare.write(write_layout(Layout("flux", "flux"), _ACCOUNTS["the server's"], "k8s_get_resources"))
+    variables = {"postBuild": {"substituteFrom": [{"kind": "ConfigMap", "name": "settings"}]}}
+    bare.write({"cluster/team.yaml": flux("team", "team", **variables)})
+    bare.write(
+        kustomization(
+            role("reader", _SECRETS),
+            binding("reader", "reader", "far/other"),
+            patches=[replace_field("/subjects/0", {"kind": "Group", "name": "${WHO}"})],
+        )
+    )
+    settings = manifest("ConfigMap", "flux-system/settings", data={"WHO": "system:serviceaccounts"})
+    bare.write(kustomization(settings, directory="bootstrap"))
+    assert "ClusterRole reader" in str(bare.run("show").json["agents"])
+
+
+@pytest.mark.parametrize(("shape", "count"), [("apps", 20), ("vendor", 8)])
+def test_cold_review_runs_few_builds(bare: Repository, shape: str, count: int) -> None:
+    bare.write(generate_fleet(shape, count, kilobytes=1))
+    bare.commit()
+    bare.write(write_agents("Help more."))
+    with patch("subprocess.Popen", wraps=subprocess.Popen) as spy:
+        compared = bare.run("diff", "--no-cache").json
+    programs = [Path(call.args[0][0]).name for call in spy.call_args_list]
+    assert [found["name"] for found in compared["agents"]] == ["clerk"]
+    assert "git" in programs
+    assert len([name for name in programs if name != "git"]) <= 4
 
 
 def test_verbose_says_why_each_source_was_built(bare: Repository) -> None:

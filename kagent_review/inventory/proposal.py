@@ -1,0 +1,85 @@
+"""Write the `kagent-render.yaml` that follows the remedies of a repository's gaps."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from kagent_render.common.formats.document import Document, as_list, as_mapping
+from kagent_render.manifests.display import format_sentence
+from kagent_render.manifests.objects import get_list, is_foreign_agent
+from kagent_render.sources.files.rewrite import format_document
+from kagent_review.inventory.kinds.base import Gap
+from kagent_review.inventory.search import Inventory
+from kagent_review.inventory.unread import KAGENT_CHART
+
+_VERSION: Final = re.compile(
+    rb"(?i)(?:helm/kagent(?:-crds)?(?::|\s(?:[^\n]|\\\n){0,400}?--version\W)"  # In a command.
+    rb"|kagent[_-]?(?:chart[_-]?)?version"  # In a variable.
+    rb"|(?:chart(?:name)?\W+|helm/)kagent(?:-crds)?[\"']?\s[\s\S]{0,150}?(?:version|revision|tag)"  # In YAML.
+    rb")\W{0,12}v?(\d+\.\d+\.\d+(?:-[\w.]*\w)?)"
+)
+"""Matches a version of kagent's chart, or of the chart of its CRDs, which is released with it."""
+
+
+def format_proposal(
+    config: Document, gaps: Sequence[Gap], inventory: Inventory, *, lists_local: bool, may_exclude: bool
+) -> str:
+    """Return a configuration that lists the charts of some gaps, or "" if there is nothing to add.
+
+    Args:
+        config: The repository's top configuration.
+        gaps: What could not be read.
+        inventory: What the repository deploys.
+        lists_local: Whether a local chart may be listed. It would change which agents a project renders.
+        may_exclude: Whether to exclude the files that are still gaps once the charts are listed.
+    """
+    spec, notes = dict(as_mapping(config.value.get("spec"))), []
+    charts = _merge_listings(gap.listing for gap in gaps if gap.listing)
+    charts = {name: chart for name, chart in charts.items() if lists_local or name == KAGENT_CHART}
+    if KAGENT_CHART in charts:
+        version = charts[KAGENT_CHART].get("version") or _guess_version(inventory)
+        charts[KAGENT_CHART] = {"chart": KAGENT_CHART, "version": version, **charts[KAGENT_CHART]}
+    if charts:
+        notes.append("Match your installation. Put `--set` values in a values file.")
+        spec["entrypoints"] = [
+            *get_list(spec, "entrypoints"),
+            *({"helm": chart} for chart in charts.values()),
+        ]
+
+    listed = {path for chart in charts.values() for path in as_list(chart.get("values"))}
+    unread = []
+    for gap in gaps if may_exclude else ():
+        # A build's gap has a remedy of its own, but an ApplicationSet that installs kagent is like a script.
+        installs_kagent = gap.listing is not None and gap.listing["chart"] == KAGENT_CHART
+        if (gap.source is None or installs_kagent) and gap.path not in listed:
+            unread.append(f"!{gap.path}")
+    if unread:
+        notes.append("Excluded files are never reviewed. Exclude only what its hint allows.")
+        spec["sources"] = [*get_list(spec, "sources"), *unread]
+    text = "".join(f"# {note}\n" for note in notes) + format_document({**config.value, "spec": spec})
+    # An address may hold a password, and a copy without it would not work.
+    return text if notes and format_sentence(text) == text else ""
+
+
+def _merge_listings(listings: Iterable[Mapping[str, object]]) -> dict[object, dict[str, object]]:
+    """Return one entry for each chart. A script may give its version, and another gap its values."""
+    charts: dict[object, dict[str, object]] = {}
+    for listing in sorted(listings, key=len):
+        known = charts.get(listing["chart"], {})
+        charts[listing["chart"]] = {**listing, "values": listing["values"] or known.get("values", [])}
+    return charts
+
+
+def _guess_version(inventory: Inventory) -> str:
+    """Return the version of kagent's chart that the repository names most often, or else a range."""
+    versions: Counter[bytes] = Counter()
+    for data in map(inventory.checkout.peek, inventory.paths):
+        versions.update(_VERSION.findall(data) if b"kagent" in data.lower() else ())
+    if versions:
+        return versions.most_common(1)[0][0].decode()
+    # kagent 1.0 has other values, and does not run the agents of kagent 0.x.
+    refs = [document.ref for document in inventory.objects]
+    return "0.x" if any(is_foreign_agent(ref.group, ref.kind) for ref in refs) else "*"
