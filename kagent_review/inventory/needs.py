@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from kagent_render.common.formats.document import Document
-from kagent_render.manifests.objects import is_primary
+from kagent_render.manifests.objects import get_field, is_primary, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_review.inventory.blobs import split_words
 from kagent_review.inventory.links.graph import ObjectGraph
@@ -45,6 +45,7 @@ class Needs:
         reached: The objects that they depend on, whether built or only written.
         names: The words of each name that nothing is known to provide.
         targets: The names of the Services, accounts and roles in `reached`. Any object may point at these.
+        aliases: The hosts and Pod labels at which the route to a server leaves the known objects.
         accounts: The ServiceAccounts that they use. The namespace of one may be empty, if it is unknown.
         footholds: The namespaces whose accounts they may take over. An empty one stands for any.
         namespaces: The namespaces of the objects in `reached`, and `footholds`.
@@ -58,6 +59,7 @@ class Needs:
     reached: set[Document] = field(default_factory=set)
     names: list[set[str]] = field(default_factory=list)
     targets: set[str] = field(default_factory=set)
+    aliases: set[str] = field(default_factory=set)
     accounts: set[NamespacedName] = field(default_factory=set)
     footholds: set[str] = field(default_factory=set)
     namespaces: set[str] = field(default_factory=set)
@@ -77,6 +79,7 @@ def find_needs(graph: ObjectGraph, start: Sequence[Document], is_built: Callable
     for service in (*graph.list_chart_services(), *graph.dead_ends):
         reached.update(graph.list_in_front(*service))
     needs = Needs(reached, _list_missing_names(graph), _list_targets(graph, reached))
+    needs.aliases.update(_list_aliases(graph, reached))
     needs.references.update(graph.list_followed())
     for kind, namespace, name, *_ in needs.references:
         if kind == "ServiceAccount":
@@ -108,6 +111,15 @@ def _list_targets(graph: ObjectGraph, reached: set[Document]) -> set[str]:
     names.update(reference.name for reference in graph.missing if reference.kind in _TARGET_KINDS)
     names.update(found.ref.name or "" for found in reached if found.ref.kind in _TARGET_KINDS)
     return names - COMMON_NAMES
+
+
+def _list_aliases(graph: ObjectGraph, reached: set[Document]) -> Iterator[str]:
+    for document in reached:
+        ref = document.ref
+        if ref.kind in ("RemoteMCPServer", "ToolServer"):
+            yield from graph.trace_server(document).external_hosts
+        elif ref.kind == "Service" and any(name == ref.name for _, name in graph.dead_ends):
+            yield from walk_strings(get_field(document.value, "spec", "selector"))
 
 
 def _follow_roles(graph: ObjectGraph, needs: Needs, is_built: Callable[[Document], bool]) -> None:

@@ -105,14 +105,14 @@ def _check_kustomization(source: KustomizeSource, needs: Needs) -> BuildReason |
         return BuildReason.MENTIONS_KAGENT
     if any(text.has_variable_kind for text in source.texts):
         return BuildReason.VARIABLE_KIND
-    edited = _list_names([values, *source.edits])
+    edits = [values, *source.edits]
+    edited = set[str]().union(*(text.names for text in edits))
     if not needs.targets.isdisjoint(edited):
         return BuildReason.NAMES_TARGET
     # A name such as `${APP}-mcp` has one part in the manifest, and another in a variable.
     for before, after in {part for text in source.texts for part in text.partial_names}:
         if any(f"{before}{name}{after}" in needs.targets for name in edited):
             return BuildReason.NAMES_TARGET
-    edits = [values, *source.edits]
     if _may_bind_role(source, needs, edits) or _may_supply_role(source, needs, edits, needs.role_labels):
         return BuildReason.ROLE
     return None
@@ -138,9 +138,8 @@ def _may_bind_role(source: Source, needs: Needs, edits: Sequence[Blob]) -> bool:
         names = {str(get_field(subject, "name")) for subject in subjects}
         if any(part in name for part in names for _, name in needs.accounts):
             return True
-    return _names_account(
-        needs, [source.context.blobs.scan(" ".join(walk_strings(subjects)).encode(errors="replace")), *edits]
-    )
+    words = " ".join(walk_strings(subjects)).encode(errors="replace")
+    return _names_account(needs, [source.context.blobs.scan(words), *edits])
 
 
 def _names_account(needs: Needs, texts: Sequence[Blob]) -> bool:
@@ -166,10 +165,6 @@ def _may_supply_role(source: Source, needs: Needs, edits: Sequence[Blob], labels
     written = source.search(lambda text: bool(text.names & ROLE_KINDS))
     names = {found.ref.name or "" for found in written if found.ref.kind in ("Role", "ClusterRole")}
     return any(part in role for part in names for role in needs.roles)
-
-
-def _list_names(texts: Iterable[Blob]) -> set[str]:
-    return set().union(*(text.names for text in texts))
 
 
 def _check_chart(source: HelmSource, needs: Needs) -> BuildReason | None:
@@ -210,7 +205,7 @@ def concerns_agents(source: Source, needs: Needs) -> bool:
         return True
     # Every operator adds rules to the built-in roles.
     labels = needs.role_labels - BUILT_IN_LABELS
-    wanted = needs.targets | needs.roles
+    wanted = needs.targets | needs.roles | needs.aliases
     # In a complete object, we know which fields are names. In a patch or a template, any word may be one.
     edits = source.edits if isinstance(source, KustomizeSource) else texts
     for text in (*edits, *(text for text in texts if text.variables)):
@@ -228,12 +223,14 @@ def concerns_agents(source: Source, needs: Needs) -> bool:
 
 @per_object
 def _list_link_names(document: Document) -> set[str]:
-    """Return the object's own names, and those of the Services, accounts and routes that it points at."""
+    """Return the object's own names, labels and hosts, and the names of what it points at."""
     references = list(list_mentions(document))
     for url in (*list_addresses(document), *list_value_addresses(document)):
         references += read_service_url(url, None)
     names = {reference.name for reference in references}
     names.update(str(name) for *_, name in list_provided(document))
+    hosts = [get_field(rule, "host") for rule in get_list(document.value, "spec", "rules")]
+    names.update(walk_strings([*hosts, *get_list(document.value, "spec", "hostnames")]))
     for key in list_index_keys(document):
         if key[0] != "in namespace":
             names.add(key[-1])

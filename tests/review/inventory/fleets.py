@@ -1,4 +1,4 @@
-"""Repositories whose cold `diff` costs what those of real ones do. They have one agent, in `agents/`."""
+"""Repositories whose cold `diff` used to build as much as in real ones. They have one agent, in `agents/`."""
 
 from tests.review.access.objects import V0, Json, binding, manifest, role, to_yaml
 from tests.review.inventory.repository import flux
@@ -17,9 +17,9 @@ def write_agents(prompt: str) -> Json:
     return {"agents/all.yaml": to_yaml(objects)}
 
 
-def _write_operator(directory: str, name: str, kilobytes: int, *others: Json) -> Json:
+def _write_operator(directory: str, name: str, *others: Json) -> Json:
     """Return an application with roles of its own. Its CRD happens to name the agents' namespace."""
-    fields = {f"f{index}": {"type": "string", "description": _PROSE} for index in range(kilobytes * 6 + 1)}
+    fields = {"mode": {"type": "string", "description": _PROSE}}
     versions = [{"name": "v1", "schema": {"openAPIV3Schema": {"properties": fields}}}]
     pod = {
         "containers": [{"name": "main", "image": "r.example.com/a:1"}],
@@ -29,7 +29,7 @@ def _write_operator(directory: str, name: str, kilobytes: int, *others: Json) ->
     spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
     objects = [
         manifest("CustomResourceDefinition", name, "apiextensions.k8s.io/v1", spec={"versions": versions}),
-        manifest("ConfigMap", name, data={"settings": f"{name} {_PROSE}\n" * kilobytes}),
+        manifest("ConfigMap", name, data={"settings": _PROSE}),
         manifest("Deployment", name, "apps/v1", spec=spec),
         manifest("Secret", name, stringData={"password": "dummy"}),  # kustomize then runs twice.
         role(name),
@@ -43,41 +43,21 @@ def _write_operator(directory: str, name: str, kilobytes: int, *others: Json) ->
     }
 
 
-def generate_fleet(shape: str, count: int, kilobytes: int = 300) -> Json:
-    """Return the files of `count` applications.
-
-    Args:
-        shape: `apps` for many small applications, `vendor` for large operators that each have an undeployed
-            copy, or `clusters` for six clusters that each build their own variant of everything.
-        count: The number of applications.
-        kilobytes: The size of each CRD of `vendor`.
-    """
+def generate_fleet(shape: str, count: int) -> Json:
+    """Return small applications for `apps`, or operators that each have an undeployed copy for `vendor`."""
     files = write_agents("Help.")
-    if shape != "clusters":
-        files["cluster/agents.yaml"] = flux("./agents", "agents", sourceRef=_SOURCE)
+    files["cluster/agents.yaml"] = flux("./agents", "agents", sourceRef=_SOURCE)
     for name in (f"app{index}" for index in range(count)):
         deployer = flux(f"./apps/{name}", name, sourceRef=_SOURCE)
         if shape == "apps":  # No root lists the Kustomization, and a component adds another.
             deployer["spec"] |= {"components": ["../../database"], "postBuild": {"substitute": {"APP": name}}}
-            files |= _write_operator("apps", name, 1) | {f"cluster/{name}.yaml": deployer}
+            files |= _write_operator("apps", name) | {f"cluster/{name}.yaml": deployer}
             files["database/kustomization.yaml"] = {"kind": "Component", "resources": ["ks.yaml"]}
             files["database/ks.yaml"] = flux("./postgres", "${APP}-db", sourceRef=_SOURCE)
             files["postgres/all.yaml"] = manifest("ConfigMap", "${APP}-db")
-        elif shape == "vendor":  # The copy has a policy without a namespace.
+        else:  # The copy has a policy without a namespace.
             deployer["spec"]["targetNamespace"] = name
-            files |= _write_operator("apps", name, kilobytes) | {f"cluster/{name}.yaml": deployer}
+            files |= _write_operator("apps", name) | {f"cluster/{name}.yaml": deployer}
             policy = manifest("AuthorizationPolicy", name, "security.istio.io/v1", spec={})
-            files |= _write_operator("vendor", name, kilobytes // 3, policy)
-        else:  # Everything mentions kagent, and so is built.
-            files |= _write_operator("apps", name, 1, manifest("Namespace", "kagent"))
-            for cluster in "abcdef":
-                images = [{"name": "r.example.com/a", "newTag": cluster}]
-                files[f"clusters/{cluster}/{name}.yaml"] = deployer | {
-                    "spec": deployer["spec"] | {"images": images}
-                }
-                roots = [
-                    flux(f"./clusters/{cluster}", "flux-system", sourceRef=_SOURCE),
-                    flux("./agents", "agents", sourceRef=_SOURCE),
-                ]
-                files[f"clusters/{cluster}/root.yaml"] = to_yaml(roots)
+            files |= _write_operator("vendor", name, policy)
     return files

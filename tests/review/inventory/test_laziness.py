@@ -234,9 +234,25 @@ def test_variables_come_from_a_source_without_a_deployer(bare: Repository) -> No
     assert "ClusterRole reader" in str(bare.run("show").json["agents"])
 
 
+@pytest.mark.parametrize("kind", ["Ingress", "Deployment"])
+def test_route_continues_through_a_source_without_a_deployer(bare: Repository, kind: str) -> None:
+    service, deployment = workload("ops/backend", account="runner")
+    backend = {"paths": [{"path": "/", "backend": {"service": {"name": "front"}}}]}
+    rules = [{"host": "mcp.example.com", "http": backend}]
+    hops = {
+        "Ingress": manifest("Ingress", "ops/edge", "networking.k8s.io/v1", spec={"rules": rules}),
+        "Deployment": deployment,
+    }
+    bare.write(kustomization(hops.pop(kind)) | {"cluster/agents.yaml": flux("agents", "agents")})
+    objects = [agent(uses("k8s_get_resources")), model(), remote(url="https://mcp.example.com/mcp")]
+    objects += [service | {"metadata": {"name": "front", "namespace": "ops"}}, *hops.values()]
+    bare.write(kustomization(*objects, *grant("reader", _SECRETS, account="ops/runner"), directory="agents"))
+    assert "ClusterRole reader" in str(bare.run("show").json["agents"])
+
+
 @pytest.mark.parametrize(("shape", "count"), [("apps", 20), ("vendor", 8)])
 def test_cold_review_runs_few_builds(bare: Repository, shape: str, count: int) -> None:
-    bare.write(generate_fleet(shape, count, kilobytes=1))
+    bare.write(generate_fleet(shape, count))
     bare.commit()
     bare.write(write_agents("Help more."))
     with patch("subprocess.Popen", wraps=subprocess.Popen) as spy:
