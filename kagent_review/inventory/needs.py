@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from kagent_render.common.formats.document import Document
-from kagent_render.manifests.objects import get_field, is_primary, walk_strings
+from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_review.inventory.blobs import split_words
 from kagent_review.inventory.links.graph import ObjectGraph
@@ -126,14 +127,19 @@ def _follow_roles(graph: ObjectGraph, needs: Needs, is_built: Callable[[Document
     """Add the roles of the accounts that agents use or can take over.
 
     Whoever can run a Pod in a namespace can use every account there. This must find at least the namespaces
-    that `Accounts.list_powers` in access/powers.py does, so it assumes that any role allows running a Pod.
+    that `Accounts.list_powers` in access/powers.py does, so only a role that just reads is ruled out.
     """
     bindings = [*graph.select("", "RoleBinding"), *graph.select("", "ClusterRoleBinding")]
     pending = [found for found in needs.reached if found.ref.kind in (*ROLE_KINDS, "PlatformAgent")]
     seen = set(pending)
     for document in pending:
         found = _find_roles(graph, needs, document) if document.ref.kind in ROLE_KINDS else []
-        for namespace in _list_footholds(document) - needs.footholds if is_built(document) else ():
+        # The built-in roles are not in Git, and a patch may still change one that is only written.
+        is_known = found and get_field(document.value, "roleRef", "name") not in COMMON_NAMES
+        is_harmless = is_known and all(is_built(role) and _only_reads(role) for role in found)
+        for namespace in (
+            _list_footholds(document) - needs.footholds if is_built(document) and not is_harmless else ()
+        ):
             needs.footholds.add(namespace)
             for binding in bindings:
                 if any(may_be_same(home, namespace) for home, _ in list_subjects(binding)):
@@ -142,6 +148,16 @@ def _follow_roles(graph: ObjectGraph, needs: Needs, is_built: Callable[[Document
         seen |= new
         pending += new
     needs.consulted |= seen
+
+
+def _only_reads(role: Document) -> bool:
+    for rule in get_list(role.value, "rules"):
+        # `get` is enough for `pods/exec`.
+        if re.search(r"[*/$]", str(get_field(rule, "resources"))):
+            return False
+        if any(verb not in ("get", "list", "watch") for verb in get_list(rule, "verbs")):
+            return False
+    return not role.value.get("aggregationRule")
 
 
 def _list_footholds(document: Document) -> set[str]:

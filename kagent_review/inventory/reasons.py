@@ -8,16 +8,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import StrEnum
+from itertools import product
 from typing import Final
 
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.objects import get_field, get_list, walk_strings
-from kagent_review.inventory.blobs import Blob, per_object
+from kagent_review.inventory.blobs import Blob, per_object, split_words
 from kagent_review.inventory.kinds.base import Source
 from kagent_review.inventory.kinds.helm import HelmSource
 from kagent_review.inventory.kinds.kustomize import KustomizeSource
 from kagent_review.inventory.links.graph import ObjectGraph, list_value_addresses
-from kagent_review.inventory.links.references import list_mentions, list_provided, read_service_url
+from kagent_review.inventory.links.references import (
+    ANY,
+    list_mentions,
+    list_provided,
+    list_subjects,
+    read_service_url,
+)
 from kagent_review.inventory.links.routes import MESH_ROOT, list_addresses, list_index_keys, may_be_same
 from kagent_review.inventory.needs import BUILT_IN_LABELS, COMMON_NAMES, ROLE_KINDS, Needs
 
@@ -113,6 +120,9 @@ def _check_kustomization(source: KustomizeSource, needs: Needs) -> BuildReason |
     for before, after in {part for text in source.texts for part in text.partial_names}:
         if any(f"{before}{name}{after}" in needs.targets for name in edited):
             return BuildReason.NAMES_TARGET
+    has_group = any(text.names_group for text in (values, *source.texts))
+    if needs.accounts and has_group and any(text.may_contain(b"RoleBinding") for text in source.texts):
+        return BuildReason.ROLE
     if _may_bind_role(source, needs, edits) or _may_supply_role(source, needs, edits, needs.role_labels):
         return BuildReason.ROLE
     return None
@@ -134,10 +144,9 @@ def _may_bind_role(source: Source, needs: Needs, edits: Sequence[Blob]) -> bool:
     for document in source.search(lambda text: text.may_contain(b"subjects")):
         if written := get_list(document.value, "subjects"):
             subjects += [document.ref.namespace, *written]
-    if has_affix:
-        names = {str(get_field(subject, "name")) for subject in subjects}
-        if any(part in name for part in names for _, name in needs.accounts):
-            return True
+    names = {str(get_field(subject, "name")) for subject in subjects}
+    if _may_affix(names, {name for _, name in needs.accounts}, edits):
+        return True
     words = " ".join(walk_strings(subjects)).encode(errors="replace")
     return _names_account(needs, [source.context.blobs.scan(words), *edits])
 
@@ -146,7 +155,7 @@ def _names_account(needs: Needs, texts: Sequence[Blob]) -> bool:
     def has(name: str) -> bool:
         return not name or any(name in text.names for text in texts)
 
-    if any(text.names_group for text in texts) or any(map(has, needs.footholds)):
+    if any(map(has, needs.footholds)):
         return True
     # Every namespace has an account named `default`, so that word alone says nothing.
     return any(has(name) and (name != "default" or has(namespace)) for namespace, name in needs.accounts)
@@ -164,7 +173,16 @@ def _may_supply_role(source: Source, needs: Needs, edits: Sequence[Blob], labels
         return False
     written = source.search(lambda text: bool(text.names & ROLE_KINDS))
     names = {found.ref.name or "" for found in written if found.ref.kind in ("Role", "ClusterRole")}
-    return any(part in role for part in names for role in needs.roles)
+    return _may_affix(names, needs.roles, edits)
+
+
+def _may_affix(written: set[str], wanted: set[str], edits: Sequence[Blob]) -> bool:
+    """Return whether `namePrefix` and `nameSuffix` may turn one of some names into one of the others."""
+    words = set[str]().union(*(text.words for text in edits if text.has_affix))
+    for part, name in product(written, wanted) if words else ():
+        if part in name and split_words(name.replace(part, " ", 1)) <= words:
+            return True
+    return False
 
 
 def _check_chart(source: HelmSource, needs: Needs) -> BuildReason | None:
@@ -216,9 +234,23 @@ def concerns_agents(source: Source, needs: Needs) -> bool:
     for document in source.search(lambda text: bool(text.names & known) or text.may_contain(*endings)):
         if _list_link_names(document) & (wanted | labels) or _is_referred_to(document, needs):
             return True
-    if isinstance(source, KustomizeSource):
-        return _may_bind_role(source, needs, edits) or _may_supply_role(source, needs, edits, labels)
-    return False
+    if not isinstance(source, KustomizeSource):
+        return False
+    has_role = _may_bind_role(source, needs, edits) or _may_supply_role(source, needs, edits, labels)
+    return has_role or _binds_group(source, needs)
+
+
+def _binds_group(source: KustomizeSource, needs: Needs) -> bool:
+    """Return whether a source gives a role to a group that has an agent's account in it."""
+    if not needs.accounts:
+        return False
+    for binding in source.search(lambda text: text.names_group):
+        for namespace, name in list_subjects(binding):
+            # Many operators let everyone read a ConfigMap in their own namespace.
+            is_everywhere = not namespace and binding.ref.kind == "ClusterRoleBinding"
+            if name == ANY and (is_everywhere or namespace in needs.namespaces - {""}):
+                return True
+    return any(text.names_group for text in source.patches)
 
 
 @per_object

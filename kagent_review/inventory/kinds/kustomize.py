@@ -152,13 +152,16 @@ class KustomizeSource(Source):
         return options.encode(errors="replace")
 
     @cached_property
-    def edits(self) -> list[Blob]:
-        """The texts that can change the written objects: deployers, kustomizations and patches."""
+    def patches(self) -> list[Blob]:
+        """The texts that change the written objects: deployers, kustomizations and patches."""
         written = self.candidate.plan.resources.union(*(inner.plan.resources for inner in self._deferred))
         paths = (self.files - written).union(inner.path for inner in self._deferred)
-        edits = [self.texts[0], *map(self.context.scan, paths)]
-        # With `replacements`, any value of any object can end up in a name.
-        return self.texts if any(text.copies_fields for text in edits) else edits
+        return [self.texts[0], *map(self.context.scan, paths)]
+
+    @cached_property
+    def edits(self) -> list[Blob]:
+        """The texts whose words can end up in another object. With `replacements`, that is all of them."""
+        return self.texts if any(text.copies_fields for text in self.patches) else self.patches
 
     @cached_property
     def name_parts(self) -> set[str]:

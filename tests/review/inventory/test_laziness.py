@@ -53,7 +53,11 @@ _ACCOUNTS = {
         "mall",
         "robot",
         "tools",
-        [*grant("shop/pods", rule("create", "pods")), binding("mall/edit", "edit", "shop/clerk")],
+        [
+            *grant("shop/pods", rule("get", "pods/exec")),
+            binding("mall/edit", "edit", "shop/clerk"),
+            role("viewer", rule("get", "things"), labels={f"{RBAC}/aggregate-to-view": "true"}),
+        ],
     ),
 }
 
@@ -248,6 +252,16 @@ def test_route_continues_through_a_source_without_a_deployer(bare: Repository, k
     objects += [service | {"metadata": {"name": "front", "namespace": "ops"}}, *hops.values()]
     bare.write(kustomization(*objects, *grant("reader", _SECRETS, account="ops/runner"), directory="agents"))
     assert "ClusterRole reader" in str(bare.run("show").json["agents"])
+
+
+def test_role_that_everyone_has_does_not_start_a_search(bare: Repository) -> None:
+    everyone = {"kind": "Group", "name": "system:authenticated"}
+    public = [role("ci/info", rule("get", "configmaps")), binding("ci/info", "ci/info", subject=everyone)]
+    bare.write(write_layout(Layout("flux", "flux"), _ACCOUNTS["the server's"], "k8s_get_events"))
+    bare.write(kustomization(*public) | kustomization(*public, directory="vendor"))
+    bare.write(kustomization(binding("ci", "cluster-admin", "ci/runner"), directory="wiki"))
+    built = re.findall(r"built (\S+)", run("show", "-v", "--offline", cwd=bare.path).err)
+    assert built == ["cluster/agents.yaml", "cluster/team.yaml"]
 
 
 @pytest.mark.parametrize(("shape", "count"), [("apps", 20), ("vendor", 8)])
