@@ -54,7 +54,7 @@ _ACCOUNTS = {
         "robot",
         "tools",
         [
-            *grant("shop/pods", rule("get", "pods/exec")),
+            *grant("shop/pods", rule("create", "pods")),
             binding("mall/edit", "edit", "shop/clerk"),
             role("viewer", rule("get", "things"), labels={f"{RBAC}/aggregate-to-view": "true"}),
         ],
@@ -258,7 +258,9 @@ def test_role_that_everyone_has_does_not_start_a_search(bare: Repository) -> Non
     everyone = {"kind": "Group", "name": "system:authenticated"}
     public = [role("ci/info", rule("get", "configmaps")), binding("ci/info", "ci/info", subject=everyone)]
     bare.write(write_layout(Layout("flux", "flux"), _ACCOUNTS["the server's"], "k8s_get_events"))
-    bare.write(kustomization(*public) | kustomization(*public, directory="vendor"))
+    bare.write(
+        kustomization(*public) | kustomization(binding("cd/a", "view", subject=everyone), directory="vendor")
+    )
     bare.write(kustomization(binding("ci", "cluster-admin", "ci/runner"), directory="wiki"))
     built = re.findall(r"built (\S+)", run("show", "-v", "--offline", cwd=bare.path).err)
     assert built == ["cluster/agents.yaml", "cluster/team.yaml"]
