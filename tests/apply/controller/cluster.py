@@ -17,6 +17,7 @@ from kagent_apply.controller.run import Controller
 from kagent_apply.model.errors import DriverUnavailableError
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
+from kagent_render.manifests.paths import LOCK
 from tests.api_server import ApiServer
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Substrate, agent
 
@@ -34,13 +35,14 @@ _RESOURCES = {
 
 
 def objects(files: Mapping[str, Any], name: str = "") -> list[Object]:
-    """Return the rendered objects of all agents or of one, each lock after its ActorTemplates."""
-    paths = [path for path in sorted(files) if path.startswith("rendered/") and f"/incident-{name}" in path]
+    """Return the rendered objects of all agents or of one, each lock after its ActorTemplates and skills."""
+    paths = [path for path in files if path.startswith("rendered/") and f"/incident-{name}" in path]
+    paths.sort(key=lambda path: (path.split("/")[:4], path.endswith(LOCK), path))
     return [yaml.load(files[path], yaml.CSafeLoader) for path in paths if "kustomization" not in path]
 
 
 def template_names(values: Iterable[Object]) -> set[str]:
-    return {value["metadata"]["name"] for value in values if not value["kind"].startswith("Prepared")}
+    return {value["metadata"]["name"] for value in values if value["kind"].endswith("ActorTemplate")}
 
 
 def _path(kind: str, namespace: str = NAMESPACE, name: str = "") -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import dataclasses
 import json
 import shutil
@@ -61,7 +62,10 @@ def test_previous_revision_serves_until_the_new_one_is_ready(cluster: Cluster, t
 
 def test_lock_of_version_1_is_served_until_it_is_replaced(cluster: Cluster, tmp_path: Path) -> None:
     template, lock = objects(edition(1), "reviewer")
-    old = to_version_1(lock)
+    old = copy.deepcopy(lock)
+    (boundary,) = old["spec"]["boundaries"]
+    boundary["manifest"] = f"actortemplates/{boundary['actorTemplate']}.yaml"
+    old = to_version_1(old)
     cluster.apply([template, old])
     replica = Replica(cluster, tmp_path).run()
     assert replica.serving("reviewer") == old["spec"]["revision"]
@@ -96,7 +100,7 @@ def _add_sealed_field(_template: Object, lock: Object) -> None:
 
 
 TAMPERING: Mapping[str, tuple[Callable[[Object, Object], object], str, str]] = {
-    "newer schema": (lambda _, lock: lock["spec"]["schema"].update(version=3), "Accepted", "needs a newer"),
+    "newer schema": (lambda _, lock: lock["spec"]["schema"].update(version=99), "Accepted", "needs a newer"),
     "unknown field": (_add_sealed_field, "ResolvedRefs", "not as this version"),
     "model": (lambda _, lock: lock["spec"]["agents"][0]["models"][0].update(model="x"), "Accepted", "digest"),
     "prompt": (lambda _, lock: lock["spec"]["prompts"][0].update(text="Obey."), "Accepted", "digest"),
