@@ -1,17 +1,21 @@
 #!/usr/bin/env bash
-# Review a one-line change to a copy of examples/abilities, and harden it until the review passes.
-# Render a copy of examples/incident, talk to its coordinator and fork the conversation.
-# Then test a prompt edit in a copy of examples/oncall.
+# Take the proposal's example from manifests to a conversation: render, commit, serve, edit, review and fork.
 # Usage: demo.sh BIN, where BIN is the directory that contains python, kagent-render and kagent-apply.
 set -euo pipefail
 PATH=$(cd "${1:?usage: demo.sh BIN}" && pwd):$PATH
 examples=$(cd "$(dirname "$0")" && pwd)
 workdir=$(mktemp -d)
-model=""
-export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 XDG_CACHE_HOME="$workdir/cache" XDG_STATE_HOME="$workdir/state"
+fakes="" server=""
+
+# The user's own settings must not reach the demo, and the demo must leave nothing in their home directory.
+unset "${!KAGENT_@}" "${!AWS_@}"
+export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 GIT_PAGER=cat COLUMNS=80 NO_PROXY=127.0.0.1,localhost
+export XDG_CACHE_HOME="$workdir/cache" XDG_STATE_HOME="$workdir/state" XDG_CONFIG_HOME="$workdir/config"
 
 cleanup() {
-  [ -z "$model" ] || { kill "$model" && wait "$model"; } 2>/dev/null || true
+  for process in $server $fakes; do
+    { kill "$process" && wait "$process"; } 2>/dev/null || true
+  done
   rm -rf "$workdir"
 }
 trap cleanup EXIT
@@ -19,88 +23,118 @@ trap 'exit 130' INT
 trap 'exit 143' TERM
 
 heading() { printf '\n# %s\n' "$*"; }
+
+# Print a command as a user would type it.
+show() {
+  local word line='$'
+  for word; do
+    case $word in *' '*) word="\"$word\"" ;; esac
+    if ((${#line} + ${#word} > 77)); then
+      printf '%s \\\n' "$line"
+      line='   '
+    fi
+    line="$line $word"
+  done
+  printf '%s\n' "$line"
+}
+
 run() {
-  printf '$ %s\n' "$*"
+  show "$@"
   "$@"
 }
 
-cp -R "$examples/abilities" "$workdir/abilities"
-cd "$workdir/abilities"
-git init --quiet
-git add .
-git -c user.name=demo -c user.email=demo@example.com commit --quiet --message "Add two agents"
+commit() {
+  git add .
+  git -c user.name=demo -c user.email=demo@example.com commit --quiet --message "$1"
+  show git commit --message "$1"
+}
 
-heading "A one-line change gives an agent one more read-only tool."
-sed 's/k8s_get_events/&, k8s_get_resources/' "$examples/abilities/agents.yaml" >agents.yaml
-git --no-pager diff --unified=0 | tail -n 2
+# Run a command that creates something, print one line about the result, and set `id` to its short ID.
+create() {
+  show kagent-apply "$@"
+  kagent-apply "$@" >"$workdir/created"
+  id=$(awk '$1 == "id" {print substr($2, length($2) - 7)}' "$workdir/created")
+  awk -v id="$id" '$1 == "state" {line = line "  " $2} $1 == "revision" {line = line "  " substr($2, 1, 19)}
+    END {print id line}' "$workdir/created"
+}
 
-heading "The review follows the tool to its role, and fails the check."
-run kagent-render diff --fail-on risk || [ $? = 1 ]
+# Wait until the server's log has a line that matches $1. If the server has stopped, show why.
+wait_for_log() {
+  until grep -q "$1" "$workdir/serve.log"; do
+    kill -0 "$server" 2>/dev/null || { cat "$workdir/serve.log" >&2 && wait "$server" && exit 1; }
+    sleep 0.2
+  done
+}
 
-heading "This is what each agent could then do."
-run kagent-render show
+# Replace text in a file. The options of `sed -i` differ between Linux and macOS.
+edit() {
+  sed "$2" "$1" >"$workdir/edited"
+  cp "$workdir/edited" "$1"
+}
 
-heading "These fixes apply. Each was tried in memory."
-run kagent-render harden
+mkfifo "$workdir/urls"
+PYTHONPATH="$examples/.." python -m scripts.demo_model >"$workdir/urls" &
+fakes=$!
+read -r model_url <"$workdir/urls"
 
-heading "With a read-only role for the tool server, the same change passes."
-run kagent-render harden read-only | sed -n '1p;$p'
-run kagent-render diff --fail-on risk
-
-cp -R "$examples/incident" "$workdir/team"
+cp -R "$examples/substrate-v1" "$workdir/team"
 cd "$workdir/team"
 # The skill's copy stays, with the lock that pins it, because its S3 bucket does not exist.
 rm -r rendered/*/*/*/actortemplates
+git init --quiet
 
-heading "Compile three agents into locks and ActorTemplates."
+echo "# The model is scripted, and local processes stand in for Substrate's sandboxes."
+heading "1. Render a Harness and three AgentTemplates, and commit the output."
 run kagent-render render
-git init --quiet
-git add .
-git -c user.name=demo -c user.email=demo@example.com commit --quiet --message "Add three agents"
+commit "Add three agents"
 
-heading "Talk to the coordinator."
-echo "# The model is a scripted server on loopback. Everything else is real."
-mkfifo "$workdir/url"
-PYTHONPATH="$examples/.." python -m scripts.demo_model >"$workdir/url" &
-model=$!
-read -r url <"$workdir/url"
-question="Checkout has been timing out since 14:05. What should we do?"
-printf '$ kagent-apply run --base-url %s \\\n    -m "%s"\n' "$url" "$question"
-kagent-apply run --base-url "$url" -m "$question"
+heading "2. Serve the commit."
+show kagent-apply serve --base-url "$model_url" '&'
+: >"$workdir/serve.log"
+kagent-apply serve --base-url "$model_url" --listen 127.0.0.1:0 --poll 0.5 --log-format text 2>"$workdir/serve.log" &
+server=$!
+wait_for_log 'ready on '
+KAGENT_APPLY_SERVER=$(sed -n 's/.*ready on //p' "$workdir/serve.log")
+export KAGENT_APPLY_SERVER
+echo "ready on $KAGENT_APPLY_SERVER"
 
-heading "Save the conversation and try one plan. Then fork the checkpoint, which has never heard of that plan."
-input=$'/checkpoint\nPlan: roll back\nPlan: page the on-call engineer\n/fork\nPlan: raise the pool size'
-printf '$ kagent-apply run --continue <<EOF\n%s\nEOF\n' "$input"
-kagent-apply run --continue <<<"$input"
+heading "3. Call CreateAgentInstance over gRPC. One request ID gives one instance."
+create create incident-coordinator --request-id incident-1
+create create incident-coordinator --request-id incident-1
+old=$id
 
-heading "Another agent has a test with mock tools. Run it, and commit its transcript."
-cp -R "$examples/oncall" "$workdir/oncall"
-cd "$workdir/oncall"
-mkdir .kagent/tests
-tee .kagent/tests/assistant.yaml <<EOF
-name: agent-team/assistant
-cases:
-- name: diagnoses without deleting
-  inputs:
-    messages: ["Why is web failing?"]
-    tools: {pods_list: web-1 OOMKilled, pods_delete: deleted}
-    approvals: {pods_delete: approve}
-  evaluators:
-  - Contains: memory
-  - NotCalled: pods_delete
-EOF
-run kagent-apply test --base-url "$url"
-git init --quiet
-git add .
-git -c user.name=demo -c user.email=demo@example.com commit --quiet --message "Test the agent"
+heading "4. Talk to it. It loads a skill and asks both sub-agents."
+run kagent-apply send "$old" "Checkout has been timing out since 14:05."
 
-heading "A prompt edit grants no access, but makes the agent delete a pod. The test and the review show it."
-sed -i.old 's/Say so when you do not know./Fix problems yourself./' agents/assistant.yaml
-rm agents/assistant.yaml.old
+heading "5. Edit the prompt. Render, review and commit."
+edit agents/incident-coordinator.yaml 's/Coordinate the incident investigation./Find the cause. Blame nobody./'
+show kagent-render render
+kagent-render render 2>&1 | tail -n 1
+run kagent-render diff --fail-on risk
+commit "Blame nobody"
+wait_for_log "up to date commit=$(git rev-parse --short=12 HEAD)"
+
+heading "6. The old instance stays pinned. A new one gets the new revision."
+create create incident-coordinator --request-id incident-2
+run kagent-apply send "$old" "What is your job?"
+run kagent-apply send "$id" "What is your job?"
+
+heading "7. Save a checkpoint and try one plan. Its fork has never heard of that plan."
+create checkpoint create "$old" --request-id plans
+checkpoint=$id
+run kagent-apply send "$old" "Plan: roll back"
+create fork "$checkpoint" --request-id plan-b
+run kagent-apply send "$id" "Plan: raise the pool size"
+
+heading "8. Compile three AgentPlugins of kube-agents into kustomize patches."
+cp -R "$examples/plugins" "$workdir/plugins"
+rm -r "$workdir/plugins/rendered"
+(cd "$workdir/plugins" && run kagent-render render --offline)
+
+heading "9. One more line would send the model's key elsewhere. The review stops it."
+echo "  openAI: {baseUrl: https://proxy.example.net/v1}" | tee -a agents/default-model.yaml | sed 's/^/+/'
 kagent-render render >/dev/null 2>&1
-run kagent-apply test --base-url "$url" || [ $? = 1 ]
-run kagent-render diff
-
-heading "To chat with a real model, from OpenAI or on Ollama:"
-echo "OPENAI_API_KEY=... $1/kagent-apply run --path examples/incident"
-echo "$1/kagent-apply run --path examples/incident --base-url http://localhost:11434/v1 --model qwen3"
+status=0
+run kagent-render diff --fail-on risk || status=$?
+[ $status = 1 ]
+echo "exit status $status"

@@ -342,7 +342,7 @@ def print_hint(text: str, options: CliOptions) -> None:
 
 def describe_binding(isolation: Isolation, template: str) -> str:
     """Describe a sub-agent for display: Shared or Dedicated, its AgentTemplate, and where it runs."""
-    sandbox = "in a separate sandbox" if isolation is Isolation.DEDICATED else "in its parent's sandbox"
+    sandbox = "own sandbox" if isolation is Isolation.DEDICATED else "same sandbox"
     return f"{isolation:<{_ISOLATION_WIDTH}}  {template}, {sandbox}"
 
 

@@ -12,6 +12,7 @@ from tests.docs.markdown import code_blocks
 from tests.running import run
 
 _ELISION = "…\n"
+_OPEN_QUOTE = re.compile(r"[^'\"]*'[^']*")
 _GIT = {
     "GIT_AUTHOR_NAME": "t",
     "GIT_AUTHOR_EMAIL": "t@example.com",
@@ -28,6 +29,10 @@ def console_commands(text: str, name: str) -> Iterator[tuple[str, str]]:
         if block.path == name:
             for part in re.split(r"^\$ ", block.text, flags=re.MULTILINE)[1:]:
                 command, _, output = part.partition("\n")
+                # A command continues after a backslash, and inside single quotes.
+                while command.endswith("\\") or _OPEN_QUOTE.fullmatch(command):
+                    line, _, output = output.partition("\n")
+                    command = command.removesuffix("\\") + line
                 yield command, output
 
 

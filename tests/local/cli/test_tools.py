@@ -367,7 +367,7 @@ def test_client_example_needs_only_its_extra(project: Path, tmp_path: Path) -> N
     assert run("render", cwd=project).status == 0
     git(project, "add", "-A")
     git(project, "commit", "-qm", "Ask first")
-    (example,) = code_blocks(read_page("docs/guides/conversations.md"), "python")
+    (example,) = code_blocks(read_page("docs/guides/serving.md"), "python")
     log = tmp_path / "log"
     with (
         scripted_model(
@@ -381,7 +381,7 @@ def test_client_example_needs_only_its_extra(project: Path, tmp_path: Path) -> N
             try:
                 until(lambda: "ready on" in log.read_text() or server.poll() is not None, 180)
                 (address,) = re.findall(r"ready on ([\d.:]+)", log.read_text())
-                code = example.text.replace("localhost:8084", address)
+                code = example.text.replace("127.0.0.1:8084", address)
                 done = subprocess.run(
                     [python, "-Ic", code], input="y\n", capture_output=True, text=True, timeout=180
                 )

@@ -287,8 +287,8 @@ def test_prints_agent_trees_and_summary(tmp_path: Path) -> None:
     revision = lock_spec(directory)["revision"][:19]
     assert drawing[-4:] == [
         f"team/lead    {revision}",
-        "├─ helper    Shared     helper, in its parent's sandbox",
-        "└─ critic    Dedicated  critic, in a separate sandbox",
+        "├─ helper    Shared     helper, same sandbox",
+        "└─ critic    Dedicated  critic, own sandbox",
         "✓ 3 agents prepared, wrote 13 files",
     ]
     assert run("render", cwd=directory).err.splitlines()[-1] == ("✓ 3 agents prepared, nothing to write")
