@@ -34,27 +34,18 @@ nav:
 - Start:
   - Home: index.md
   - concepts.md
-- See, fix and gate:
-  - guides/reviewing.md
-  - guides/hardening.md
-  - guides/clusters.md
-- Develop:
-  - guides/developing.md
-  - guides/conversations.md
-  - guides/testing.md
-  - guides/tools.md
-  - guides/skills.md
-  - guides/approvals.md
-  - guides/checkpoints.md
-  - guides/conformance.md
 - Render:
+  - guides/hook.md
   - guides/locks.md
+  - guides/skills.md
   - guides/upgrading.md
-  - guides/migrating.md
   - guides/agent-plugins.md
   - guides/schemas.md
-  - guides/formatters.md
   - guides/python-api.md
+  - guides/migrating.md
+- Review:
+  - guides/reviewing.md
+  - guides/hardening.md
 - Sync:
   - guides/gitops.md
   - guides/environments.md
@@ -62,28 +53,36 @@ nav:
 - Serve:
   - guides/serving.md
   - guides/frameworks.md
-  - guides/local-backend.md
+  - guides/approvals.md
+  - guides/checkpoints.md
   - guides/trial.md
   - guides/operating.md
   - guides/access-control.md
+- Develop:
+  - guides/developing.md
+  - guides/conversations.md
+  - guides/testing.md
+  - guides/tools.md
+  - guides/local-backend.md
+  - guides/conformance.md
 - Reference:
   - reference/kagent-render.md
   - reference/kagent-apply.md
-  - reference/abilities.md
-  - reference/review.md
-  - reference/risk.md
-  - reference/ci.md
-  - reference/graph.md
+  - reference/manifests.md
   - reference/configuration.md
   - reference/inputs.md
-  - reference/manifests.md
-  - reference/a2a.md
-  - reference/instance-api.md
   - reference/lock.md
-  - reference/python-api.md
-  - reference/reasons.md
-  - reference/runtimes.md
   - reference/targets.md
+  - reference/reasons.md
+  - reference/ci.md
+  - reference/review.md
+  - reference/risk.md
+  - reference/abilities.md
+  - reference/graph.md
+  - reference/instance-api.md
+  - reference/a2a.md
+  - reference/runtimes.md
+  - reference/python-api.md
   - reference/compatibility.md
 - Design:
   - design/architecture.md

@@ -27,11 +27,17 @@ def walk_commands(
 
 
 def _list_flags(flags: list[str], shared: list[list[Option]]) -> str:
-    """List a command's shared flags. The connection flags always come together, so they are named once."""
-    connection = {same[0].opts[-1] for same in shared if same[0].section == "Connection"}
-    if connection and connection <= set(flags):
-        return ", ".join(["connection options", *(f"`{flag}`" for flag in flags if flag not in connection)])
-    return ", ".join(f"`{flag}`" for flag in flags)
+    """List a command's shared flags. A group that comes as a whole is named instead of listed."""
+    names, flags = [], list(flags)
+    for section, name in (
+        ("Connection", "connection options"),
+        ("Local models and MCP servers", "local options"),
+    ):
+        group = {same[0].opts[-1] for same in shared if same[0].section == section}
+        if group and group <= set(flags):
+            names.append(name)
+            flags = [flag for flag in flags if flag not in group]
+    return ", ".join([*names, *(f"`{flag}`" for flag in flags)])
 
 
 def generate_page(program: str) -> str:

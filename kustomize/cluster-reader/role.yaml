@@ -1,4 +1,4 @@
-# What `kagent-render show --cluster` and `diff --cluster` read. See docs/guides/clusters.md.
+# What `kagent-render show --cluster` and `diff --cluster` read. See docs/guides/hardening.md.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

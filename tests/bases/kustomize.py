@@ -50,6 +50,7 @@ COMPONENTS = {
     "kustomize/apply/cluster": APPLY,
     "kustomize/apply/v1alpha1": APPLY,
     "kustomize/argocd-cmp": REPO_SERVER,
+    "kustomize/argocd-cmp-next": REPO_SERVER,
     "kustomize/argocd-health": SETTINGS,
 }
 """The object that each Component changes."""

@@ -40,7 +40,7 @@ _DESCRIPTIONS: Mapping[str, str] = {
     "memory": "agents remember facts across conversations",
     "compaction": "long conversations are summarized",
     "tokenPassthrough": "the caller's token is forwarded to models and MCP servers",
-    "actorJwt": "models and MCP servers receive a token that identifies the actor",
+    "actorJwt": "models and MCP servers receive a token that identifies the sandbox",
 }
 """The text of the capability table in the documentation."""
 

@@ -1,4 +1,4 @@
-"""The hooks, CI jobs, report formats and `verify` example in the CI reference."""
+"""The hooks, CI jobs, report formats and `verify` example in the hook guide and the CI reference."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.running import run
 
-_PAGE = read_page("docs/reference/ci.md")
+_PAGE = read_page("docs/guides/hook.md") + read_page("docs/reference/ci.md")
 _HOOKS = yaml.safe_load(read_page(".pre-commit-hooks.yaml"))
 _WORKFLOWS = [
     (name, block)
@@ -51,9 +51,10 @@ def root(tmp_path: Path) -> Path:
 
 
 def test_lists_shipped_hooks() -> None:
-    (configured,) = yaml.safe_load(_text(".pre-commit-config.yaml"))["repos"][0]["hooks"]
+    configured = yaml.safe_load(_text(".pre-commit-config.yaml"))["repos"][0]["hooks"]
     shipped = [hook["id"] for hook in _HOOKS]
-    assert configured["id"] in shipped
+    assert configured[0] == {"id": "kagent-render"}
+    assert {hook["id"] for hook in configured} <= set(shipped)
     assert sorted(re.findall(r"^\| `(kagent-render[\w-]*)` \|", _PAGE, re.MULTILINE)) == shipped
 
 

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 import yaml
 
 from kagent_apply.server.auth.policy import parse_policy
+from kagent_render.compiler.capabilities.loader import load_catalog
 from tests.bases.kustomize import REPO_SERVER, SETTINGS, build
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.running import run
+from tests.running import Run, run
 from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/gitops.md")
@@ -113,3 +116,49 @@ def test_example_worker_pool_has_the_fields_that_substrate_requires() -> None:
     assert spec.keys() >= {"replicas", "workerImage"}
     assert spec["sandboxClasses"] == [{"name": "gvisor"}]
     assert spec["template"]["resources"]["limits"].keys() == {"cpu", "memory"}
+
+
+@pytest.mark.server
+def test_two_renderers_run_side_by_side(tmp_path: Path) -> None:
+    shutil.copytree(REPOSITORY / "kustomize", tmp_path / "kagent-gitops" / "kustomize")
+    (tmp_path / "install.yaml").write_text(yaml.safe_dump_all([REPO_SERVER, SETTINGS]))
+    (block,) = (block for block in code_blocks(_PAGE, "yaml") if block.path == "kustomization.yaml")
+    kustomization = yaml.safe_load(block.text)
+    kustomization["components"].append("kagent-gitops/kustomize/argocd-cmp-next")
+    kustomization["images"].append({"name": "kagent-render-next", "newName": "registry.example.com/new"})
+    (tmp_path / block.path).write_text(yaml.safe_dump(kustomization))
+    built = {item["metadata"]["name"]: item for item in build(tmp_path)}
+
+    pod = built["argocd-repo-server"]["spec"]["template"]["spec"]
+    containers = {container["name"]: container for container in pod["containers"]}
+    old, new = containers["kagent-render"], containers["kagent-render-next"]
+    assert old.pop("image").startswith("registry.example.com/kagent-render@")
+    assert new.pop("image") == "registry.example.com/new"
+    assert json.dumps(new).replace("kagent-render-next", "kagent-render") == json.dumps(old)
+
+    plugins = {}
+    for volume in pod["volumes"]:
+        if "configMap" in volume:
+            plugin = yaml.safe_load(built[volume["configMap"]["name"]]["data"]["plugin.yaml"])
+            plugins[plugin["metadata"]["name"]] = plugin["spec"]
+    # If both plugins discovered projects, Argo CD could give a repository either one.
+    del plugins["kagent-render"]["discover"]
+    assert plugins["kagent-render-next"] == plugins["kagent-render"]
+
+
+def test_each_renderer_accepts_only_its_own_output(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def sync(*, is_new: bool) -> Run:
+        with monkeypatch.context() as patch:
+            if is_new:  # A release with new capability records writes other locks.
+                records = tuple(replace(record, version="next") for record in load_catalog())
+                patch.setattr("kagent_render.pipeline.compile.load_catalog", lambda **_: records)
+            synced = run("generate", "--argocd", cwd=root)
+            assert run("render", cwd=root).status == 0
+            return synced
+
+    refused = sync(is_new=True)  # The repository has not rendered yet, and does so afterwards.
+    assert (refused.status, refused.out) == (1, "")
+    assert "LockStale" in refused.err
+    assert sync(is_new=True).status == 0
+    assert sync(is_new=False).status == 1  # Going back needs the old output too.
+    assert sync(is_new=False).status == 0

@@ -8,12 +8,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.docs.markdown import code_blocks, read_page
+from tests.docs.markdown import read_page
 from tests.render.sources.git_repositories import git
 from tests.running import Run, run
 from tests.support import REPOSITORY
-
-_PAGE = read_page("docs/guides/locks.md")
 
 
 def _edit(root: Path) -> None:
@@ -44,7 +42,7 @@ def _hook(root: Path) -> Run:
     return run(*arguments, "--output", "json", cwd=root)
 
 
-def test_diff_is_what_git_shows(tmp_path: Path) -> None:
+def test_diff_of_a_lock_names_the_model_and_the_approval(tmp_path: Path) -> None:
     root = shutil.copytree(REPOSITORY / "examples/oncall", tmp_path / "oncall")
     git(root, "init", "--quiet")
     git(root, "add", ".")
@@ -52,8 +50,9 @@ def test_diff_is_what_git_shows(tmp_path: Path) -> None:
     template = root / "agents" / "assistant.yaml"
     template.write_text(template.read_text().replace("      requireApproval: true\n", ""))
     assert run("render", "--offline", cwd=root).status == 0
-    (block,) = code_blocks(_PAGE, "diff")
-    assert block.text in git(root, "diff", "--", "*.lock.yaml")
+    diff = git(root, "diff", "--", "*.lock.yaml")
+    assert "-      model: gpt-6.1-terra\n+      model: gpt-6.2-sol\n" in diff
+    assert "-        cluster/pods_delete: needs approval\n+        cluster/pods_delete: allowed\n" in diff
 
 
 def test_hook_passes_once_output_is_staged(root: Path) -> None:

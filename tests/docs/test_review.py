@@ -1,4 +1,4 @@
-"""Follow docs/guides/reviewing.md. Its workflow is checked in `test_ci.py`."""
+"""Follow the guides to the review. The workflow is checked in `test_ci.py`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.render.sources.git_repositories import git
 from tests.review.inventory.repository import Repository
 from tests.support import REPOSITORY, find_program
 
-_PAGE = read_page("docs/guides/reviewing.md")
+_PAGE = read_page("docs/guides/hardening.md")
 
 
 @pytest.fixture
@@ -35,16 +35,14 @@ def _run_script(script: str, repo: Repository) -> subprocess.CompletedProcess[st
     return subprocess.run(["bash", "-ec", script], cwd=repo.path, env=env, capture_output=True, text=True)
 
 
-def test_new_tool_fails_the_gate_until_it_needs_approval(
-    repo: Repository, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_new_tool_fails_the_gate(repo: Repository, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "100")
     statuses = []
     for command, expected in console_commands(_PAGE, "abilities"):
         status, output = run_command(command, repo.path)
         assert matches_output(expected, output), f"{command}\n{output}"
         statuses.append(status)
-    assert statuses == [0, 0, 0, 1, 0, 0]
+    assert statuses == [0, 0, 0, 1]
 
 
 @pytest.mark.server
@@ -71,7 +69,18 @@ def test_pull_request_cannot_weaken_its_policies(repo: Repository) -> None:
     assert _run_script(step["run"], repo).returncode == 0
 
 
+def test_new_host_fails_the_review_of_a_project(tmp_path: Path) -> None:
+    for command, _ in console_commands(read_page("docs/index.md"), "tour"):
+        run_command(command, tmp_path)
+    statuses = []
+    for command, expected in console_commands(read_page("docs/guides/reviewing.md"), "tour"):
+        status, output = run_command(command, tmp_path)
+        assert matches_output(expected, output), f"{command}\n{output}"
+        statuses.append(status)
+    assert statuses == [0, 0, 0, 1]
+
+
 def test_hardening_guide(repo: Repository) -> None:
-    for command, expected in console_commands(read_page("docs/guides/hardening.md"), "abilities"):
+    for command, expected in console_commands(_PAGE, "harden"):
         status, output = run_command(command, repo.path)
         assert (status, matches_output(expected, output)) == (0, True), output

@@ -29,7 +29,7 @@ def migrate(connection: Connection) -> None:
     if found - {step.revision for step in steps.walk_revisions()}:
         raise StoreOpenError(
             "the store was written by an incompatible version of kagent-apply",
-            "upgrade kagent-apply, or point `--store` at another database",
+            "upgrade kagent-apply, or restore the backup from before its upgrade into an empty database",
         )
     is_outdated = found != set(steps.get_heads())
     is_restored = bool(found) and backups.was_restored(connection)

@@ -29,4 +29,4 @@ def restore(url: str, file: Path) -> None:
         ):
             copy.backup(live)
     else:
-        run_client("pg_restore", "--clean", "--single-transaction", "--dbname", url, file)
+        run_client("pg_restore", "--clean", "--if-exists", "--single-transaction", "--dbname", url, file)

@@ -25,6 +25,7 @@ from kagent_apply.store.schema import METADATA, ORIGIN, TASK
 from kagent_apply.store.sql import check_store, open_store
 from kagent_runtime.protocol import reply_text
 from tests.apply.conversations.harness import Harness, message, outcome, with_harness
+from tests.apply.store.backups import back_up, restore
 from tests.apply.store.builders import AGENT, insert_creating, name
 from tests.apply.store.connections import connected
 from tests.postgresql import PostgreSQL
@@ -117,7 +118,8 @@ def test_wrong_schema_is_named(url: str, tmp_path: Path, damage: str, problem: s
         check_store(url, tmp_path)
 
 
-def test_conversation_of_the_first_schema_continues_after_an_upgrade(url: str, tmp_path: Path) -> None:
+def _write_first_schema(url: str, tmp_path: Path) -> str:
+    """Store an instance with two turns as the first version did, and return the database's URL."""
     old = f"sqlite:///{tmp_path}/old.db"
     with closing(sqlite3.connect(tmp_path / "old.db")) as database:
         database.executescript(Path(__file__).with_name("version_0001.sql").read_text())
@@ -132,6 +134,35 @@ def test_conversation_of_the_first_schema_continues_after_an_upgrade(url: str, t
                 old_columns = [column for column in table.columns if column is not TASK.c.caller]
                 if table is not ORIGIN and (rows := source.execute(select(*old_columns)).mappings().all()):
                     target.execute(table.insert(), [dict(row) for row in rows])
+    return url
+
+
+def test_operator_goes_back_with_the_backup_from_before_the_upgrade(url: str, tmp_path: Path) -> None:
+    url = _write_first_schema(url, tmp_path)
+
+    def read_everything() -> dict[str, set[str]]:
+        with connected(url) as connection:
+            tables = inspect(connection).get_table_names()
+            return {
+                name: set(map(repr, connection.execute(text(f'SELECT * FROM "{name}"')))) for name in tables
+            }
+
+    before = read_everything()
+    back_up(url, tmp_path / "backup")
+    open_store(url).close()
+    assert read_everything()["alembic_version"] != before["alembic_version"]
+
+    if not url.startswith("sqlite"):  # SQLite's restore replaces the whole file.
+        with connected(url) as connection:
+            connection.execute(text("DROP SCHEMA public CASCADE; CREATE SCHEMA public"))
+    restore(url, tmp_path / "backup")
+    assert read_everything() == before
+    with closing(open_store(url)) as store:  # The upgrade can be tried again.
+        assert len(store.instances(AGENT.namespace, None, {}, Page(limit=10, after=""))) == 1
+
+
+def test_conversation_of_the_first_schema_continues_after_an_upgrade(url: str, tmp_path: Path) -> None:
+    url = _write_first_schema(url, tmp_path)
     with connected(url) as connection:
         columns = "'guest', namespace, id, creator, 2, created_at, request_key"
         assert connection.execute(text(f"INSERT INTO share SELECT {columns} FROM instance")).rowcount == 1

@@ -1,0 +1,10 @@
+# Adds a second sidecar, the plugin `kagent-render-next`, so that repositories can move to a new renderer one at a time.
+# List it after ../argocd-cmp, and set the image `kagent-render-next`. See docs/guides/gitops.md.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+configMapGenerator:
+- name: kagent-render-next-plugin
+  files:
+  - plugin.yaml
+patches:
+- path: sidecar.yaml

@@ -1,0 +1,26 @@
+# There is no `discover`, so that only the Applications that name this plugin get the new renderer.
+apiVersion: argoproj.io/v1alpha1
+kind: ConfigManagementPlugin
+metadata:
+  name: kagent-render-next
+spec:
+  # The digests of the repository's own skills include the executable bit.
+  preserveFileMode: true
+  generate:
+    command: [kagent-render, generate, --argocd]
+  parameters:
+    static:
+    - name: strict
+      title: Strict
+      tooltip: Treat every warning as an error
+      itemType: boolean
+      collectionType: string
+      string: "false"
+    - name: allow-empty
+      title: Allow no objects
+      tooltip: Accept a repository without any object, so that pruning removes what was applied
+      itemType: boolean
+      collectionType: string
+      string: "false"
+    dynamic:
+      command: [kagent-render, generate, --parameters]
