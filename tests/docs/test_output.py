@@ -16,5 +16,6 @@ def test_layout_covers_every_example_file() -> None:
     shown = [line.split()[0] for line in code_blocks(_PAGE)[0].text.splitlines()[1:]]
     outputs = [EXAMPLE / "rendered", _PLUGINS / "rendered"]
     patterns = [re.escape(path) for path in shown if not path.endswith("/")]
-    documented = re.compile("|".join(re.sub(r"<[a-z]+>", r"[^/]+", pattern) for pattern in patterns))
+    patterns = [pattern.replace(r"\[", "(").replace(r"\]", ")?") for pattern in patterns]  # an optional part
+    documented = re.compile("|".join(re.sub(r"<[^>]+>", r"[^/]+", pattern) for pattern in patterns))
     assert [path for output in outputs for path in tree(output) if not documented.fullmatch(path)] == []

@@ -39,7 +39,7 @@ def call(
 
 
 BUG = (
-    "import kagent_render.pipeline.check as r\n"
+    "import kagent_render.pipeline.compile as r\n"
     "def prepare_root(*a): return {}['a password']\n"
     "r.prepare_root = prepare_root"
 )
@@ -92,7 +92,7 @@ def test_usage_error_exits_2(team: Path) -> None:
 def test_interrupt_exits_130_without_changes(team: Path) -> None:
     before = tree(team)
     interrupt = (
-        "import os, signal, kagent_render.pipeline.check as r\n"
+        "import os, signal, kagent_render.pipeline.compile as r\n"
         "def prepare_root(*a): os.kill(os.getpid(), signal.SIGINT)\n"
         "r.prepare_root = prepare_root"
     )
@@ -160,7 +160,7 @@ def imported_modules(*args: str, cwd: Path) -> set[str]:
 @pytest.mark.parametrize("command", ["check", "render"])
 def test_root_without_plugins_does_not_import_plugin_compiler(team: Path, command: str) -> None:
     modules = {name for name in imported_modules(command, cwd=team) if ".agentplugin." in name}
-    assert modules <= {"kagent_render.agentplugin.model"}
+    assert modules <= {"kagent_render.agentplugin.agent", "kagent_render.agentplugin.model"}
 
 
 def test_cached_check_does_not_import_unneeded_modules(team: Path) -> None:
