@@ -48,7 +48,7 @@ BUG = (
 def test_unexpected_exception_exits_3_and_hides_its_message(team: Path) -> None:
     result = call("check", cwd=team, before=BUG)
     assert result.returncode == 3
-    assert result.stderr.startswith("bug: kagent-render failed with KeyError at pipeline/check.py:")
+    assert result.stderr.startswith("bug: kagent-render failed with KeyError at pipeline/compile.py:")
     assert "Traceback" not in result.stderr
     assert "a password" not in result.stderr
     assert str(Path.home()) not in result.stderr
