@@ -1,7 +1,8 @@
-"""The demo shows a review and a conversation, and always cleans up."""
+"""The demo takes the proposal's example from manifests to a fork, and always cleans up."""
 
 from __future__ import annotations
 
+import math
 import os
 import re
 import signal
@@ -13,7 +14,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.markdown import code_blocks, read_page
 from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.process
@@ -58,24 +58,28 @@ def is_alive(group: int) -> bool:
     return True
 
 
-def test_demo_shows_a_review_and_the_conversation_in_the_readme(tmp_path: Path) -> None:
+def test_demo_does_the_main_job(tmp_path: Path) -> None:
     with demo(tmp_path, PROGRAM, Path(find_program("kagent-render"))) as running:
         output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
     assert running.returncode == 0, output
-    assert "can now read Secrets in all namespaces, without approval" in output.partition("# Compile")[0]
-    assert "can no longer read Secrets" in output.partition("$ kagent-render harden read-only")[2]
-    [block] = [
-        block for block in code_blocks(read_page("README.md"), "console") if block.path == "conversation"
-    ]
-    expected = block.text[block.text.index("→") :].replace(" • ", "- ")
-    assert " ".join(expected.split()) in " ".join(output.replace("**", "").split())
-    before, after = output.split("Forked checkpoint")
-    assert "so far: roll back, then page the on-call engineer." in before
-    assert "so far: raise the pool size. Evidence: The 14:02 deploy" in after
-    assert re.search(
-        r"NotCalled: `pods_delete`(?s:.*)fails \(passed before\)(?s:.*)\+.*call: .?pods_delete", output
-    )
-    assert not re.search("error|warning|No such file", output)
+    _, render, _, create, talk, edit, pinned, fork, plugins, risk = re.split(r"\n# \d\. ", output)
+    revision = re.findall(r"incident-coordinator +(sha256:\w+)", render)[0]
+    first, second = re.findall(r"^(\w+)  READY  (\S+)$", create, re.MULTILINE)
+    assert first == second
+    assert first[1] == revision
+    assert "← researcher: The 14:02 deploy" in talk
+    assert "← reviewer: Plausible" in talk
+    assert "+Find the cause. Blame nobody." in edit
+    assert revision not in pinned
+    assert f'{first[0]} "What is your job?"\nCoordinate the incident investigation.\n' in pinned
+    assert pinned.endswith("Find the cause. Blame nobody.\n")
+    assert "so far: roll back." in fork
+    assert fork.endswith("from 50 to 5.\nOur plan so far: raise the pool size.\n")
+    assert "1 platform agent prepared" in plugins
+    assert "proxy.example.net" in risk.partition("1 risk")[2]
+    assert risk.endswith("exit status 1\n")
+    assert not re.search("error|No such file", output)
+    assert sum(max(1, math.ceil(len(line) / 80)) for line in output.splitlines()) <= 120  # rows of a terminal
     assert cleaned_up(running, tmp_path)
 
 
@@ -83,7 +87,7 @@ def test_ctrl_c_ends_the_demo_and_its_server(tmp_path: Path, forked_render: Path
     with demo(tmp_path, PROGRAM, forked_render) as running:
         assert running.stdout is not None
         for line in running.stdout:
-            if line.startswith("Starting "):
+            if line.startswith("ready on "):
                 break
         os.killpg(running.pid, signal.SIGINT)
         running.communicate(timeout=TIMEOUT_SECONDS)
