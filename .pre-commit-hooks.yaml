@@ -12,7 +12,7 @@
   stages: [pre-commit, pre-merge-commit, manual]
   minimum_pre_commit_version: 3.2.0
 - id: kagent-render-check
-  name: kagent-render check
+  name: kagent-render-check
   description: Checks that the staged output is up to date, without writing files or using the network
   entry: kagent-render check --staged --frozen
   language: python
@@ -23,7 +23,7 @@
   stages: [pre-commit, pre-merge-commit, manual]
   minimum_pre_commit_version: 3.2.0
 - id: kagent-render-risk
-  name: kagent-render diff
+  name: kagent-render-risk
   description: Fails if the staged or pushed changes give an agent a risky ability. Needs no configuration
   entry: kagent-render diff --staged --fail-on risk
   language: python

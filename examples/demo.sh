@@ -58,10 +58,12 @@ create() {
     END {print id line}' "$workdir/created"
 }
 
-# Wait until the server's log has a line that matches $1. If the server has stopped, show why.
+# Wait until the server's log has a line that matches $1. If it stops or takes two minutes, show the log.
 wait_for_log() {
+  local deadline=$((SECONDS + 120))
   until grep -q "$1" "$workdir/serve.log"; do
     kill -0 "$server" 2>/dev/null || { cat "$workdir/serve.log" >&2 && wait "$server" && exit 1; }
+    ((SECONDS < deadline)) || { cat "$workdir/serve.log" >&2 && exit 1; }
     sleep 0.2
   done
 }
@@ -112,7 +114,7 @@ show kagent-render render
 kagent-render render 2>&1 | tail -n 1
 run kagent-render diff --fail-on risk
 commit "Blame nobody"
-wait_for_log "up to date commit=$(git rev-parse --short=12 HEAD)"
+wait_for_log "serving new revision.*commit=$(git rev-parse --short=12 HEAD)"
 
 heading "6. The old instance stays pinned. A new one gets the new revision."
 create create incident-coordinator --request-id incident-2

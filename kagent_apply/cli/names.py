@@ -38,7 +38,8 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
         scope = f" in namespace `{namespace}`" if namespace else ""
         raise RequestError(
             f"none of your instances{scope} matches `{printable(name)}` (NOT_FOUND)",
-            f"run `kagent-apply list -A`, and use at least {_MIN_SHORT_ID} characters of an ID",
+            "`kagent-apply create AGENT` starts one; to find one, run `kagent-apply list -A`,"
+            f" and use at least {_MIN_SHORT_ID} characters of an ID",
             code="NOT_FOUND",
             reason="INSTANCE_NOT_FOUND",
         )
