@@ -21,6 +21,7 @@ def server() -> Iterator[ApiServer]:
     with ApiServer() as running:
         running.define(upstream("ate.dev_actortemplates"))
         running.define(shipped_crd("PreparedRevision"))
+        running.define(shipped_crd("PreparedSkill"))
         yield running
 
 
@@ -40,7 +41,7 @@ def _get_managed_fields(server: ApiServer, item: dict[str, dict[str, str]]) -> l
 
 
 def test_server_side_apply_is_idempotent(server: ApiServer) -> None:
-    server.kubectl("delete", "actortemplates,preparedrevisions", "--all", "--all-namespaces")
+    server.kubectl("delete", "actortemplates,preparedrevisions,preparedskills", "--all", "--all-namespaces")
     applied = server.kubectl("apply", "--server-side", "-k", RENDERED)
     assert applied.status == 0, applied.err
     first = _list_generations(server, "kubectl")
@@ -54,7 +55,7 @@ def test_server_side_apply_is_idempotent(server: ApiServer) -> None:
 
 
 def test_client_side_apply_leaves_no_diff(server: ApiServer) -> None:
-    server.kubectl("delete", "actortemplates,preparedrevisions", "--all", "--all-namespaces")
+    server.kubectl("delete", "actortemplates,preparedrevisions,preparedskills", "--all", "--all-namespaces")
     assert server.kubectl("apply", "-k", RENDERED).status == 0
     again = server.kubectl("diff", "-k", RENDERED)
     assert (again.status, again.out) == (0, "")

@@ -174,7 +174,7 @@ def test_shows_wait_for_output_lock(team: Path) -> None:
     fcntl.flock(holder, fcntl.LOCK_EX)
     short_timeout = SHOWN + (
         "from kagent_render.pipeline import render\n"
-        "check.read_sources, lock_output = read_sources, render.lock_output\n"
+        "compiling.read_sources, lock_output = read_sources, render.lock_output\n"
         "def lock_until_first_frame(output, on_wait):\n"
         "    return lock_output(output, lambda: (on_wait(), reading.set(), shown.wait(30)), 0)\n"
         "render.lock_output = lock_until_first_frame\n"
