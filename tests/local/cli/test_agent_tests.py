@@ -15,7 +15,9 @@ import yaml
 
 import kagent_render
 from kagent_local.conformance.model import Call, ModelRequest, Raw, Reply, scripted_model
+from kagent_render.manifests.hub import ArtifactSource, GitSource
 from tests.apply.cli.calling import call
+from tests.cached import cache_package, read_package
 from tests.docs.markdown import code_blocks, read_page
 from tests.render.sources.git_repositories import git
 from tests.render.team import edit
@@ -181,7 +183,11 @@ def test_cases_run_with_mocks_and_only_failures_run_again(project: Path) -> None
 
 
 @pytest.mark.process
+@pytest.mark.usefixtures("fresh_cache")
 def test_saved_chat_passes_but_another_model_is_not_current(project: Path) -> None:
+    # This target reads the source of a skill, and the example's is made up.
+    origin = GitSource("https://github.com/example/agents.git", "aefe56e928c40071f1de90b2491dffa1e6cb528f")
+    cache_package(ArtifactSource(origin, "skills/triage"), read_package(project / "skills/triage"))
     edit(project / "kagent-render.yaml", "ateapi/v1", "kagent/v1")
     edit(project / AGENT, "  annotations:\n    render.kagent.dev/dedicated: writer\n", "")
     (project / TESTS).unlink()

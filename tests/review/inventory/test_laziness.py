@@ -222,6 +222,35 @@ def test_platform_agent_can_take_over_the_accounts_beside_it(bare: Repository) -
     assert bare.run("show").json["agents"] == complete
 
 
+@pytest.mark.parametrize("way", ["delimiter", "variables", "unknown variables"])
+def test_build_joins_the_name_of_an_account_from_its_words(way: str) -> None:
+    account = Account("ops", "shop-prod", "shop-prod", [])
+    objects = [role("reader", _SECRETS), binding("reader", "reader", "ops/shop-ENV")]
+    if way == "delimiter":
+        target = {
+            "select": {"kind": "ClusterRoleBinding"},
+            "fieldPaths": ["subjects.0.name"],
+            "options": {"delimiter": "-", "index": 1},
+        }
+        copy = {"source": {"kind": "ConfigMap", "fieldPath": "data.ENV"}, "targets": [target]}
+        settings = manifest("ConfigMap", "far/settings", data={"ENV": "prod"})
+        team = kustomization(*objects, settings, replacements=[copy])
+    else:
+        patches = [replace_field("/subjects/0/name", "${APP}-${ENV}")]
+        variables: Json = {"substitute": {"APP": "shop", "ENV": "prod"}}
+        if way == "unknown variables":
+            variables = {"substituteFrom": [{"kind": "Secret", "name": "settings"}]}
+        team = kustomization(*objects, directory="inner", patches=patches)
+        team |= kustomization(flux("inner", "inner", postBuild=variables))
+    check_layout(Layout("flux", "flux"), account, team)
+
+
+def test_source_without_a_deployer_extends_a_built_in_role() -> None:
+    account = Account("ops", "tools", "tools", [binding("viewer", "view", "ops/tools")])
+    team = kustomization(role("reader", _SECRETS, labels={f"{RBAC}/aggregate-to-view": "true"}))
+    check_layout(Layout("flux", "by hand"), account, team)
+
+
 def test_variables_come_from_a_source_without_a_deployer(bare: Repository) -> None:
     bare.write(write_layout(Layout("flux", "flux"), _ACCOUNTS["the server's"], "k8s_get_resources"))
     variables = {"postBuild": {"substituteFrom": [{"kind": "ConfigMap", "name": "settings"}]}}
