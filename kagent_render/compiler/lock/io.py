@@ -276,7 +276,10 @@ def _read_document(
     # Check the version first, because a newer lock may have a completely different structure.
     field = ("spec", "schema", "version")
     version = get_field(value, *field)
-    if isinstance(version, int) and version > codec.schema.version:
+    # Each kind of lock counts its own versions.
+    kind = get_field(value, "kind")
+    is_other_kind = get_field(value, "apiVersion") == CONFIG_API_VERSION and kind not in (codec.kind, None)
+    if isinstance(version, int) and version > codec.schema.version and not is_other_kind:
         return _make_problem(
             LockProblemKind.NEWER_SCHEMA,
             path,
