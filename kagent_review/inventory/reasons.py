@@ -123,12 +123,12 @@ def _check_kustomization(source: KustomizeSource, needs: Needs) -> BuildReason |
     has_group = any(text.names_group for text in (values, *source.texts))
     if needs.accounts and has_group and any(text.may_contain(b"RoleBinding") for text in source.texts):
         return BuildReason.ROLE
-    if _may_bind_role(source, needs, edits) or _may_supply_role(source, needs, edits):
+    if _may_bind_role(source, needs, edits) or _may_supply_role(source, needs, edits, needs.role_labels):
         return BuildReason.ROLE
     return None
 
 
-def _may_bind_role(source: Source, needs: Needs, edits: Sequence[Blob]) -> bool:
+def _may_bind_role(source: KustomizeSource, needs: Needs, edits: Sequence[Blob]) -> bool:
     """Return whether the subject of a binding may become an account that an agent can use.
 
     A build assembles each subject from what the bindings say and from the words of its `edits`.
@@ -136,9 +136,10 @@ def _may_bind_role(source: Source, needs: Needs, edits: Sequence[Blob]) -> bool:
     texts = [*source.texts, *edits]
     if not needs.accounts or not any(text.may_contain(b"RoleBinding") for text in texts):
         return False
-    # A variable that Git cannot resolve may have any value.
-    if any(text.variables and text.may_contain(b"subjects") for text in edits):
-        return True
+    # A variable, or a replacement with a `delimiter`, can make a name that no file has.
+    for patch in source.patches:
+        if patch.may_contain(b"subjects") and (patch.variables or patch.may_contain(b"delimiter")):
+            return True
     has_affix = any(text.has_affix for text in edits)
     # The words of whole files are a first test, which saves parsing most of them.
     if not has_affix and not _names_account(needs, texts):
@@ -154,19 +155,9 @@ def _may_bind_role(source: Source, needs: Needs, edits: Sequence[Blob]) -> bool:
     return _names_account(needs, [source.context.blobs.scan(words), *edits])
 
 
-def _may_spell(name: str, texts: Sequence[Blob]) -> bool:
-    """Return whether some texts have a name, or have its words and a way to join them."""
-    if any(name in text.names for text in texts):
-        return True
-    # Examples are `${APP}-${ENV}`, and a replacement with a `delimiter`.
-    if not any(text.variables or text.copies_fields for text in texts):
-        return False
-    return all(any(word in text.words for text in texts) for word in split_words(name))
-
-
 def _names_account(needs: Needs, texts: Sequence[Blob]) -> bool:
     def has(name: str) -> bool:
-        return not name or _may_spell(name, texts)
+        return not name or any(name in text.names for text in texts)
 
     if any(map(has, needs.footholds)):
         return True
@@ -174,15 +165,13 @@ def _names_account(needs: Needs, texts: Sequence[Blob]) -> bool:
     return any(has(name) and (name != "default" or has(namespace)) for namespace, name in needs.accounts)
 
 
-def _may_supply_role(source: Source, needs: Needs, edits: Sequence[Blob]) -> bool:
+def _may_supply_role(source: Source, needs: Needs, edits: Sequence[Blob], labels: set[str]) -> bool:
     """Return whether `edits` may give a role the name that a binding has, or a label that aggregates it."""
     if not any(text.names & ROLE_KINDS for text in source.texts):
         return False
     # A JSON patch writes the slash in a label's key as `~1`.
-    endings = [label.rpartition("/")[2].encode(errors="replace") for label in needs.role_labels]
-    if endings and any(text.may_contain(*endings) for text in edits):
-        return True
-    if any(_may_spell(role, edits) for role in needs.roles):
+    endings = [label.rpartition("/")[2].encode(errors="replace") for label in labels]
+    if any(text.names & needs.roles or (endings and text.may_contain(*endings)) for text in edits):
         return True
     if not needs.roles or not any(text.has_affix for text in edits):
         return False
@@ -237,6 +226,8 @@ def concerns_agents(source: Source, needs: Needs) -> bool:
     # A comment must not change access.
     if any(text.mentions_kagent and text.without_comments.mentions_kagent for text in texts):
         return True
+    # Every operator adds rules for its own kinds to the built-in roles, so their labels alone do not count.
+    own_labels = needs.role_labels - BUILT_IN_LABELS
     wanted = needs.targets | needs.roles | needs.aliases
     # In a complete object, we know which fields are names. In a patch or a template, any word may be one.
     edits = source.edits if isinstance(source, KustomizeSource) else texts
@@ -246,15 +237,12 @@ def concerns_agents(source: Source, needs: Needs) -> bool:
     known = wanted.union(reference.name for reference in needs.references) - COMMON_NAMES
     endings = [label.encode(errors="replace") for label in needs.role_labels]
     for document in source.search(lambda text: bool(text.names & known) or text.may_contain(*endings)):
-        # Every operator adds rules for its own kinds to the built-in roles.
-        labels = (
-            needs.role_labels - BUILT_IN_LABELS if _has_only_custom_rules(document) else needs.role_labels
-        )
+        labels = own_labels if _has_only_custom_rules(document) else needs.role_labels
         if _list_link_names(document) & (wanted | labels) or _is_referred_to(document, needs):
             return True
     if not isinstance(source, KustomizeSource):
         return False
-    has_role = _may_bind_role(source, needs, edits) or _may_supply_role(source, needs, edits)
+    has_role = _may_bind_role(source, needs, edits) or _may_supply_role(source, needs, edits, own_labels)
     return has_role or _binds_group(source, needs)
 
 
