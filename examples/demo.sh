@@ -62,7 +62,7 @@ create() {
 wait_for_log() {
   local deadline=$((SECONDS + 120))
   until grep -q "$1" "$workdir/serve.log"; do
-    kill -0 "$server" 2>/dev/null || { cat "$workdir/serve.log" >&2 && wait "$server" && exit 1; }
+    kill -0 "$server" 2>/dev/null || { cat "$workdir/serve.log" >&2; wait "$server"; exit 1; }
     ((SECONDS < deadline)) || { cat "$workdir/serve.log" >&2 && exit 1; }
     sleep 0.2
   done
