@@ -212,6 +212,36 @@ def test_overlays_that_are_applied_by_hand_stay_apart_beside_unrelated_flux_obje
     assert {finding["environment"] for finding in findings if finding["rule"] == "ability"} == {"prod"}
 
 
+def test_role_that_merged_overlays_hide_is_not_reviewed_until_they_are_listed(bare: Repository) -> None:
+    files = write_layout(
+        Layout("overlays by hand", "by hand"), _ACCOUNTS["the server's"], "k8s_get_resources"
+    )
+    # Flux deploys an agent of its own, and so is in charge.
+    files |= kustomization(agent(name="docs"), model(), directory="platform")
+    files["cluster/platform.yaml"] = flux("platform", "platform")
+    for overlay, role_name in (("dev", "cluster-admin"), ("prod", "view")):
+        files[f"{overlay}/kustomization.yaml"] = {"resources": ["../agents", "binding.yaml"]}
+        files[f"{overlay}/binding.yaml"] = binding("team", role_name)
+    bare.write(files)
+    bare.commit()
+
+    bare.write({"prod/kustomization.yaml": {"resources": ["binding.yaml", "../agents"]}})
+    assert not bare.run("diff").json["widens"]
+
+    bare.write({"prod/binding.yaml": binding("team", "cluster-admin")})
+    merged = bare.run("diff").json
+    assert merged["widens"]
+    assert "prod/binding.yaml" in [file["path"] for file in merged["unreviewed"]]
+
+    entrypoints = [{"kustomize": "dev"}, {"kustomize": "prod"}]
+    config = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig"}
+    bare.write(files | {"kagent-render.yaml": config | {"spec": {"entrypoints": entrypoints}}})
+    bare.commit()
+    bare.write({"prod/binding.yaml": binding("team", "cluster-admin")})
+    listed = bare.run("diff").json
+    assert (listed["risky"], listed["unreviewed"]) == (True, [])
+
+
 def test_platform_agent_can_take_over_the_accounts_beside_it(bare: Repository) -> None:
     spec = {"harness": {"clusterName": "a", "location": "b", "projectId": "c"}}
     warden = manifest("PlatformAgent", "shop/warden", "kubeagents.x-k8s.io/v1alpha1", spec=spec)
