@@ -9,6 +9,7 @@ import dataclasses
 import json
 import os
 import posixpath
+import sys
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -24,6 +25,7 @@ from kagent_render.common.diagnostics.text import (
     escape_log_commands,
     format_counts,
     format_diagnostics,
+    measure_terminal,
     printable,
 )
 from kagent_render.common.diagnostics.wording import plural
@@ -266,7 +268,8 @@ def print_diagnostics(report: ProjectReport, options: CliOptions, *, excerpts: b
             SourceExcerpts(report.root.checkout.read_source).line if excerpts else lambda _path, _number: None
         )
         display_path = partial(_relative_to_cwd, root=report.root)
-        text = format_diagnostics(shown, Style(options.color), line, display_path, report.names)
+        style = Style(options.color, measure_terminal(sys.stderr))
+        text = format_diagnostics(shown, style, line, display_path, report.names)
         click.echo(text + "\n", err=True, color=options.color)
 
 

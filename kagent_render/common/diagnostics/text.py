@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+import shutil
+import textwrap
 import unicodedata
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Final
+from typing import Final, TextIO
 
 from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -31,9 +33,13 @@ _INVISIBLE: Final = re.compile(
 
 @value_class
 class Style:
-    """ANSI text styles. If `colour` is False, all methods return the text unchanged."""
+    """ANSI text styles. If `colour` is False, all methods return the text unchanged.
+
+    Diagnostics are wrapped at `width` columns, unless it is None.
+    """
 
     colour: bool = False
+    width: int | None = None
 
     def _wrap(self, code: str, text: str) -> str:
         return f"\033[{code}m{text}\033[0m" if self.colour else text
@@ -65,6 +71,11 @@ class Style:
     def bad(self, text: str) -> str:
         """Colour text red to indicate failure."""
         return self._wrap("31", text)
+
+
+def measure_terminal(stream: TextIO) -> int | None:
+    """Return a terminal's width in columns. A log or a pipe has none, so that its lines can be searched."""
+    return shutil.get_terminal_size().columns if stream.isatty() else None
 
 
 def format_diagnostics(
@@ -113,11 +124,11 @@ def _format_group(group: list[Diagnostic], style: Style, display_path: Callable[
         limit = len(same) if shows_all else _MAX_LOCATIONS
         for diagnostic in same[:limit]:
             if diagnostic.source or diagnostic.object:
-                yield f"  {style.frame('-->')} {_format_location(diagnostic, display_path)}"
+                yield from _format_pointer(diagnostic, style, display_path)
         if len(same) > limit:
             yield f"  {style.frame('=')} and {plural(len(same) - limit, 'more location')}"
         for hint in (hint for hint, last_message in last.items() if last_message == message):
-            yield f"  {style.hint('hint')}: {printable(hint)}"
+            yield from _format_hint(hint, style)
 
 
 def _format_error(
@@ -129,17 +140,47 @@ def _format_error(
 ) -> Iterator[str]:
     yield from _format_heading(error, style)
     if error.source is not None:
-        yield f"  {style.frame('-->')} {_format_location(error, display_path)}"
+        yield from _format_pointer(error, style, display_path)
         yield from _format_excerpt(error, style, source_line)
     if error.pair is not None:
         yield f"  {style.frame('=')} while preparing {printable(names.format(error.pair))}"
     if error.hint:
-        yield f"  {style.hint('hint')}: {printable(error.hint)}"
+        yield from _format_hint(error.hint, style)
 
 
 def _format_heading(diagnostic: Diagnostic, style: Style) -> Iterator[str]:
-    label = style.severity(diagnostic.severity, f"{diagnostic.severity.value}[{diagnostic.reason}]")
-    yield f"{label}: {style.bold(printable(diagnostic.message))}"
+    label = f"{diagnostic.severity.value}[{diagnostic.reason}]"
+    first, *others = _wrap(printable(diagnostic.message), len(f"{label}: "), style.width)
+    yield f"{style.severity(diagnostic.severity, label)}: {style.bold(first)}"
+    yield from map(style.bold, others)
+
+
+def _format_pointer(diagnostic: Diagnostic, style: Style, display_path: Callable[[str], str]) -> list[str]:
+    first, *others = _wrap(_format_location(diagnostic, display_path), len("  --> "), style.width)
+    return [f"  {style.frame('-->')} {first}", *others]
+
+
+def _format_hint(hint: str, style: Style) -> list[str]:
+    first, *others = _wrap(printable(hint), len("  hint: "), style.width)
+    return [f"  {style.hint('hint')}: {first}", *others]
+
+
+def _wrap(text: str, start: int, width: int | None) -> list[str]:
+    """Break printable text between words. The first line starts at the column `start`."""
+    if width is None:
+        return [text]
+    # A command must stay on one line to be copied, and CI runners execute a line that starts with `::`.
+    joined = re.sub(r"`[^`]*`| +::", lambda match: match[0].replace(" ", "\0"), text)
+    lines = textwrap.wrap(
+        joined,
+        width,
+        initial_indent=" " * start,
+        subsequent_indent="      ",
+        break_long_words=False,
+        break_on_hyphens=False,
+    )
+    first, *others = [line.replace("\0", " ") for line in lines] or [""]
+    return [first[start:], *others]
 
 
 def _format_location(diagnostic: Diagnostic, display_path: Callable[[str], str]) -> str:

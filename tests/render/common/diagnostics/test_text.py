@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+import click
 import pytest
 
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, PairRef, Severity, SourcePosition
@@ -186,3 +187,19 @@ def test_summary_counts_errors_warnings_and_notes(counts: tuple[int, int, int], 
 )
 def test_printable_replaces_invisible_characters(raw: str, shown: str) -> None:
     assert printable(raw) == shown
+
+
+@pytest.mark.parametrize("colour", [False, True])
+def test_terminal_gets_whole_words_and_commands(colour: bool) -> None:
+    message = (
+        "the output of this agent is stale ::error:: and its manifests have changed since it was written"
+    )
+    hint = "to bring the output up to date again, run `kagent-render render --offline` and commit the result"
+    warning = Diagnostic(Reason.SOURCE_SKIPPED, message, Severity.WARNING, hint)
+    for width in range(45, 100):
+        text = format_diagnostics([warning], Style(colour, width), lambda _path, _line: None, str)
+        lines = click.unstyle(text).splitlines()
+        assert " ".join(lines).split() == f"warning[SourceSkipped]: {message} hint: {hint}".split()
+        assert max(map(len, lines)) <= width
+        assert "`kagent-render render --offline`" in text
+        assert not any(line.lstrip().startswith("::") for line in lines)
