@@ -139,4 +139,4 @@ kagent-render render >/dev/null 2>&1
 status=0
 run kagent-render diff --fail-on risk || status=$?
 [ $status = 1 ]
-echo "exit status $status"
+echo "exit status $status, so a pull request with this line would fail its check"

@@ -77,7 +77,7 @@ def test_demo_does_the_main_job(tmp_path: Path) -> None:
     assert fork.endswith("from 50 to 5.\nOur plan so far: raise the pool size.\n")
     assert "1 platform agent prepared" in plugins
     assert "proxy.example.net" in risk.partition("1 risk")[2]
-    assert risk.endswith("exit status 1\n")
+    assert risk.splitlines()[-1].startswith("exit status 1,")
     assert not re.search("error|No such file", output)
     assert sum(max(1, math.ceil(len(line) / 80)) for line in output.splitlines()) <= 120  # rows of a terminal
     assert cleaned_up(running, tmp_path)

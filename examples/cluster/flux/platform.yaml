@@ -1,14 +1,3 @@
-apiVersion: source.toolkit.fluxcd.io/v1
-kind: GitRepository
-metadata:
-  name: agents
-  namespace: flux-system
-spec:
-  interval: 1m
-  url: https://git.example.com/agents.git
-  ref:
-    branch: main
----
 # Installs kagent-apply, its CRDs and the WorkerPool.
 apiVersion: kustomize.toolkit.fluxcd.io/v1
 kind: Kustomization
