@@ -85,6 +85,7 @@ class PairOutcome:
         compiled: The compiled agent, or None if it has errors.
         blocked: True if the agent depends on an invalid document.
         attempted: The compiler's output even if it has errors, or None if compilation could not start.
+        record: What its Harness can do, or None if the Harness is missing or invalid.
     """
 
     pair: PairRef
@@ -93,6 +94,7 @@ class PairOutcome:
     diagnostics: tuple[Diagnostic, ...]
     blocked: bool
     attempted: CompiledPair | None = None
+    record: CapabilityRecord | None = None
 
 
 @value_class
@@ -174,24 +176,28 @@ def compile_pair(
     missing_models = list(_check_models(graph))
     diagnostics += missing_models
     compiled = None
-    if harness is not None and graph.is_valid and not blocked and not missing_models:
+    record = _find_record(harness, context.records, context.policy) if harness else None
+    if harness and record and graph.is_valid and not blocked and not missing_models:
         resolved = {name: found for name in names if (found := used[name].resolved) is not None}
         if len(resolved) == len(names):
-            compiled = _build_pair(graph, harness, resolved, context)
+            compiled = _build_pair(graph, harness, record, resolved, context)
             diagnostics += context.diagnose(compiled, context.digested)
     reported = tuple(
         diagnostic.with_pair(pair) for diagnostic in escalate_warnings(diagnostics, strict=context.strict)
     )
     failed = blocked or any(diagnostic.is_error for diagnostic in reported)
-    return PairOutcome(pair, graph, None if failed else compiled, reported, blocked, compiled)
+    return PairOutcome(pair, graph, None if failed else compiled, reported, blocked, compiled, record)
 
 
 def _build_pair(
-    graph: PairGraph, harness: Harness, resolved: Mapping[str, ResolvedTemplate], context: CompileContext
+    graph: PairGraph,
+    harness: Harness,
+    record: CapabilityRecord,
+    resolved: Mapping[str, ResolvedTemplate],
+    context: CompileContext,
 ) -> CompiledPair:
     assert graph.tree is not None
     pair, policy = graph.candidate.pair, context.policy
-    record = _find_record(harness, context.records, policy)
     run = partial(_compile_boundaries, graph, harness, resolved, record, context)
     digests, delivery = context.digested.digests.by_ref, choose_delivery(harness, record, policy)
     return CompiledPair(

@@ -19,6 +19,7 @@ from kagent_render.pipeline.roots import Root, open_output, translate_output_err
 _Json = dict[str, Any]
 
 _SHORT_DIGEST: Final = 12
+_PENDING: Final = "A revision with ✗ is what the manifests give, not what the output holds."
 
 
 def describe_revisions(root: Root, preparation: Preparation, options: RunOptions) -> dict[Owner, _Json]:
@@ -62,6 +63,11 @@ def is_rendered(agent: _Json) -> bool:
     return "conditions" in agent
 
 
+def is_pending(agent: _Json) -> bool:
+    """Return whether a rendered agent's manifests give a revision that its output does not hold."""
+    return bool(agent["revision"]) and not agent["conditions"][-1]["status"]
+
+
 def format_tree(tree: Sequence[_Json], parent: str = "", indent: str = "") -> Iterator[str]:
     """Yield one line for each sub-agent below `parent`, with branches. The text is untrusted."""
     children = [node for node in tree if node["path"].rpartition("/")[0] == parent]
@@ -97,6 +103,7 @@ def _list_rendered(agents: Sequence[_Json]) -> list[_Json]:
 
 
 def _name(agent: _Json, agents: Sequence[_Json]) -> str:
+    # `agents` has one project after another.
     is_one_project = agents[0]["project"] == agents[-1]["project"]
     return str(agent["id"] if is_one_project else f"{agent['id']} in {agent['project']}")
 
@@ -113,6 +120,8 @@ def format_revisions(agents: Sequence[_Json], style: Style) -> Iterator[str]:
         paint = style.good if agent["conditions"][-1]["status"] else style.bad
         yield f"  {name:<{width}}  {revision:<{_SHORT_DIGEST}}  {paint(status)}"
         yield from (f"  {printable(line)}" for line in format_tree(agent["tree"]))
+    if any(map(is_pending, rendered)):
+        yield f"  {_PENDING}"
     yield ""
 
 
@@ -125,4 +134,6 @@ def format_revisions_markdown(agents: Sequence[_Json]) -> Iterator[str]:
         revision, status = _summarize(agent)
         tree = ", ".join(f"{code_span(node['path'])} ({node['isolation']})" for node in agent["tree"])
         yield f"| {code_span(_name(agent, rendered))} | {code_span(revision)} | {status} | {tree} |"
+    if any(map(is_pending, rendered)):
+        yield from ("", _PENDING)
     yield ""

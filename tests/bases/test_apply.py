@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -277,3 +278,11 @@ def test_component_for_the_older_target_selects_it_and_may_delete(tmp_path: Path
     assert {"name": "KAGENT_APPLY_TARGET", "value": "ate.dev/v1alpha1"} in container["env"]
     (rule,) = _one(objects, "ClusterRole")["rules"]
     assert (rule["verbs"], rule["resources"]) == (["delete"], ["actortemplates"])
+
+
+def test_upgrade_guide_stops_the_replicas_through_git(tmp_path: Path) -> None:
+    (setting,) = re.findall(r"`(replicas: .*?)`", (REPOSITORY / "docs/guides/operating.md").read_text())
+    platform = shutil.copytree(REPOSITORY / "examples/cluster", tmp_path / "cluster") / "platform"
+    with (platform / "kustomization.yaml").open("a") as kustomization:
+        kustomization.write(f"{setting}\n")
+    assert _one(build(platform), "Deployment")["spec"]["replicas"] == 0

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import logging
 from pathlib import Path
+from typing import Final
 
 from alembic import command
 from alembic.config import Config
@@ -13,6 +15,8 @@ from sqlalchemy import Connection, inspect
 from kagent_apply.store import backups
 from kagent_apply.store.interface import StoreOpenError
 from kagent_apply.store.schema import METADATA
+
+_LOGGER: Final = logging.getLogger(__name__)
 
 
 def migrate(connection: Connection) -> None:
@@ -33,6 +37,8 @@ def migrate(connection: Connection) -> None:
         )
     is_outdated = found != set(steps.get_heads())
     is_restored = bool(found) and backups.was_restored(connection)
+    if is_outdated and found:
+        _LOGGER.info("migrating the database; older versions cannot use it afterwards")
     if is_outdated:
         command.upgrade(config, "head")
     if found and (problems := _compare_schema(connection)):

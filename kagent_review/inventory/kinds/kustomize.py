@@ -293,7 +293,13 @@ class KustomizeSource(Source):
         if problems:
             variables = [self.checkout.peek(path) for path in entry.variable_files]
             content = [[text.data for text in self.texts], variables, self._options]
-            result.failure = self._make_gap(problems[0], content, {*result.inputs, *entry.variable_files})
+            cause = problems[0]
+            # The user's own build has the entries that we must leave out, so it may well succeed.
+            if plan.dropped and cause.reason is Reason.BUILD_FAILED:
+                omission = next(iter(plan.dropped))
+                hint = f"a part was left out, because {omission.message}; {omission.hint or cause.hint}"
+                cause = replace(cause, hint=hint)
+            result.failure = self._make_gap(cause, content, {*result.inputs, *entry.variable_files})
             result.gaps.append(result.failure)
             result.may_hide_agent = problems[0].reason is Reason.VARIABLE_UNRESOLVED and result.has_succeeded
         # A broken build of the whole repository is usually a test fixture. It must not claim every file.

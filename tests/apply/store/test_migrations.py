@@ -137,7 +137,9 @@ def _write_first_schema(url: str, tmp_path: Path) -> str:
     return url
 
 
-def test_operator_goes_back_with_the_backup_from_before_the_upgrade(url: str, tmp_path: Path) -> None:
+def test_operator_goes_back_with_the_backup_from_before_the_upgrade(
+    url: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     url = _write_first_schema(url, tmp_path)
 
     def read_everything() -> dict[str, set[str]]:
@@ -149,7 +151,9 @@ def test_operator_goes_back_with_the_backup_from_before_the_upgrade(url: str, tm
 
     before = read_everything()
     back_up(url, tmp_path / "backup")
-    open_store(url).close()
+    with caplog.at_level("INFO", "kagent_apply"):
+        open_store(url).close()
+    assert "migrating the database" in caplog.text
     assert read_everything()["alembic_version"] != before["alembic_version"]
 
     if not url.startswith("sqlite"):  # SQLite's restore replaces the whole file.

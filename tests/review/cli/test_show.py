@@ -10,8 +10,10 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from tests.render.sources.git_repositories import git
 from tests.render.team import PAIR, edit
 from tests.running import EXAMPLE, Run, run, tree
+from tests.support import REPOSITORY
 
 
 def show(directory: Path, *args: str) -> Run:
@@ -131,3 +133,43 @@ def test_conditions_are_those_of_check(
     ]  # fmt: skip
     assert [condition["status"] for condition in lead["conditions"]] == statuses
     assert lead["conditions"][-1]["reason"] == reason
+
+
+@pytest.mark.parametrize("arguments", [[], ["lead"], ["-o", "markdown"]], ids=["table", "agent", "markdown"])
+def test_revision_of_a_stale_lock_is_labeled(team: Path, arguments: list[str]) -> None:
+    assert "the output" not in show(team, *arguments).out
+    edit(team / "lead.yaml", "You lead.", "You follow.")
+    assert "the output" in show(team, *arguments).out
+
+
+def test_agent_that_does_not_compile_keeps_its_runtime(tmp_path: Path) -> None:
+    root = shutil.copytree(EXAMPLE, tmp_path / "root")
+    edit(root / "agents/default-model.yaml", "name: default-model", "name: renamed")
+    assert [(agent["valid"], agent["abilities"]) for agent in agents(root)] == [(False, [])] * 3
+
+
+def test_rendered_agent_is_not_placed_in_other_projects(tmp_path: Path) -> None:
+    git(tmp_path, "init", "--quiet")
+    for name in ("first", "second"):
+        shutil.copytree(EXAMPLE, tmp_path / name)
+    assert "agent-team/incident-reviewer" in show(tmp_path / "first", "incident-reviewer").out.splitlines()
+
+
+def test_manifest_with_a_typo_is_not_proposed_for_exclusion(team: Path) -> None:
+    git(team, "init", "--quiet")
+    with (team / "lead.yaml").open("a") as manifest:
+        manifest.write(" x: [\n")
+    result = show(team)
+    assert "YAMLInvalid" in result.err
+    assert "lead.yaml" in result.out
+    assert "RenderConfig" not in result.out
+
+
+@pytest.mark.server
+def test_failed_build_names_the_link_that_was_left_out(tmp_path: Path) -> None:
+    git(tmp_path, "init", "--quiet")
+    for directory in ("examples/cluster", "kustomize"):
+        shutil.copytree(REPOSITORY / directory, tmp_path / directory, symlinks=True)
+    (gap,) = show(tmp_path, "-o", "json").json["unreviewed"]
+    assert gap["code"] == "BuildFailed"
+    assert "examples/cluster/kustomize/crds" in gap["remedy"]
