@@ -65,7 +65,8 @@ def is_rendered(agent: _Json) -> bool:
 
 def is_pending(agent: _Json) -> bool:
     """Return whether a rendered agent's manifests give a revision that its output does not hold."""
-    return bool(agent["revision"]) and not agent["conditions"][-1]["status"]
+    # An agent has a revision only if it compiles, so any false condition is about its output.
+    return bool(agent["revision"]) and not all(condition["status"] for condition in agent["conditions"])
 
 
 def format_tree(tree: Sequence[_Json], parent: str = "", indent: str = "") -> Iterator[str]:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import os
 import re
-import shutil
 import textwrap
 import unicodedata
 from collections import Counter
@@ -75,7 +75,11 @@ class Style:
 
 def measure_terminal(stream: TextIO) -> int | None:
     """Return a terminal's width in columns. A log or a pipe has none, so that its lines can be searched."""
-    return shutil.get_terminal_size().columns if stream.isatty() else None
+    # `shutil.get_terminal_size` measures standard output, which may be redirected.
+    try:
+        return os.get_terminal_size(stream.fileno()).columns or None
+    except (OSError, ValueError):
+        return None
 
 
 def format_diagnostics(

@@ -225,10 +225,10 @@ def test_role_that_merged_overlays_hide_is_not_reviewed_until_they_are_listed(ba
     bare.write(files)
     bare.commit()
 
-    bare.write({"prod/kustomization.yaml": {"resources": ["binding.yaml", "../agents"]}})
+    bare.write({"dev/binding.yaml": binding("team", "view")})
     assert not bare.run("diff").json["widens"]
 
-    bare.write({"prod/binding.yaml": binding("team", "cluster-admin")})
+    bare.write(files | {"prod/binding.yaml": binding("team", "cluster-admin")})
     merged = bare.run("diff").json
     assert merged["widens"]
     assert "prod/binding.yaml" in [file["path"] for file in merged["unreviewed"]]

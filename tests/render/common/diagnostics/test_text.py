@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
+import os
+import pty
 import re
+import termios
+from pathlib import Path
 
 import click
 import pytest
 
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, PairRef, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.diagnostics.text import Style, format_counts, format_diagnostics, printable
+from kagent_render.common.diagnostics.text import (
+    Style,
+    format_counts,
+    format_diagnostics,
+    measure_terminal,
+    printable,
+)
 
 REF = ObjectRef("kagent.dev/v1alpha2", "AgentTemplate", "team", "lead")
 PAIR = PairRef("team", "runtime", "lead")
@@ -203,3 +213,10 @@ def test_terminal_gets_whole_words_and_commands(colour: bool) -> None:
         assert max(map(len, lines)) <= width
         assert "`kagent-render render --offline`" in text
         assert not any(line.lstrip().startswith("::") for line in lines)
+
+
+def test_width_is_that_of_the_given_stream(tmp_path: Path) -> None:
+    primary, secondary = pty.openpty()
+    termios.tcsetwinsize(secondary, (24, 61))
+    with os.fdopen(primary), os.fdopen(secondary, "w") as terminal, (tmp_path / "log").open("w") as log:
+        assert (measure_terminal(terminal), measure_terminal(log)) == (61, None)
