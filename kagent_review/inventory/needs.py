@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from kagent_render.common.formats.document import Document
+from kagent_render.common.values import index_by
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_review.inventory.blobs import split_words
@@ -130,6 +131,7 @@ def _follow_roles(graph: ObjectGraph, needs: Needs, is_built: Callable[[Document
     that `Accounts.list_powers` in access/powers.py does, so only a role that just reads is ruled out.
     """
     bindings = [*graph.select("", "RoleBinding"), *graph.select("", "ClusterRoleBinding")]
+    by_home = index_by(bindings, lambda binding: {home for home, _ in list_subjects(binding)})
     pending = [found for found in needs.reached if found.ref.kind in (*ROLE_KINDS, "PlatformAgent")]
     seen = set(pending)
     for document in pending:
@@ -137,13 +139,12 @@ def _follow_roles(graph: ObjectGraph, needs: Needs, is_built: Callable[[Document
         # The built-in roles are not in Git, and a patch may still change one that is only written.
         is_known = found and get_field(document.value, "roleRef", "name") not in COMMON_NAMES
         is_harmless = is_known and all(is_built(role) and _only_reads(role) for role in found)
-        for namespace in (
-            _list_footholds(document) - needs.footholds if is_built(document) and not is_harmless else ()
-        ):
+        footholds = _list_footholds(document) if is_built(document) and not is_harmless else set()
+        for namespace in footholds - needs.footholds:
             needs.footholds.add(namespace)
-            for binding in bindings:
-                if any(may_be_same(home, namespace) for home, _ in list_subjects(binding)):
-                    found.append(binding)
+            # The bindings of a namespace's accounts are followed only once, so they leave the index.
+            for home in [home for home in by_home if may_be_same(home, namespace)]:
+                found += by_home.pop(home)
         new = set(found) - seen
         seen |= new
         pending += new
