@@ -96,6 +96,7 @@ def test_migrations_are_never_edited() -> None:
         "v0002_origin.py": "8e731bfe10f3aeaa",
         "v0003_no_shares.py": "6676cb10d5fa5192",
         "v0004_active_rows.py": "b8e0a5fc95668e26",
+        "v0005_token_index.py": "36cd2339f7f64f61",
     }
 
 
