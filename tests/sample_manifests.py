@@ -33,7 +33,7 @@ def documents(*texts: str) -> list[Document]:
     ]
 
 
-def inventory(*texts: str) -> ObjectIndex:
+def object_index(*texts: str) -> ObjectIndex:
     """Decode manifests and assert that they are valid."""
     decoded, diagnostics = decode_documents(documents(*texts))
     assert not [diagnostic for diagnostic in diagnostics if diagnostic.is_error], diagnostics

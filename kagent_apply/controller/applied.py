@@ -41,7 +41,7 @@ from kagent_render.compiler.lock.io import (
     to_document,
 )
 from kagent_render.compiler.lock.model import Lock, LockedBoundary, LockedSkill, LockSchema
-from kagent_render.compiler.revision import verify_revision
+from kagent_render.compiler.output.revision import verify_revision
 from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.packages.prepared import MAX_PARTS, skill_object_name

@@ -12,8 +12,8 @@ from functools import partial
 from kagent_apply.revisions.listing import GenerationalCache
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_render.common.fs import MemoryFiles
-from kagent_render.compiler.copies import FindCopy, verify_skills
 from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.output.copies import FindCopy, verify_skills
 
 
 class SkillArchives:

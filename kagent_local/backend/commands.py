@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from kagent_apply.backends.container import Container
 from kagent_apply.errors import ApplyError
-from kagent_render.compiler.assemble import RESERVED_NAMES
-from kagent_render.compiler.mcp import CREDENTIAL_PREFIX
+from kagent_render.compiler.bundles.assemble import RESERVED_NAMES
+from kagent_render.compiler.resolve.mcp import CREDENTIAL_PREFIX
 from kagent_render.manifests.providers import PROVIDERS
 
 READYZ_PORT: Final = "KAGENT_READYZ_PORT"

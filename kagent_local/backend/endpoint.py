@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
-from kagent_render.compiler.mcp import CREDENTIAL_PREFIX
+from kagent_render.compiler.resolve.mcp import CREDENTIAL_PREFIX
 from kagent_runtime.config import ServerParams
 
 

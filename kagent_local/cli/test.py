@@ -101,7 +101,7 @@ def command(
         [found for found in checked.diagnostics if found.reason is Reason.SKILL_PIN_OUTDATED]
     )
     runners = _create_runners(workspace, cases, local)
-    if (config := checked.root.config) and config.locks_only:
+    if (config := checked.project.config) and config.locks_only:
         click.echo("note: tests use kagent-runtime; kagent's own runtime may behave differently", err=True)
     if any(runner.replaces_model for runner in runners.values()):
         click.echo(

@@ -73,7 +73,7 @@ _DEFAULT_PULL_POLICY: Final = "IfNotPresent"
 
 def compile_platform_agents(
     documents: Sequence[Document],
-    inventory: ObjectIndex,
+    index: ObjectIndex,
     kube_version: str | None,
     resolve: Callable[[Sequence[str]], ResolvedImages],
     rejected: Collection[ObjectRef | None] = (),
@@ -86,7 +86,7 @@ def compile_platform_agents(
 
     Args:
         documents: All source documents, including those that failed validation.
-        inventory: The objects that passed validation.
+        index: The objects that passed validation.
         kube_version: RenderConfig's `spec.kubeVersion`.
         resolve: Resolves image references. It is called once.
         rejected: Objects that already have an error.
@@ -94,10 +94,10 @@ def compile_platform_agents(
         unreadable_sources: If true, no agent is compiled, because an unreadable file may contain a plugin.
         init_containers: RenderConfig's `spec.pluginInitContainers`.
     """
-    plugins = list(inventory.agent_plugins.values())
-    blocked = _find_blocked(documents, inventory, unreadable_sources=unreadable_sources)
-    blocked |= {_agent_ref(agent) for agent in inventory.platform_agents.values() if agent.ref in rejected}
-    agents = [agent for agent in inventory.platform_agents.values() if _agent_ref(agent) not in blocked]
+    plugins = list(index.agent_plugins.values())
+    blocked = _find_blocked(documents, index, unreadable_sources=unreadable_sources)
+    blocked |= {_agent_ref(agent) for agent in index.platform_agents.values() if agent.ref in rejected}
+    agents = [agent for agent in index.platform_agents.values() if _agent_ref(agent) not in blocked]
     by_agent = group_by(plugins, lambda plugin: PlatformAgentRef(plugin.namespace, plugin.agent))
     required = {image for agent in agents for image in required_images(agent, by_agent[_agent_ref(agent)])}
     resolved = resolve(sorted(required))
@@ -116,10 +116,10 @@ def compile_platform_agents(
         outcomes.append(AgentOutcome(ref, compiled))
         diagnostics += check_agent(compiled, images)
         unavoidable += check_replaced_entries(compiled)
-        diagnostics += _check_plugins(compiled, resolved, inventory.secrets)
+        diagnostics += _check_plugins(compiled, resolved, index.secrets)
 
     # A plugin is not an orphan if its agent may be in a file that could not be read.
-    existing = {(ref.namespace, ref.name) for ref in blocked} | inventory.platform_agents.keys()
+    existing = {(ref.namespace, ref.name) for ref in blocked} | index.platform_agents.keys()
     incomplete = unreadable_sources or any(
         _is_undecoded(document, "PlatformAgent", existing) for document in documents
     )
@@ -190,19 +190,17 @@ def _agent_ref(agent: PlatformAgent) -> PlatformAgentRef:
 
 
 def _find_blocked(
-    documents: Sequence[Document], inventory: ObjectIndex, *, unreadable_sources: bool
+    documents: Sequence[Document], index: ObjectIndex, *, unreadable_sources: bool
 ) -> set[PlatformAgentRef]:
     """Return the PlatformAgents to skip: invalid ones, and those that an invalid plugin may reference."""
-    known = {*map(_agent_ref, inventory.platform_agents.values())}
+    known = {*map(_agent_ref, index.platform_agents.values())}
     blocked = {
-        PlatformAgentRef(namespace, name)
-        for kind, namespace, name in inventory.broken
-        if kind == "PlatformAgent"
+        PlatformAgentRef(namespace, name) for kind, namespace, name in index.broken if kind == "PlatformAgent"
     }
     if unreadable_sources:
         return blocked | known
     for document in documents:
-        if _is_undecoded(document, "AgentPlugin", inventory.agent_plugins):
+        if _is_undecoded(document, "AgentPlugin", index.agent_plugins):
             blocked |= {agent for agent in known if _may_reference(document, agent)}
     return blocked
 

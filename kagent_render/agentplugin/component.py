@@ -10,11 +10,11 @@ from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION
 from kagent_render.agentplugin.lock import AgentLock, dump_agent_lock, pin_agent
 from kagent_render.agentplugin.model import UPSTREAM, CompiledAgent, PluginStatus, PluginVolume
 from kagent_render.common.formats.yaml_writer import dump_yaml
-from kagent_render.compiler.lock.inputs import SpecDigests
 from kagent_render.compiler.output.plan import HEADER
 from kagent_render.compiler.targets.base import flux_annotations
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import PluginEnvVar
+from kagent_render.manifests.index import SpecDigests
 from kagent_render.manifests.paths import CONFIG_API_VERSION, KUSTOMIZATION, LOCK
 
 CONFIG_MAP_FILE: Final = "configmap.yaml"

@@ -8,7 +8,7 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Annotated, Any, Final
 
 from pydantic import AliasPath, Field, StrictBool
@@ -27,11 +27,12 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import value_class
-from kagent_render.compiler.lock.inputs import SpecDigests
+from kagent_render.compiler.lock.inputs import field_digests
 from kagent_render.compiler.lock.io import (
     LockCodec,
     LockHeader,
     LockProblem,
+    LockProblemKind,
     LockSchemaError,
     LockSection,
     build_document,
@@ -42,12 +43,14 @@ from kagent_render.compiler.lock.model import LockSchema, SortedMap, SortedStrin
 from kagent_render.compiler.lock.staleness import (
     FORMAT_CHANGED,
     RENDERER_CHANGED,
+    LockDifference,
     StaleCause,
     api_version_cause,
     field_causes,
 )
 from kagent_render.manifests.credentials import NOT_SHOWN, redact_credentials
 from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, PlatformAgent, PluginEnvVar
+from kagent_render.manifests.index import SpecDigests
 
 SCHEMA: Final = LockSchema(version=2, revision=1)
 """The newest PlatformAgent lock schema that this release supports."""
@@ -222,8 +225,8 @@ def _pin_platform_agent(agent: PlatformAgent, digests: SpecDigests) -> LockedPla
     return LockedPlatformAgent(
         agent.ref.api_version,
         agent.name,
-        digests.by_ref[agent.ref],
-        digests.field_digests(agent),
+        digests[agent.ref],
+        field_digests(agent.spec),
         annotations=annotations,
     )
 
@@ -240,8 +243,8 @@ def _pin_plugin(status: PluginStatus, compiled: CompiledAgent, digests: SpecDige
     return LockedPlugin(
         name=plugin.name,
         api_version=plugin.ref.api_version,
-        spec_digest=digests.by_ref[plugin.ref],
-        fields=digests.field_digests(plugin),
+        spec_digest=digests[plugin.ref],
+        fields=field_digests(plugin.spec),
         config_digest=text_digest(plugin.config),
         phase=status.phase,
         reason=status.reason,
@@ -433,3 +436,19 @@ def _external_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:
         yield StaleCause(f"the plugin statuses in `{status}` of {_AGENT} `{new.agent.name}` changed")
     if old.schema != new.schema:
         yield FORMAT_CHANGED
+
+
+def compare_agent_locks(new: AgentLock, old_lock: bytes, path: str) -> LockDifference:
+    """Compare a PlatformAgent's lock with its committed lock, which is at `path` in the project."""
+    old = read_agent_lock(old_lock, path)
+    if isinstance(old, LockProblem):
+        errors = [old.diagnostic]
+        return LockDifference(
+            errors=errors, blocking=errors if old.kind is LockProblemKind.NEWER_SCHEMA else ()
+        )
+    causes = []
+    for cause in find_agent_causes(old, new):
+        # A deleted AgentPlugin has no manifest, so point at its entry in the lock.
+        entry = old_lock.find(f"\n  - name: {cause.name}\n".encode())
+        causes.append(replace(cause, line=old_lock.count(b"\n", 0, entry + 1) + 1))
+    return LockDifference(causes)

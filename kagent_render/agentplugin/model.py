@@ -247,11 +247,9 @@ class PlatformAgents:
         return [error for outcome in self.outcomes for error in outcome.errors]
 
 
-def has_platform_agents(inventory: ObjectIndex) -> bool:
+def has_platform_agents(index: ObjectIndex) -> bool:
     """Return whether the project defines any PlatformAgent or AgentPlugin, even an invalid one."""
     kinds = ("AgentPlugin", "PlatformAgent")
     return bool(
-        inventory.platform_agents
-        or inventory.agent_plugins
-        or any(kind in kinds for kind, *_ in inventory.broken)
+        index.platform_agents or index.agent_plugins or any(kind in kinds for kind, *_ in index.broken)
     )

@@ -19,7 +19,7 @@ from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.artifacts.resolve import PinResolver
 from kagent_render.cli.options import CliOptions, shared_options
 from kagent_render.cli.progress import show_progress
-from kagent_render.cli.render import print_results, render_roots
+from kagent_render.cli.render import print_results, render_projects
 from kagent_render.cli.upgrade import print_upgrade
 from kagent_render.common.console import Command, path_option
 from kagent_render.common.diagnostics.wording import format_choices
@@ -33,8 +33,8 @@ from kagent_render.manifests.packages.published import choose_name, read_front_m
 from kagent_render.manifests.packages.skill import SKILL_FILE
 from kagent_render.pipeline.fetch import build_fetch_context
 from kagent_render.pipeline.options import Options
+from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.pipeline.results import ProjectReport, exit_code_for
-from kagent_render.pipeline.roots import Root
 from kagent_render.pipeline.working_copy import read_skill_directory
 from kagent_render.project import Project
 from kagent_render.sources.files.edits import FileEdit, write_edits
@@ -69,10 +69,10 @@ def command(options: CliOptions, source: str, template: str, wanted: tuple[str, 
                 "`--skill` and `--ref` are not for a directory", "pass the skill's own directory"
             )
         needs_commit = _clones_skills(report, chosen)
-        entries = [_describe_skill(Path(source), report.root.repository, needs_commit=needs_commit)]
+        entries = [_describe_skill(Path(source), report.project.repository, needs_commit=needs_commit)]
     else:
-        entries, ref = _describe_published(source, ref, wanted, report.root, options)
-    edit = _append_skills(report.root.directory, chosen, entries, ref, needs_commit=needs_commit)
+        entries, ref = _describe_published(source, ref, wanted, report.project, options)
+    edit = _append_skills(report.project.directory, chosen, entries, ref, needs_commit=needs_commit)
     with ExitStack() as rollback:
         write_edits([edit])
         rollback.callback(write_edits, [FileEdit(edit.path, edit.after or b"", edit.before)])
@@ -82,7 +82,7 @@ def command(options: CliOptions, source: str, template: str, wanted: tuple[str, 
             if result.written:
                 rollback.pop_all()
             sys.exit(print_upgrade(result, options))
-        reports, stopped = render_roots(options, keep_going=False)
+        reports, stopped = render_projects(options, keep_going=False)
         if not stopped:
             rollback.pop_all()
     print_results(reports, options, stopped=stopped, exit_code=False)
@@ -90,15 +90,15 @@ def command(options: CliOptions, source: str, template: str, wanted: tuple[str, 
 
 
 def _describe_published(
-    address: str, ref: str, wanted: Sequence[str], root: Root, options: CliOptions
+    address: str, ref: str, wanted: Sequence[str], project: OpenedProject, options: CliOptions
 ) -> tuple[list[dict[str, Any]], str]:
     """Return the items of `spec.skills` for the skills at an address, and the Git ref that they follow."""
-    assert root.config is not None
+    assert project.config is not None
     try:
         with show_progress(options) as progress:
             progress("Looking for skills")
-            publication = pin_address(address, ref, PinResolver(root.config))
-            skills = find_skills(publication, build_fetch_context(root, root.config, options, progress))
+            publication = pin_address(address, ref, PinResolver(project.config))
+            skills = find_skills(publication, build_fetch_context(project, project.config, options, progress))
     except ArtifactError as error:
         raise RenderError(error.message, error.hint) from None
     chosen = choose_skills(skills, wanted)
@@ -113,7 +113,7 @@ def _clones_skills(report: ProjectReport, template: AgentTemplate) -> bool:
             templates = [member.template.ref for member in boundary.bundle.agent.members()]
             if template.ref in templates and not boundary.bundle.on_kagent_runtime:
                 return True
-    return bool(report.root.config and report.root.config.locks_only)
+    return bool(report.project.config and report.project.config.locks_only)
 
 
 def _describe_skill(directory: Path, repository: Path | None, *, needs_commit: bool) -> dict[str, Any]:
@@ -137,7 +137,7 @@ def _describe_skill(directory: Path, repository: Path | None, *, needs_commit: b
 
 
 def _choose_template(report: ProjectReport, wanted: str) -> AgentTemplate:
-    templates = list_templates(report.compilation.preparation.inventory) if report.compilation else []
+    templates = list_templates(report.compilation.preparation.index) if report.compilation else []
     by_name = {f"{template.namespace}/{template.name}": template for template in templates}
     children = set[str]()
     for parent in templates:

@@ -41,24 +41,24 @@ def command(options: CliOptions) -> None:
 
 def run_check(options: CliOptions) -> ExitCode:
     """Check the projects at the PATH argument, print the results and return the exit code."""
-    reports = check_roots(options)
+    reports = check_projects(options)
     print_reports(reports, options, partial(format_check_summary, verified=options.refresh))
     return exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics)
 
 
-def check_roots(options: CliOptions) -> list[ProjectReport]:
+def check_projects(options: CliOptions) -> list[ProjectReport]:
     """Check that the output of each project at the PATH argument is up to date, showing progress."""
-    from kagent_render.project import open_projects  # deferred to keep `--help` fast
+    from kagent_render.project import select_projects  # deferred to keep `--help` fast
 
     with show_progress(options) as progress:
-        return [project.check(options, progress=progress) for project in open_projects(options)]
+        return [project.check(options, progress=progress) for project in select_projects(options)]
 
 
 def format_check_summary(report: ProjectReport, *, verified: bool) -> str:
     """Summarize the check of one project, for example "3 agents current"."""
-    if report.root.config is None:
+    if report.project.config is None:
         return "nothing was checked"
-    if report.root.is_review_only:
+    if report.project.is_review_only:
         return "the configuration is for review only, so there is nothing to check"
 
     subjects = format_subject_counts(len(report.pairs), len(report.platform_agents))

@@ -23,7 +23,7 @@ from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError, describe_os_error
 from kagent_render.gitops.argocd import (
     announce_parameters,
-    discover_roots,
+    discover_projects,
     find_top,
     read_parameters,
     resolve_directory,
@@ -53,7 +53,9 @@ def command(options: CliOptions, allow_empty: bool, argocd: bool, discover: bool
         raise click.UsageError("`--argocd`, `--discover` and `--parameters` are mutually exclusive")
     if discover or parameters:
         lines = (
-            map(printable, discover_roots(options.path)) if discover else [announce_parameters(options.path)]
+            map(printable, discover_projects(options.path))
+            if discover
+            else [announce_parameters(options.path)]
         )
         _write_stdout("".join(f"{line}\n" for line in lines).encode())
         return
@@ -95,7 +97,7 @@ def _print_reports(generated: GenerateResult, options: CliOptions) -> None:
 
     Argo CD shows this text to users who may not be allowed to read the repository.
     """
-    for errors in (True, False):  # Argo CD truncates the text, so the errors of all roots come first
+    for errors in (True, False):  # Argo CD truncates the text, so the errors of all projects come first
         for report in generated.reports:
             selected = [diagnostic for diagnostic in report.diagnostics if diagnostic.is_error == errors]
             print_diagnostics(dataclasses.replace(report, diagnostics=selected), options, excerpts=False)
@@ -106,6 +108,6 @@ def _print_reports(generated: GenerateResult, options: CliOptions) -> None:
 def _format_summary(report: ProjectReport, generated: GenerateResult) -> str:
     if generated.status is not ExitCode.CLEAN:
         return "no objects generated"
-    count = sum(item.root is report.root for item in generated.objects)
+    count = sum(item.project is report.project for item in generated.objects)
     subjects = format_subject_counts(len(report.pairs), len(report.platform_agents))
     return f"{plural(count, 'object')} from {subjects}"

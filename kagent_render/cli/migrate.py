@@ -99,7 +99,7 @@ def command(
 
 
 def _print_problems(migration: Migration, options: CliOptions) -> None:
-    by_project = group_by(migration.problems, lambda problem: problem.root.directory)
+    by_project = group_by(migration.problems, lambda problem: problem.project.directory)
     for problems in by_project.values():
         # A missing object or the stock runtime's shell can affect every Agent, and is reported only once.
         unique = {}
@@ -108,7 +108,7 @@ def _print_problems(migration: Migration, options: CliOptions) -> None:
             unique[diagnostic.message, None if is_shared else (diagnostic.source, diagnostic.field)] = (
                 diagnostic
             )
-        report = ProjectReport(problems[-1].root, list(unique.values()))
+        report = ProjectReport(problems[-1].project, list(unique.values()))
         print_project_heading(report, options, named=len(by_project) > 1)
         print_diagnostics(report, options)
 

@@ -63,24 +63,24 @@ def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty:
     """
     if options.locked:
         sys.exit(run_check(options))
-    reports, stopped = render_roots(options, keep_going=keep_going, allow_empty=allow_empty)
+    reports, stopped = render_projects(options, keep_going=keep_going, allow_empty=allow_empty)
     print_results(reports, options, stopped=stopped, exit_code=exit_code)
     sys.exit(_exit_code(reports, exit_code=exit_code))
 
 
-def render_roots(
+def render_projects(
     options: CliOptions, *, keep_going: bool = False, allow_empty: bool = False
 ) -> tuple[list[ProjectReport], bool]:
     """Render the projects at the PATH argument, and return `(reports, stopped)`.
 
     `stopped` is true if nothing was written, because a project failed and `keep_going` was not set.
     """
-    from kagent_render.project import open_projects  # deferred to keep `--help` fast
+    from kagent_render.project import select_projects  # deferred to keep `--help` fast
 
     with show_progress(options) as progress:
         plans = [
             project.plan(options, keep_going=keep_going, allow_empty=allow_empty, progress=progress)
-            for project in open_projects(options)
+            for project in select_projects(options)
         ]
         stopped = not keep_going and not all(plan.writable for plan in plans)
         reports = [
@@ -92,7 +92,7 @@ def render_roots(
 def print_results(
     reports: list[ProjectReport], options: CliOptions, *, stopped: bool, exit_code: bool
 ) -> None:
-    """Print what `render_roots` did. With `exit_code`, unstaged output counts as a failure."""
+    """Print what `render_projects` did. With `exit_code`, unstaged output counts as a failure."""
 
     def show(report: ProjectReport) -> None:
         if not _is_untouched(report, stopped=stopped):
@@ -131,7 +131,7 @@ def format_render_summary(report: ProjectReport, *, stopped: bool) -> str:
     """
     if _is_untouched(report, stopped=stopped):
         return "nothing was written" + ("" if _has_failed(report) else ", because another project failed")
-    if report.root.is_review_only:
+    if report.project.is_review_only:
         return "for review only; to write locks, set `spec.target`, or `spec.kubeVersion` for plugins"
     written = _format_changes(len(report.changed) - report.removed, report.removed)
     changes = _format_staging_summary(report) if report.unstaged else written
@@ -174,10 +174,10 @@ def _print_unstaged(report: ProjectReport, options: CliOptions) -> None:
     for path in shown:
         if path not in report.changed:
             verb = "not staged"
-        elif not (report.root.directory / path).exists():
+        elif not (report.project.directory / path).exists():
             verb = "deleted"
         else:
-            verb = "modified" if report.root.files.exists(path) else "new file"
+            verb = "modified" if report.project.files.exists(path) else "new file"
         click.echo(
             f"  {style.dim(f'{verb:<10}')}  {_display_path(report, path)}", err=True, color=options.color
         )
@@ -186,9 +186,9 @@ def _print_unstaged(report: ProjectReport, options: CliOptions) -> None:
 
 
 def _print_staging_hint(report: ProjectReport, options: CliOptions) -> None:
-    if not report.unstaged or report.root.config is None:
+    if not report.unstaged or report.project.config is None:
         return
-    output = _display_path(report, report.root.config.output)
+    output = _display_path(report, report.project.config.output)
     step = _git_add_hint(report, report.unstaged, output)
     if Path(os.environ.get("GIT_INDEX_FILE", "")).name.startswith(_PARTIAL_INDEX_PREFIX):
         step += f", then commit without paths or include `{output}` in them"
@@ -205,4 +205,4 @@ def _git_add_hint(report: ProjectReport, paths: Sequence[str], output: str) -> s
 
 
 def _display_path(report: ProjectReport, path: str) -> str:
-    return printable(os.path.relpath(report.root.directory / path))
+    return printable(os.path.relpath(report.project.directory / path))

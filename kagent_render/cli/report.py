@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
     from kagent_render.agentplugin.model import PluginStatus
     from kagent_render.compiler.tree.tree import AgentNode
-    from kagent_render.pipeline.roots import Root
+    from kagent_render.pipeline.projects import OpenedProject
 
 
 _ISOLATION_WIDTH = max(map(len, Isolation))
@@ -120,11 +120,11 @@ def _repository_path(path: str, report: ProjectReport) -> str:
     Outside Git, make it relative to the command's PATH argument, or leave it unchanged if PATH is inside
     the project.
     """
-    root = report.root
-    if root.repository is not None:
-        prefix = "" if root.repo_path == "." else root.repo_path
+    project = report.project
+    if project.repository is not None:
+        prefix = "" if project.repo_path == "." else project.repo_path
     else:
-        prefix = "" if root.prefix.startswith("..") else root.prefix
+        prefix = "" if project.prefix.startswith("..") else project.prefix
     return posixpath.normpath(posixpath.join(prefix, path))
 
 
@@ -140,7 +140,7 @@ def subjects_to_json(reports: Sequence[ProjectReport]) -> dict[str, Any]:
     plugins = [_plugin_to_json(*entry) for report in reports for entry in _plugin_statuses(report)]
     if platform_agents or plugins:
         subject |= {"platformAgents": platform_agents, "agentPlugins": plugins}
-    if removed := [str(owner) for report in reports for owner in report.removed_agents]:
+    if removed := [str(ref) for report in reports for ref in report.removed_agents]:
         subject["removed"] = removed
     return subject
 
@@ -164,11 +164,11 @@ def build_document(subject: Mapping[str, Any], reports: Sequence[ProjectReport])
             for report in reports
             for diagnostic in report.diagnostics
         ],
-        "changed": [prefix_path(path, report.root) for report in reports for path in report.changed],
+        "changed": [prefix_path(path, report.project) for report in reports for path in report.changed],
     }
     if any(report.unstaged is not None for report in reports):
         document["unstaged"] = [
-            prefix_path(path, report.root) for report in reports for path in report.unstaged or ()
+            prefix_path(path, report.project) for report in reports for path in report.unstaged or ()
         ]
     return document
 
@@ -183,7 +183,7 @@ def _agent_to_json(agent: AgentResult) -> dict[str, Any]:
         }
         for condition in agent.conditions
     ]
-    return {**dataclasses.asdict(agent.owner), "revision": agent.revision, "conditions": conditions}
+    return {**dataclasses.asdict(agent.ref), "revision": agent.revision, "conditions": conditions}
 
 
 def _plugin_statuses(report: ProjectReport) -> list[tuple[PluginStatus, CompiledAgent | None]]:
@@ -223,18 +223,18 @@ def _plugin_to_json(status: PluginStatus, agent: CompiledAgent | None) -> dict[s
 
 def _prefix_source_path(document: dict[str, Any], report: ProjectReport) -> dict[str, Any]:
     if document["source"] is not None:
-        document["source"]["path"] = prefix_path(document["source"]["path"], report.root)
+        document["source"]["path"] = prefix_path(document["source"]["path"], report.project)
     return document
 
 
-def prefix_path(path: str, root: Root) -> str:
+def prefix_path(path: str, project: OpenedProject) -> str:
     """Convert a project-relative path to one that is relative to the command's PATH argument.
 
     The path is left unchanged if PATH is inside the project.
     """
-    if not root.prefix or root.prefix.startswith("..") or path.startswith("<"):
+    if not project.prefix or project.prefix.startswith("..") or path.startswith("<"):
         return path
-    return Path(root.prefix, path).as_posix()
+    return Path(project.prefix, path).as_posix()
 
 
 def visible_diagnostics(report: ProjectReport, options: CliOptions) -> list[Diagnostic]:
@@ -251,8 +251,8 @@ def print_project_heading(report: ProjectReport, options: CliOptions, *, named: 
 
     The project in the current directory gets a heading only if `named` is true.
     """
-    directory = _relative_to_cwd(".", report.root)
-    if report.root.config and visible_diagnostics(report, options) and (named or directory != "."):
+    directory = _relative_to_cwd(".", report.project)
+    if report.project.config and visible_diagnostics(report, options) and (named or directory != "."):
         heading = escape_log_commands(f"in the project directory `{printable(directory)}`:")
         click.echo(Style(options.color).bold(heading), err=True, color=options.color)
 
@@ -265,16 +265,18 @@ def print_diagnostics(report: ProjectReport, options: CliOptions, *, excerpts: b
     shown = visible_diagnostics(report, options)
     if shown:
         line = (
-            SourceExcerpts(report.root.checkout.read_source).line if excerpts else lambda _path, _number: None
+            SourceExcerpts(report.project.checkout.read_source).line
+            if excerpts
+            else lambda _path, _number: None
         )
-        display_path = partial(_relative_to_cwd, root=report.root)
+        display_path = partial(_relative_to_cwd, project=report.project)
         style = Style(options.color, measure_terminal(sys.stderr))
         text = format_diagnostics(shown, style, line, display_path, report.names)
         click.echo(text + "\n", err=True, color=options.color)
 
 
-def _relative_to_cwd(path: str, root: Root) -> str:
-    return path if path.startswith("<") else os.path.relpath(root.directory / path)
+def _relative_to_cwd(path: str, project: OpenedProject) -> str:
+    return path if path.startswith("<") else os.path.relpath(project.directory / path)
 
 
 def format_subject_counts(pairs: int, platform_agents: int) -> str:
@@ -314,7 +316,7 @@ def format_summary_line(
     totals = format_counts(report.diagnostics, notes_hidden=not options.verbose)
     failed = stopped or not report.ok
     mark = style.bad("✗") if failed else style.good("✓")
-    prefix = f"{printable(os.path.relpath(report.root.directory))}: " if named else ""
+    prefix = f"{printable(os.path.relpath(report.project.directory))}: " if named else ""
     return f"{mark} {prefix}{text}{f' ({totals})' if totals else ''}"
 
 
@@ -327,15 +329,15 @@ def print_agents(report: ProjectReport, options: CliOptions) -> None:
     _print_columns([line for agent in prepared for line in _pair_lines(agent, names)], options)
     for agent in prepared:
         if isinstance(compiled := agent.outcome.compiled, CompiledAgent):
-            heading = f"{agent.owner}  {style.dim(abbreviate_hashes(agent.revision or ''))}"
+            heading = f"{agent.ref}  {style.dim(abbreviate_hashes(agent.revision or ''))}"
             click.echo("\n".join((heading, *_plugin_lines(compiled, style))), err=True, color=options.color)
 
 
 def print_removals(report: ProjectReport, options: CliOptions) -> None:
     """Print the name of every removed agent and PlatformAgent to stderr."""
     names, label = report.names, Style(options.color).bad("removed")
-    for owner in report.removed_agents:
-        click.echo(f"{label} {names.format(owner)}", err=True, color=options.color)
+    for ref in report.removed_agents:
+        click.echo(f"{label} {names.format(ref)}", err=True, color=options.color)
 
 
 def print_hint(text: str, options: CliOptions) -> None:
@@ -378,7 +380,7 @@ def _pair_lines(agent: AgentResult, names: AgentNames) -> Iterator[tuple[str, st
 
     compiled = agent.outcome.compiled
     if compiled is not None and not isinstance(compiled, CompiledAgent):
-        yield names.format(agent.owner), abbreviate_hashes(agent.revision or "")
+        yield names.format(agent.ref), abbreviate_hashes(agent.revision or "")
     if isinstance(compiled, CompiledPair):
         yield from _child_lines(compiled.nodes[0], "")
 

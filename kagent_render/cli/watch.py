@@ -15,7 +15,7 @@ from typing import NoReturn
 import click
 import watchfiles
 
-from kagent_render.cli.check import check_roots, format_check_summary
+from kagent_render.cli.check import check_projects, format_check_summary
 from kagent_render.cli.options import (
     CliOptions,
     offline_option,
@@ -23,7 +23,7 @@ from kagent_render.cli.options import (
     shared_options,
     update_images_option,
 )
-from kagent_render.cli.render import format_render_summary, render_roots
+from kagent_render.cli.render import format_render_summary, render_projects
 from kagent_render.cli.report import print_diagnostics, print_removals
 from kagent_render.common.console import Command, report_error
 from kagent_render.common.diagnostics.model import Diagnostic
@@ -115,7 +115,7 @@ class _WatchSession:
         self._options = options
         self._keep_going = keep_going
         self._cwd = Path.cwd()
-        self._roots: tuple[Path, ...] = ()
+        self._projects: tuple[Path, ...] = ()
         self._outputs: list[Path] = []
         self._build_inputs: set[Path] = set()
         self._build_directories: set[Path] = set()
@@ -128,7 +128,7 @@ class _WatchSession:
         The result maps each directory to its inode number, or to None if it is missing. A changed inode means
         that the directory was replaced and needs a new watch.
         """
-        above = [root for root in self._roots if self._options.path.is_relative_to(root)]
+        above = [project for project in self._projects if self._options.path.is_relative_to(project)]
         wanted = {*(above or [self._options.path]), *self._build_directories, *self._skills}
         return {directory: _inode(directory) for directory in wanted if wanted.isdisjoint(directory.parents)}
 
@@ -167,17 +167,19 @@ class _WatchSession:
         with suppress(OSError):
             os.chdir(self._cwd)  # the directory may have been deleted and recreated
         # Without the configuration file, a run would render the parent project by mistake.
-        configs = (root / CONFIG_FILE for root in self._roots if self._options.path.is_relative_to(root))
+        configs = (
+            project / CONFIG_FILE for project in self._projects if self._options.path.is_relative_to(project)
+        )
         return next((file for file in configs if not file.is_file()), None)
 
     def _run(self, changed: frozenset[str]) -> None:
         if self._options.locked:
-            reports, stopped = check_roots(self._options), False
+            reports, stopped = check_projects(self._options), False
             texts = [format_check_summary(report, verified=False) for report in reports]
         else:
-            reports, stopped = render_roots(self._options, keep_going=self._keep_going)
+            reports, stopped = render_projects(self._options, keep_going=self._keep_going)
             texts = [format_render_summary(report, stopped=stopped) for report in reports]
-        self._update_roots(reports)
+        self._update_projects(reports)
         unchanged = 0
         for report, text in zip(reports, texts, strict=True):
             self._print_new(report)
@@ -187,38 +189,40 @@ class _WatchSession:
             if changed and len(reports) > 1 and not failed and not report.changed:
                 unchanged += 1
                 continue
-            prefix = f"{self._display_path(report.root.directory)}: " if len(reports) > 1 else ""
+            prefix = f"{self._display_path(report.project.directory)}: " if len(reports) > 1 else ""
             self._print_status(prefix + text + self._format_totals(report), changed, failed=failed)
         if unchanged and unchanged == len(reports):
             self._print_status(f"all {unchanged} projects are unchanged", changed, failed=False)
 
     def _print_new(self, report: ProjectReport) -> None:
         """Print all errors, but only the warnings and notes that are new since the last render or check."""
-        reported = self._reported.get(report.root.directory, frozenset())
+        reported = self._reported.get(report.project.directory, frozenset())
         shown = [
             diagnostic
             for diagnostic in report.diagnostics
             if diagnostic.is_error or diagnostic not in reported
         ]
         print_diagnostics(dataclasses.replace(report, diagnostics=shown), self._options)
-        self._reported[report.root.directory] = frozenset(report.diagnostics)
+        self._reported[report.project.directory] = frozenset(report.diagnostics)
 
     def _format_totals(self, report: ProjectReport) -> str:
         totals = format_counts(report.diagnostics, notes_hidden=not self._options.verbose)
         return f" ({totals})" if totals else ""
 
-    def _update_roots(self, reports: Sequence[ProjectReport]) -> None:
+    def _update_projects(self, reports: Sequence[ProjectReport]) -> None:
         if not self._options.locked:
-            projects = (report.root for report in reports)
+            reported = (report.project for report in reports)
             self._outputs = [
                 project.directory / project.config.output
-                for project in projects
+                for project in reported
                 if project.config is not None
             ]
-        roots = tuple(report.root.directory for report in reports if _has_config(report.root.directory))
-        self._roots = roots or self._roots
+        projects = tuple(
+            report.project.directory for report in reports if _has_config(report.project.directory)
+        )
+        self._projects = projects or self._projects
         self._build_inputs = {
-            Path(os.path.normpath(report.root.directory / path))
+            Path(os.path.normpath(report.project.directory / path))
             for report in reports
             for entry in (report.compilation.preparation.entrypoints if report.compilation else ())
             for path in entry.inputs
@@ -227,7 +231,7 @@ class _WatchSession:
         for report in reports:
             for source in report.compilation.preparation.packages if report.compilation else ():
                 if source.is_in_tree:
-                    directory = report.root.directory / report.root.checkout.to_project(source.path)
+                    directory = report.project.directory / report.project.checkout.to_project(source.path)
                     self._skills.add(Path(os.path.normpath(directory)))
 
     def _print_status(self, text: str, changed: frozenset[str], *, failed: bool) -> None:

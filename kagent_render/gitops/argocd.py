@@ -15,7 +15,7 @@ from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.pipeline.roots import list_root_paths
+from kagent_render.pipeline.projects import list_project_paths
 from kagent_render.sources.discovery import contains_primary_object
 from kagent_render.sources.files.checkout import CHART_FILE, KUSTOMIZATION_NAMES, is_within
 from kagent_render.sources.files.readers import WorkTree
@@ -45,7 +45,7 @@ class PluginParameters:
     allow_empty: bool = False
 
 
-def discover_roots(path: Path) -> list[str]:
+def discover_projects(path: Path) -> list[str]:
     """Return the projects that the plugin would deploy for an application at `path`, relative to `path`.
 
     An empty list tells Argo CD not to use this plugin. For an unrelated application, Argo CD would prune
@@ -55,21 +55,21 @@ def discover_roots(path: Path) -> list[str]:
     - is inside a project but has no agent manifests, or
     - is above a project and directly contains only unrelated manifests.
     """
-    roots = list_root_paths(path)
-    if not roots or "." in roots:
-        return roots
+    projects = list_project_paths(path)
+    if not projects or "." in projects:
+        return projects
     if any(os.path.lexists(path / name) for name in _NATIVE_TOOL_FILES):
         return []
 
-    if any(is_within(root, "..") for root in roots):
-        return roots if _has_agent_manifests(path) else []
-    return [] if _has_only_other_manifests(path) else roots
+    if any(is_within(project, "..") for project in projects):
+        return projects if _has_agent_manifests(path) else []
+    return [] if _has_only_other_manifests(path) else projects
 
 
 def announce_parameters(path: Path) -> str:
     """Return the JSON description of the `path` parameter for the Argo CD user interface."""
-    roots = list_root_paths(path)
-    below = [root for root in roots if not is_within(root, "..")]
+    projects = list_project_paths(path)
+    below = [project for project in projects if not is_within(project, "..")]
     names = format_list(map(printable, below), _MAX_TOOLTIP_ROOTS)
     announced = {
         "name": "path",

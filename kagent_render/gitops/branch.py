@@ -23,7 +23,7 @@ from kagent_render.gitops.branch_output import (
     plan_branch_update,
 )
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.roots import open_roots
+from kagent_render.pipeline.projects import open_projects
 from kagent_render.sources.files.readers import GitRevision
 from kagent_render.sources.git.command import GitCommandError, GitRunner, strip_url_credentials
 from kagent_render.sources.git.objects import is_object_id
@@ -361,9 +361,12 @@ def _open_source(options: RunOptions) -> SourceCommit:
     revision = options.revision if options.revision is not None else "HEAD"
     identifier = resolve_commit_id(repository, revision)
     selected_path = path.relative_to(repository).as_posix()
-    roots = open_roots(replace(options, revision=identifier), nested=True)
+    projects = open_projects(replace(options, revision=identifier), nested=True)
     return SourceCommit(
-        identifier, GitRevision(repository, identifier), roots, "" if selected_path == "." else selected_path
+        identifier,
+        GitRevision(repository, identifier),
+        projects,
+        "" if selected_path == "." else selected_path,
     )
 
 
@@ -381,7 +384,7 @@ class _BranchPublisher:
         self._request = request
         self._source = source
         self._progress = progress
-        self._repository: Path = source.roots[0].repository or options.path.resolve()
+        self._repository: Path = source.projects[0].repository or options.path.resolve()
         self._git = GitRunner(self._repository)
         self._local = LocalBranch(self._git, request.branch)
         self._remote = self._find_remote()

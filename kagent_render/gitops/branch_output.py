@@ -29,12 +29,12 @@ from kagent_render.manifests.paths import BRANCH_CONFIG
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.check import plan_and_compare
-from kagent_render.pipeline.compile import compile_root
-from kagent_render.pipeline.guards import empty_output_error, find_removed_owners, removes_everything
+from kagent_render.pipeline.compile import compile_project
+from kagent_render.pipeline.guards import empty_output_error, find_removed_agents, removes_everything
 from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.projects import GitOutputReader, OpenedProject
 from kagent_render.pipeline.render import plan_write
 from kagent_render.pipeline.results import Compilation, ProjectReport
-from kagent_render.pipeline.roots import GitOutputReader, Root
 from kagent_render.pipeline.sync import OutputDiff, compare_output
 from kagent_render.sources.files.checkout import is_within
 
@@ -48,15 +48,15 @@ class SourceCommit:
 
     commit: str
     files: Reader
-    roots: Sequence[Root]
+    projects: Sequence[OpenedProject]
     selected_path: str
 
-    def owns(self, project: str) -> bool:
-        """Return whether `project` is being rendered, or was deleted from within the selected path."""
-        if any(root.repo_path == project for root in self.roots):
+    def owns(self, directory: str) -> bool:
+        """Return whether the project in `directory` is rendered, or was deleted from the selected path."""
+        if any(project.repo_path == directory for project in self.projects):
             return True
-        selected = is_within(project, self.selected_path) or is_within(self.selected_path, project)
-        return selected and not self.files.exists(config_path(project))
+        selected = is_within(directory, self.selected_path) or is_within(self.selected_path, directory)
+        return selected and not self.files.exists(config_path(directory))
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,20 +89,22 @@ def plan_branch_update(
     Raises:
         RenderError: The branch cannot hold the output, or a project would lose all its agents.
     """
-    _check_branch(branch, source.roots)
+    _check_branch(branch, source.projects)
     managed = dict(_list_managed_directories(branch, source))
-    current = {output_path(root.repo_path, root.config.output) for root in source.roots if root.config}
+    current = {
+        output_path(project.repo_path, project.config.output) for project in source.projects if project.config
+    }
     abandoned = {
         directory: compare_output(OutputPlan({}), GitOutputReader(branch, directory))
         for directory in sorted(set(managed.values()) - current)
     }
     # If a project moved, an agent that fails has no files at the new place to keep.
     keep_going = keep_going and not abandoned
-    reports = [_plan_project(branch, root, options, progress, keep_going) for root in source.roots]
+    reports = [_plan_project(branch, project, options, progress, keep_going) for project in source.projects]
     if any(report.aborted for report in reports):
         return BranchUpdate(reports, {}, (), blocked=True)
     compilations = {
-        output_path(report.root.repo_path, report.compilation.config.output): report.compilation
+        output_path(report.project.repo_path, report.compilation.config.output): report.compilation
         for report in reports
         if report.compilation
     }
@@ -117,24 +119,24 @@ def plan_branch_update(
             for path in compilation.drift.comparison.stale
         }
     inputs = {
-        compilation.root.repo_path: compilation
+        compilation.project.repo_path: compilation
         for compilation in compilations.values()
         if compilation.plan.files
     }
-    for project in {*managed, *inputs}:
-        changes.update(_copy_config(branch, project, inputs.get(project)))
+    for directory in {*managed, *inputs}:
+        changes.update(_copy_config(branch, directory, inputs.get(directory)))
     _check_not_blocked(branch, changes)
-    subjects = [f"{owner} removed" for files in abandoned.values() for owner in find_removed_owners(files)]
+    subjects = [f"{ref} removed" for files in abandoned.values() for ref in find_removed_agents(files)]
     subjects += [line for report in reports for line in _describe_changes(report)]
     return BranchUpdate(reports, changes, subjects, blocked=False)
 
 
-def _check_branch(branch: Reader, roots: Sequence[Root]) -> None:
+def _check_branch(branch: Reader, projects: Sequence[OpenedProject]) -> None:
     """Raise an error if the branch has source manifests, or a file or link where output must go."""
-    for root in roots:
-        directory = output_path(root.repo_path, root.config.output if root.config else "")
+    for project in projects:
+        directory = output_path(project.repo_path, project.config.output if project.config else "")
         _check_not_blocked(branch, [f"{directory}/*"])
-        if branch.exists(config := config_path(root.repo_path)):
+        if branch.exists(config := config_path(project.repo_path)):
             raise RenderError(
                 f"the branch contains `{printable(config)}`, so it is a source branch, not an output branch",
                 "choose another branch; it will be created if it does not exist",
@@ -167,19 +169,19 @@ def _list_managed_directories(branch: Reader, source: SourceCommit) -> Iterator[
 
 
 def _plan_project(
-    branch: Reader, root: Root, options: RunOptions, progress: Progress, keep_going: bool
+    branch: Reader, project: OpenedProject, options: RunOptions, progress: Progress, keep_going: bool
 ) -> ProjectReport:
-    config = root.config
+    config = project.config
     if config is None:
-        return ProjectReport(root, root.diagnostics, aborted=True)
+        return ProjectReport(project, project.diagnostics, aborted=True)
     # The locks on the branch pin the digests of artifacts and plugin images.
-    root = dataclasses.replace(root, output_files=Subdirectory(branch, root.repo_path))
-    preparation, agents = compile_root(root, config, options, progress)
+    project = dataclasses.replace(project, output_files=Subdirectory(branch, project.repo_path))
+    preparation, agents = compile_project(project, config, options, progress)
     progress("Comparing with the branch")
-    output = GitOutputReader(root.output_files, config.output)
+    output = GitOutputReader(project.output_files, config.output)
     report, _ = plan_write(
         agents,
-        lambda planned: [plan_and_compare(root, options, preparation, planned, output)],
+        lambda planned: [plan_and_compare(project, options, preparation, planned, output)],
         keep_going=keep_going,
         strict=options.strict,
     )
@@ -193,7 +195,7 @@ def _check_not_emptied(compilations: Mapping[str, Compilation], abandoned: Mappi
             raise empty_output_error(directory, "commit")
     added = {path for compilation in compilations.values() for path in compilation.drift.comparison.missing}
     for directory, comparison in abandoned.items():
-        locks = [lock_path(owner) for owner in find_removed_owners(comparison)]
+        locks = [lock_path(ref) for ref in find_removed_agents(comparison)]
         if locks and added.isdisjoint(locks):
             raise empty_output_error(directory, "commit")
 
@@ -201,12 +203,12 @@ def _check_not_emptied(compilations: Mapping[str, Compilation], abandoned: Mappi
 def _describe_changes(report: ProjectReport) -> Iterator[str]:
     assert report.compilation is not None
     changed = {
-        info.owner for path in report.compilation.drift.comparison.stale if (info := classify_path(path))
+        info.ref for path in report.compilation.drift.comparison.stale if (info := classify_path(path))
     }
     for agent in report.agents:
-        if agent.owner in changed:
-            yield f"{agent.owner} {abbreviate_hashes(agent.revision or '')}"
-    yield from (f"{owner} removed" for owner in report.removed_agents)
+        if agent.ref in changed:
+            yield f"{agent.ref} {abbreviate_hashes(agent.revision or '')}"
+    yield from (f"{ref} removed" for ref in report.removed_agents)
 
 
 def _copy_config(
@@ -215,7 +217,7 @@ def _copy_config(
     """Yield (path, content) to copy a project's configuration to the branch. None deletes a file."""
     path = output_path(project, BRANCH_CONFIG)
     try:
-        new = source.root.files.read(CONFIG_FILE) if source else None
+        new = source.project.files.read(CONFIG_FILE) if source else None
         old = branch.read(path) if branch.exists(path) else None
     except ReadError as error:
         raise OutputError(error.path, error.problem) from None

@@ -19,10 +19,10 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.paths import KUSTOMIZATION
-from kagent_render.pipeline.check import check_root
+from kagent_render.pipeline.check import check_project
 from kagent_render.pipeline.options import RunOptions, no_progress
+from kagent_render.pipeline.projects import OpenedProject, open_projects, translate_output_errors
 from kagent_render.pipeline.results import Compilation, ProjectReport, exit_code_for
-from kagent_render.pipeline.roots import Root, open_roots, translate_output_errors
 
 _SEPARATOR: Final = b"---\n"
 _DOCUMENT_START: Final = re.compile(rb"^---\n", re.MULTILINE)
@@ -34,7 +34,7 @@ _AGENTS_HINT: Final = "deploy AgentPlugins through the rendered kustomize Compon
 class CommittedObject:
     """An object to apply, as YAML in `text`. `path` is the file that defines it, relative to the project."""
 
-    root: Root
+    project: OpenedProject
     path: str
     namespace: str
     name: str
@@ -66,9 +66,9 @@ class GenerateResult:
         """
         if not self.objects and not allow_empty:
             for config in (
-                report.root.config
+                report.project.config
                 for report in self.reports
-                if report.root.config and report.root.config.locks_only
+                if report.project.config and report.project.config.locks_only
             ):
                 raise RenderError(
                     f"the target `{config.target}` produces no objects to apply",
@@ -87,12 +87,12 @@ def generate_objects(options: RunOptions) -> GenerateResult:
     """Verify the output of the projects at `options.path`, and return the objects to deploy."""
     reports: list[ProjectReport] = []
     objects: list[CommittedObject] = []
-    for root in open_roots(options):
+    for project in open_projects(options):
         if options.revision is None and not options.staged:
             # Argo CD may give the plugin an incomplete `.git` directory.
-            root = dataclasses.replace(root, repository=None)  # noqa: PLW2901
-        with translate_output_errors(root):
-            report = check_root(root, options, no_progress, deploying=True)
+            project = dataclasses.replace(project, repository=None)  # noqa: PLW2901
+        with translate_output_errors(project):
+            report = check_project(project, options, no_progress, deploying=True)
         reports.append(report)
         objects += _committed_objects(report.compilation) if report.compilation is not None else ()
     objects.sort(key=lambda entry: entry.identity)
@@ -105,7 +105,7 @@ def generate_objects(options: RunOptions) -> GenerateResult:
 
 def _committed_objects(compilation: Compilation) -> Iterator[CommittedObject]:
     for agent in () if compilation.config.locks_only else compilation.agents:
-        pair = agent.owner
+        pair = agent.ref
         if not isinstance(pair, PairRef) or agent.revision is None:
             continue
         for file in agent.files.keys() - {KUSTOMIZATION}:
@@ -114,7 +114,7 @@ def _committed_objects(compilation: Compilation) -> Iterator[CommittedObject]:
                 # Parsing only the start of each object keeps large output fast.
                 header = read_yaml(text.partition(b"\nspec:")[0])[0].value
                 name, kind = header["metadata"]["name"], header["kind"]
-                yield CommittedObject(compilation.root, path, pair.namespace, name, kind, text)
+                yield CommittedObject(compilation.project, path, pair.namespace, name, kind, text)
 
 
 def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]:
@@ -127,7 +127,7 @@ def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]
             yield Diagnostic(
                 Reason.DUPLICATE_OBJECT,
                 f"two projects produce the {kind} `{name}` in `{namespace}`:"
-                f" `{first.root.prefix or '.'}` and `{item.root.prefix or '.'}`",
+                f" `{first.project.prefix or '.'}` and `{item.project.prefix or '.'}`",
                 hint="generate each project separately, or remove the agent from one of them",
                 source=SourcePosition(item.path, 1, 1),
                 sensitive=True,

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import field, replace
 from typing import TYPE_CHECKING
 
-from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef
 from kagent_render.common.values import value_class
 from kagent_render.manifests.hub import (
     Agent,
@@ -24,6 +24,8 @@ from kagent_render.manifests.hub import (
 if TYPE_CHECKING:
     from kagent_render.manifests.toolpins import ToolPin
 
+SpecDigests = Mapping[ObjectRef, str]
+
 
 @value_class
 class ObjectIndex:
@@ -39,6 +41,7 @@ class ObjectIndex:
         deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
         tool_pins: The reviewed tool definitions of each MCP server that has them. The value is None if their
             file is invalid.
+        digests: The digest of each object's `spec`, computed after filling in default values.
     """
 
     harnesses: Mapping[tuple[str, str], Harness]
@@ -54,22 +57,23 @@ class ObjectIndex:
     agents: Mapping[tuple[str, str], Agent] = field(default_factory=dict)
     egress_policies: Mapping[tuple[str, str], EgressPolicy] = field(default_factory=dict)
     tool_pins: Mapping[tuple[str, str], ToolPin | None] = field(default_factory=dict)
+    digests: SpecDigests = field(default_factory=dict)
 
 
-def list_templates(inventory: ObjectIndex) -> list[AgentTemplate]:
+def list_templates(index: ObjectIndex) -> list[AgentTemplate]:
     """Return all templates, including those that are written inside an Agent."""
-    inline = (agent.template for agent in inventory.agents.values() if not isinstance(agent.template, str))
-    return [*inventory.templates.values(), *inline]
+    inline = (agent.template for agent in index.agents.values() if not isinstance(agent.template, str))
+    return [*index.templates.values(), *inline]
 
 
-def map_templates(inventory: ObjectIndex, change: Callable[[AgentTemplate], AgentTemplate]) -> ObjectIndex:
+def map_templates(index: ObjectIndex, change: Callable[[AgentTemplate], AgentTemplate]) -> ObjectIndex:
     """Return a copy of a project's objects with `change` applied to every template, even inline ones."""
     agents = {
         key: agent if isinstance(agent.template, str) else replace(agent, template=change(agent.template))
-        for key, agent in inventory.agents.items()
+        for key, agent in index.agents.items()
     }
     return replace(
-        inventory,
+        index,
         agents=agents,
-        templates={key: change(template) for key, template in inventory.templates.items()},
+        templates={key: change(template) for key, template in index.templates.items()},
     )

@@ -61,8 +61,8 @@ def is_valid_output(path: str) -> bool:
 
 def _is_valid_glob(pattern: str) -> bool:
     body = pattern.removeprefix("!")
-    escapes_root = body.startswith("/") or ".." in body.split("/")
-    return 0 < len(body) <= _MAX_GLOB_LENGTH and "\0" not in body and not escapes_root
+    escapes_project = body.startswith("/") or ".." in body.split("/")
+    return 0 < len(body) <= _MAX_GLOB_LENGTH and "\0" not in body and not escapes_project
 
 
 def _is_plain_url(text: str) -> bool:

@@ -12,7 +12,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourceP
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.migrate.files import Workspace
 from kagent_render.migrate.objects import SourceObject, read_units
-from kagent_render.pipeline.roots import Root
+from kagent_render.pipeline.projects import OpenedProject
 
 _OBJECT_FIELD: Final = re.compile(r"""(?m)^(?=kind:)|^( *)(?=apiVersion: *["']?kagent\.dev/)""")
 """Matches the indentation of a field at the top level of an object."""
@@ -26,19 +26,19 @@ def can_expand(template: str, objects: Sequence[SourceObject]) -> bool:
     return kinds == {source.ref.kind for source in objects} and "Secret" not in kinds and not includes_more
 
 
-def find_disabled(roots: Sequence[Root], templates: Collection[Path]) -> dict[Path, list[str]]:
+def find_disabled(projects: Sequence[OpenedProject], templates: Collection[Path]) -> dict[Path, list[str]]:
     """Describe the objects that each template defines but that the current Helm values disable.
 
     Replacing the template with its output would delete those objects. To find them, the chart is built with a
     marker field added to each object. Counting objects would not work, because a loop can output extra ones.
     """
-    workspace = Workspace(roots[0])
+    workspace = Workspace(projects[0])
     for path in templates:
         text = workspace.original(path)
         workspace.write(path, _OBJECT_FIELD.sub(_insert_marker, text))
     output: defaultdict[Path, str] = defaultdict(str)
-    for root in roots if templates else ():
-        for unit in read_units(workspace.preview(root))[1]:
+    for project in projects if templates else ():
+        for unit in read_units(workspace.preview(project))[1]:
             for document in unit.documents:
                 output[unit.resolve(document.path)] += repr(document.value)
     disabled = {}
@@ -63,19 +63,19 @@ def _describe(template: str, offset: int) -> str:
 
 
 def check_leftover_agents(
-    root: Root, converted: Collection[SourceObject], reported: Collection[Path]
+    project: OpenedProject, converted: Collection[SourceObject], reported: Collection[Path]
 ) -> Iterator[Diagnostic]:
     """Warn about the 0.x agents in the repository's Helm templates, except for the templates in `reported`.
 
-    `root` must show the files as they will be after the migration.
+    `project` must show the files as they will be after the migration.
     """
-    checkout = root.checkout
+    checkout = project.checkout
     skipped = {path.resolve() for path in reported}
     has_dependencies = any(source.ref.kind != "Agent" for source in converted)
     effect = ", which cannot use the models and MCP servers converted to 1.0" if has_dependencies else ""
     for path in checkout.files(""):
         name = checkout.to_project(path)
-        if checkout.find_chart(path) is None or (root.directory / name).resolve() in skipped:
+        if checkout.find_chart(path) is None or (project.directory / name).resolve() in skipped:
             continue
         text = checkout.peek(path).decode(errors="replace")
         for match in re.finditer(r"(?ms)^(?!---).*?(?=^---|\Z)", text):

@@ -12,7 +12,7 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
-from kagent_render.compiler.origins import SERVICE_SUFFIX
+from kagent_render.compiler.model.origins import SERVICE_SUFFIX
 from kagent_render.manifests.external import is_external, report_missing
 from kagent_render.manifests.objects import get_field, get_list, walk_fields
 from kagent_render.manifests.v0 import (
@@ -239,14 +239,14 @@ class Conversion:
                 converter,
                 names={key: build.rename(value) for key, value in converter.names.items()},
                 templated=get_field(build.document.value, *DECLARATIVE, "promptTemplate") is not None,
-                skills=list(self._pinners[build.unit.root.directory].skills(build.document)),
+                skills=list(self._pinners[build.unit.project.directory].skills(build.document)),
             )
 
         specs = {
             build: harness_spec(
                 build.document,
                 build.unit.config,
-                self._pinners[build.unit.root.directory],
+                self._pinners[build.unit.project.directory],
                 for_build(build).model_name,
             )
             for build in source.builds

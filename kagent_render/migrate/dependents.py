@@ -17,14 +17,14 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
-from kagent_render.manifests.config import compile_filter
+from kagent_render.manifests.globs import compile_filter
 from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
 from kagent_render.manifests.paths import LOCK, MANIFEST_SUFFIXES
 from kagent_render.manifests.v0 import (
     OLD_VERSION,
 )
 from kagent_render.migrate.objects import Catalog, SourceObject
-from kagent_render.pipeline.roots import Root
+from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.selectors import may_select
 from kagent_render.sources.files.checkout import Checkout
@@ -40,16 +40,16 @@ _OWN_OBJECT: Final = re.compile(
 )
 
 
-def check_installation(root: Root) -> Diagnostic:
+def check_installation(project: OpenedProject) -> Diagnostic:
     """Warn that kagent 0.x cannot read the migrated files. Name the installed chart version, if known."""
-    checkout = root.checkout
+    checkout = project.checkout
     warning = Diagnostic(
         Reason.MIGRATION_INCOMPLETE,
         "kagent 0.x cannot read the converted manifests",
         severity=Severity.WARNING,
         hint="do not merge or apply them until the cluster runs kagent 1.0; with pruning on, Argo CD or "
         "Flux would delete the running agents",
-        source=root.config.document.position(("spec", "target")) if root.config else None,
+        source=project.config.document.position(("spec", "target")) if project.config else None,
     )
     for path in _list_manifests(checkout):
         for document in _read_if(checkout, path, b"kagent"):
@@ -147,10 +147,10 @@ class UnbuiltUsers:
     relative to the repository, except for the absolute paths in `edited`.
     """
 
-    def __init__(self, root: Root, catalog: Catalog, edited: Collection[Path]) -> None:
-        self._root = root
+    def __init__(self, project: OpenedProject, catalog: Catalog, edited: Collection[Path]) -> None:
+        self._project = project
         self._catalog = catalog
-        self._checkout = root.checkout
+        self._checkout = project.checkout
         self._finder = Finder(self._checkout, {}, lambda _: False)
         self._edited = set(map(self._locate, edited))
         self._built = {self._locate(path) for unit in catalog.units for path in unit.inputs}
@@ -171,7 +171,7 @@ class UnbuiltUsers:
                 yield self._report(user)
 
     def _locate(self, path: Path) -> str:
-        return self._checkout.to_repository(os.path.relpath(path, self._root.directory))
+        return self._checkout.to_repository(os.path.relpath(path, self._project.directory))
 
     def _is_local(self, candidate: Candidate) -> bool:
         """Return False for a Flux or Argo CD object that reads another repository or is only a patch."""
@@ -223,11 +223,11 @@ class UnbuiltUsers:
         return False
 
     def _report(self, user: Candidate) -> Diagnostic:
-        path = self._root.directory / self._checkout.to_project(user.path)
+        path = self._project.directory / self._checkout.to_project(user.path)
         is_excluded = any(
             compile_filter(unit.config.sources).excludes(name)
             for unit in self._catalog.units
-            if not (name := os.path.relpath(path, unit.root.directory)).startswith("../")
+            if not (name := os.path.relpath(path, unit.project.directory)).startswith("../")
         )
         directory = posixpath.dirname(user.path) or "."
         label = f"{user.path} ({user.deployer.document.ref.name})" if user.deployer else directory

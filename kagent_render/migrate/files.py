@@ -22,17 +22,17 @@ from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.objects import get_field
 from kagent_render.migrate.conversion import Converted
 from kagent_render.migrate.objects import SourceObject
-from kagent_render.pipeline.roots import Root
+from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.files.edits import EditedFiles, FileEdit
 from kagent_render.sources.files.rewrite import Replacement, add_styles, format_document, rewrite_documents
 
 
 class Workspace:
-    """The pending edits to the repository that contains `root`. Paths are absolute."""
+    """The pending edits to the repository that contains `project`. Paths are absolute."""
 
-    def __init__(self, root: Root) -> None:
-        self._files = root.repository_files
-        self._base = root.repository or Path(root.directory.anchor)
+    def __init__(self, project: OpenedProject) -> None:
+        self._files = project.repository_files
+        self._base = project.repository or Path(project.directory.anchor)
         self._before: dict[Path, bytes] = {}
         self._after: dict[Path, bytes | None] = {}
 
@@ -78,11 +78,11 @@ class Workspace:
                 "nothing was written; remove duplicate keys and tabs, and put each `---` on its own line",
             ) from None
 
-    def preview(self, root: Root) -> Root:
-        """Return a copy of the project `root` that sees the pending edits as if they had been written."""
-        reader = EditedFiles(root.reader, root.directory, self._after)
+    def preview(self, project: OpenedProject) -> OpenedProject:
+        """Return a copy of `project` that sees the pending edits as if they had been written."""
+        reader = EditedFiles(project.reader, project.directory, self._after)
         return replace(
-            root, reader=reader, repository_files=EditedFiles(self._files, self._base, self._after)
+            project, reader=reader, repository_files=EditedFiles(self._files, self._base, self._after)
         )
 
     def _name(self, path: Path) -> str:

@@ -12,7 +12,7 @@ from ruamel.yaml.comments import CommentedMap
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
-from kagent_render.compiler.origins import DEFAULT_S3_REGION, SERVICE_SUFFIX
+from kagent_render.compiler.model.origins import DEFAULT_S3_REGION, SERVICE_SUFFIX
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import S3Source
 from kagent_render.manifests.objects import get_field, get_list, walk_fields

@@ -22,7 +22,7 @@ from kagent_render.manifests.config import EntryPoint, RenderConfig
 from kagent_render.manifests.v0 import (
     OLD_VERSION,
 )
-from kagent_render.pipeline.roots import Root
+from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.builds.built import source_document, with_default_namespace
 from kagent_render.sources.discovery import Services, Sources, discover_sources
 from kagent_render.sources.files.checkout import Checkout
@@ -40,19 +40,19 @@ class ObjectGroup:
     """
 
     key: tuple[Path, str, int]
-    root: Root
+    project: OpenedProject
     config: RenderConfig
     entry: EntryPoint | None
     documents: Sequence[Document]
 
     def resolve(self, path: str) -> Path:
         """Return the absolute form of a path that is relative to the project."""
-        return Path(os.path.normpath(self.root.directory / path))
+        return Path(os.path.normpath(self.project.directory / path))
 
     @cached_property
     def checkout(self) -> Checkout:
         """The repository's files, cached so that each file is parsed only once."""
-        return self.root.checkout
+        return self.project.checkout
 
     @cached_property
     def inputs(self) -> frozenset[Path]:
@@ -120,18 +120,20 @@ class SourceObject:
         return self.ref.api_version == OLD_VERSION and self.ref.kind in kinds
 
 
-def read_units(root: Root) -> tuple[Sources, list[ObjectGroup]]:
+def read_units(project: OpenedProject) -> tuple[Sources, list[ObjectGroup]]:
     """Build a project with a valid configuration, and group its objects by how they are deployed."""
-    config = root.config
+    config = project.config
     assert config is not None
-    sources = discover_sources(root.reader, config, checkout=root.checkout)
+    sources = discover_sources(project.reader, config, checkout=project.checkout)
     units = []
     labels: Counter[str] = Counter()
     for entry in sources.entrypoints:
         labels[entry.label] += 1
         documents = [with_default_namespace(document, config.namespace) for document in entry.documents]
         units.append(
-            ObjectGroup((root.directory, entry.label, labels[entry.label]), root, config, entry, documents)
+            ObjectGroup(
+                (project.directory, entry.label, labels[entry.label]), project, config, entry, documents
+            )
         )
     built = {document.path for unit in units for document in unit.documents}
     plain: defaultdict[str, list[Document]] = defaultdict(list)
@@ -139,7 +141,8 @@ def read_units(root: Root) -> tuple[Sources, list[ObjectGroup]]:
         if document.path not in built:
             plain[posixpath.dirname(document.path)].append(document)
     units += [
-        ObjectGroup((root.directory, name, 0), root, config, None, found) for name, found in plain.items()
+        ObjectGroup((project.directory, name, 0), project, config, None, found)
+        for name, found in plain.items()
     ]
     return sources, units
 
@@ -158,7 +161,7 @@ class Catalog:
                 found = objects.setdefault((file, written.ref), SourceObject(file, written))
                 prefix, name, suffix = (ref.name or "").partition(written.ref.name or "/")
                 found.builds.append(Build(unit, document, prefix if name else "", suffix))
-                self._deployed[unit.root.directory, ref.kind, ref.namespace, ref.name].append(
+                self._deployed[unit.project.directory, ref.kind, ref.namespace, ref.name].append(
                     (found, document)
                 )
         self.objects = list(objects.values())
@@ -172,16 +175,16 @@ class Catalog:
         `namespace` defaults to the namespace of `build`.
         """
         return self._deployed.get(
-            (build.unit.root.directory, kind, namespace or build.document.ref.namespace, name), []
+            (build.unit.project.directory, kind, namespace or build.document.ref.namespace, name), []
         )
 
     def find_service(self, build: Build, name: str, namespace: str | None) -> Document | None:
         """Return a Kubernetes Service from its source file, without overlays applied."""
-        root = build.unit.root
-        if root.directory not in self._services:
-            entries = (unit.entry for unit in self.units if unit.root is root and unit.entry)
-            self._services[root.directory] = Services(root.reader, root.checkout, entries)
-        return self._services[root.directory].find_service(name, namespace)
+        project = build.unit.project
+        if project.directory not in self._services:
+            entries = (unit.entry for unit in self.units if unit.project is project and unit.entry)
+            self._services[project.directory] = Services(project.reader, project.checkout, entries)
+        return self._services[project.directory].find_service(name, namespace)
 
 
 def _as_written(unit: ObjectGroup, document: Document) -> Document:

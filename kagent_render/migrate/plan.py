@@ -34,9 +34,14 @@ from kagent_render.migrate.generated import Pinner
 from kagent_render.migrate.losses import blocked, lossy
 from kagent_render.migrate.objects import Catalog, ObjectGroup, SourceObject, read_units
 from kagent_render.migrate.patches import add_patches, convert_patches
-from kagent_render.pipeline.compile import prepare_root
+from kagent_render.pipeline.compile import prepare_project
 from kagent_render.pipeline.options import RunOptions, no_progress
-from kagent_render.pipeline.roots import Root, list_nested_roots, open_roots, open_roots_at
+from kagent_render.pipeline.projects import (
+    OpenedProject,
+    list_nested_projects,
+    open_projects,
+    open_projects_at,
+)
 from kagent_render.sources.files.edits import FileEdit
 from kagent_render.sources.files.rewrite import Replacement, format_document
 
@@ -49,9 +54,9 @@ _Specs = defaultdict[object, dict[ObjectRef, list[Any]]]
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """A diagnostic with paths relative to `root`. `source` is the affected object, if known."""
+    """A diagnostic with paths relative to `project`. `source` is the affected object, if known."""
 
-    root: Root
+    project: OpenedProject
     diagnostic: Diagnostic
     source: SourceObject | None = None
 
@@ -82,34 +87,34 @@ def plan_migration(
         keep_going: Leave out the objects that cannot be converted, instead of converting nothing.
         expand_charts: Replace Helm templates that define 0.x objects with their converted output.
     """
-    roots, units, problems = _open_projects(options)
+    projects, units, problems = _open_projects(options)
     catalog = Catalog(units)
     agents = [source for source in catalog.objects if is_foreign_agent(source.ref.group, source.ref.kind)]
     problems += _check_unconvertible(agents)
     if not any(agent.is_old("Agent") for agent in agents):
-        for root in roots[:1]:
+        for project in projects[:1]:
             problems += [
-                Problem(root, diagnostic)
-                for diagnostic in check_leftover_agents(root, (), {agent.file for agent in agents})
+                Problem(project, diagnostic)
+                for diagnostic in check_leftover_agents(project, (), {agent.file for agent in agents})
             ]
         return Migration(problems)
-    settings = [diagnostic for root in roots for diagnostic in _check_settings(root, agents)]
+    settings = [diagnostic for project in projects for diagnostic in _check_settings(project, agents)]
     if settings:
         return Migration([*problems, *settings])
 
-    pinners = {unit.root.directory: Pinner(unit.config, offline=options.offline) for unit in units}
-    charts = list(_check_charts(roots, catalog, expand=expand_charts))
+    pinners = {unit.project.directory: Pinner(unit.config, offline=options.offline) for unit in units}
+    charts = list(_check_charts(projects, catalog, expand=expand_charts))
     problems += _errors(charts)
     skipped = {error.source for error in _errors(charts) if error.source}
     # With `keep_going`, errors that the project had before are reported, but do not stop the migration.
-    tolerated = {_fingerprint(error) for error in _compile(roots, options)} if keep_going else set()
+    tolerated = {_fingerprint(error) for error in _compile(projects, options)} if keep_going else set()
     while True:
-        conversion, workspace = Conversion(catalog, skipped, pinners), Workspace(roots[0])
+        conversion, workspace = Conversion(catalog, skipped, pinners), Workspace(projects[0])
         found = list(_list_problems(conversion))
         if not _errors(found):
-            found += _edit(workspace, roots, catalog, conversion)
+            found += _edit(workspace, projects, catalog, conversion)
         if not _errors(found):
-            found += _validate(workspace, roots, conversion, options)
+            found += _validate(workspace, projects, conversion, options)
         errors = [error for error in _errors(found) if error.source or _fingerprint(error) not in tolerated]
         failed = {error.source for error in errors if error.source} - skipped
         if not (keep_going and failed):
@@ -121,19 +126,19 @@ def plan_migration(
     if errors or remaining == agents:
         return Migration(problems)
     problems += _check_placeholders(conversion)
-    root, edited = roots[0], workspace.preview(roots[0])
+    project, edited = projects[0], workspace.preview(projects[0])
     dependents = (
-        *UnbuiltUsers(root, catalog, [edit.path for edit in workspace.edits]).check(),
+        *UnbuiltUsers(project, catalog, [edit.path for edit in workspace.edits]).check(),
         *check_leftover_agents(edited, conversion.converted, {agent.file for agent in remaining}),
         *check_health_checks(edited.checkout, conversion.converted),
         *check_selectors(edited.checkout, conversion.converted),
-        check_installation(root),
+        check_installation(project),
     )
-    problems += [Problem(root, diagnostic) for diagnostic in dependents]
+    problems += [Problem(project, diagnostic) for diagnostic in dependents]
     if _errors(problems) and not keep_going:
         return Migration(problems)
     for directory in {
-        build.unit.root.directory for source in conversion.converted for build in source.builds
+        build.unit.project.directory for source in conversion.converted for build in source.builds
     }:
         workspace.rewrite(directory / CONFIG_FILE, _edit_config)
     return Migration(problems, workspace.edits, list(conversion.converted), remaining)
@@ -145,13 +150,13 @@ def _check_unconvertible(agents: Iterable[SourceObject]) -> Iterator[Problem]:
         if not agent.is_old("Agent"):
             build = agent.builds[0]
             for diagnostic in decode_document(build.document).diagnostics:
-                yield Problem(build.unit.root, diagnostic)
+                yield Problem(build.unit.project, diagnostic)
 
 
 def _list_problems(conversion: Conversion) -> Iterator[Problem]:
     for source, diagnostics in conversion.problems.items():
         for build, diagnostic in diagnostics:
-            yield Problem(build.unit.root, diagnostic, source)
+            yield Problem(build.unit.project, diagnostic, source)
 
 
 def _errors(problems: Iterable[Problem]) -> list[Problem]:
@@ -161,36 +166,38 @@ def _errors(problems: Iterable[Problem]) -> list[Problem]:
 def _fingerprint(problem: Problem) -> object:
     diagnostic = problem.diagnostic
     return (
-        problem.root.directory,
+        problem.project.directory,
         diagnostic.reason,
         diagnostic.object,
         diagnostic.source and diagnostic.source.path,
     )
 
 
-def _open_projects(options: RunOptions) -> tuple[list[Root], list[ObjectGroup], list[Problem]]:
+def _open_projects(options: RunOptions) -> tuple[list[OpenedProject], list[ObjectGroup], list[Problem]]:
     """Read the selected projects, and every other project that converting their files would affect."""
-    selected = list(map(_switch_target, open_roots(options, nested=True)))
+    selected = list(map(_switch_target, open_projects(options, nested=True)))
     if invalid := [
-        Problem(root, diagnostic)
-        for root in selected
-        if root.config is None
-        for diagnostic in root.diagnostics
+        Problem(project, diagnostic)
+        for project in selected
+        if project.config is None
+        for diagnostic in project.diagnostics
     ]:
         return [], [], invalid
     top = replace(options, path=selected[0].repository or options.path)
-    others = open_roots_at(top, set(list_nested_roots(top)) - {root.repo_path for root in selected})
-    pending = [(root, *read_units(root)) for root in selected]
-    unrelated = [(root, *read_units(root)) for root in map(_switch_target, others) if root.config]
-    roots: list[Root] = []
+    others = open_projects_at(
+        top, set(list_nested_projects(top)) - {project.repo_path for project in selected}
+    )
+    pending = [(project, *read_units(project)) for project in selected]
+    unrelated = [(project, *read_units(project)) for project in map(_switch_target, others) if project.config]
+    projects: list[OpenedProject] = []
     units: list[ObjectGroup] = []
     problems: list[Problem] = []
     while pending:
-        root, sources, own = pending.pop(0)
-        roots.append(root)
+        project, sources, own = pending.pop(0)
+        projects.append(project)
         units += own
         problems += [
-            Problem(root, diagnostic)
+            Problem(project, diagnostic)
             for diagnostic in sources.diagnostics
             if diagnostic.severity is not Severity.INFO
         ]
@@ -200,22 +207,22 @@ def _open_projects(options: RunOptions) -> tuple[list[Root], list[ObjectGroup], 
             for document in unit.documents
             if document.ref.kind in _CONVERTED_KINDS
         }
-        pending += [project for project in unrelated if any(unit.inputs & files for unit in project[2])]
-        unrelated = [project for project in unrelated if not any(unit.inputs & files for unit in project[2])]
-    return roots, units, problems
+        pending += [other for other in unrelated if any(unit.inputs & files for unit in other[2])]
+        unrelated = [other for other in unrelated if not any(unit.inputs & files for unit in other[2])]
+    return projects, units, problems
 
 
-def _switch_target(root: Root) -> Root:
+def _switch_target(project: OpenedProject) -> OpenedProject:
     """Change a project's target from `kagent/v0` to `kagent/v1`, and add placeholder Harness settings."""
-    config = root.config
+    config = project.config
     if config is None or config.target != V0_TARGET:
-        return root
+        return project
     substrate = replace(
         config.substrate,
         worker_pool=config.substrate.worker_pool or SUBSTRATE_PLACEHOLDERS["workerPool"],
         snapshot_location=config.substrate.snapshot_location or SUBSTRATE_PLACEHOLDERS["snapshotLocation"],
     )
-    return replace(root, config=replace(config, target=CONTROLLER_TARGET, substrate=substrate))
+    return replace(project, config=replace(config, target=CONTROLLER_TARGET, substrate=substrate))
 
 
 def _edit_config(value: Any) -> Replacement | None:
@@ -224,13 +231,13 @@ def _edit_config(value: Any) -> Replacement | None:
     return Replacement([{**value, "spec": {**value["spec"], "target": CONTROLLER_TARGET}}])
 
 
-def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Problem]:
+def _check_settings(project: OpenedProject, agents: Sequence[SourceObject]) -> Iterator[Problem]:
     """Report the settings that a project's RenderConfig lacks but that new Harnesses need."""
-    config = root.config
+    config = project.config
     own = []
     for agent in agents:
         if agent.is_old("Agent"):
-            own += [build.document for build in agent.builds if build.unit.root is root]
+            own += [build.document for build in agent.builds if build.unit.project is project]
     if config is None or not own:
         return
     needs_image = config.target not in (None, "kagent/v1") and any(
@@ -246,7 +253,8 @@ def _check_settings(root: Root, agents: Sequence[SourceObject]) -> Iterator[Prob
         names = ", ".join(sorted({f"`{agent.ref.name}`" for agent in own}))
         message = f"`kagent-render.yaml` lacks the settings needed to create a Harness for {names}"
         yield Problem(
-            root, config.document.diagnostic(Reason.CONFIG_INVALID, ("spec",), message, hint=f"add {missing}")
+            project,
+            config.document.diagnostic(Reason.CONFIG_INVALID, ("spec",), message, hint=f"add {missing}"),
         )
 
 
@@ -258,8 +266,8 @@ def _check_placeholders(conversion: Conversion) -> Iterator[Problem]:
         for expected in result.expected:
             if expected.value["kind"] == "Harness":
                 unit = expected.build.unit
-                units[unit.root.directory] = unit
-                files[unit.root.directory].add(os.path.relpath(source.file))
+                units[unit.project.directory] = unit
+                files[unit.project.directory].add(os.path.relpath(source.file))
     for directory, unit in units.items():
         substrate, names = unit.config.substrate, ", ".join(f"`{name}`" for name in sorted(files[directory]))
         for key, value, target in (
@@ -275,12 +283,12 @@ def _check_placeholders(conversion: Conversion) -> Iterator[Problem]:
                     f"if that is too late, edit `spec.substrate.{target}` of each Harness in {names}",
                     severity=Severity.WARNING,
                 )
-                yield Problem(unit.root, warning)
+                yield Problem(unit.project, warning)
 
 
-def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> Iterator[Problem]:
+def _check_charts(projects: Sequence[OpenedProject], catalog: Catalog, *, expand: bool) -> Iterator[Problem]:
     """Report each 0.x object in a Helm template: a warning if the template is expanded, or else an error."""
-    workspace = Workspace(roots[0])
+    workspace = Workspace(projects[0])
     sources = [
         source
         for source in catalog.objects
@@ -291,7 +299,7 @@ def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> I
         objects = [other for other in catalog.objects if other.file == path]
         if expand and workspace.exists(path) and can_expand(workspace.original(path), objects):
             expandable.add(path)
-    disabled = find_disabled(roots, expandable)
+    disabled = find_disabled(projects, expandable)
     for source in sources:
         document = source.written
         if not expand:
@@ -310,16 +318,16 @@ def _check_charts(roots: Sequence[Root], catalog: Catalog, *, expand: bool) -> I
                 "changing the chart's values will no longer affect this file"
             )
             found = lossy(document, (), message, "put back the template expressions that you still need")
-        yield Problem(source.builds[0].unit.root, found, source)
+        yield Problem(source.builds[0].unit.project, found, source)
 
 
 def _edit(
-    workspace: Workspace, roots: Sequence[Root], catalog: Catalog, conversion: Conversion
+    workspace: Workspace, projects: Sequence[OpenedProject], catalog: Catalog, conversion: Conversion
 ) -> Iterator[Problem]:
     """Edit the files in `workspace`, and report the objects that would then be deployed incorrectly."""
     convert_manifests(workspace, conversion.converted)
     convert_patches(workspace, catalog, conversion.converted)
-    specs, errors = _build(workspace, roots)
+    specs, errors = _build(workspace, projects)
     patches: defaultdict[ObjectGroup, list[dict[str, Any]]] = defaultdict(list)
     for source, expected, operations in _compare(specs, conversion):
         if operations:
@@ -330,7 +338,7 @@ def _edit(
     for unit, entries in patches.items():
         add_patches(workspace, unit, entries)
     if patches:
-        specs, errors = _build(workspace, roots)
+        specs, errors = _build(workspace, projects)
     differences = list(_compare(specs, conversion))
     yield from errors if differences else _check_side_effects(specs, catalog, conversion)
     for source, expected, operations in differences:
@@ -342,18 +350,18 @@ def _edit(
         error = blocked(expected.build.document, ("kind",), message, _OVERLAY_HINT)
         if not specs[unit.key]:
             error = replace(error, message=f"`{unit.key[1]}` cannot be built after the conversion")
-        yield Problem(unit.root, error, source)
+        yield Problem(unit.project, error, source)
 
 
-def _build(workspace: Workspace, roots: Sequence[Root]) -> tuple[_Specs, list[Problem]]:
+def _build(workspace: Workspace, projects: Sequence[OpenedProject]) -> tuple[_Specs, list[Problem]]:
     """Build the edited files, and return what they deploy and the errors of the builds."""
     specs: _Specs = defaultdict(dict)
     errors = []
-    for root in roots:
-        sources, units = read_units(workspace.preview(root))
+    for project in projects:
+        sources, units = read_units(workspace.preview(project))
         for diagnostic in sources.diagnostics:
             if diagnostic.is_error:
-                errors.append(Problem(root, replace(diagnostic, sensitive=True)))
+                errors.append(Problem(project, replace(diagnostic, sensitive=True)))
         for unit in units:
             for document in unit.documents:
                 specs[unit.key].setdefault(document.ref, []).append(document.value.get("spec"))
@@ -391,7 +399,7 @@ def _check_side_effects(specs: _Specs, catalog: Catalog, conversion: Conversion)
                 changed.append(document.ref)
         for ref in changed:
             message = f"the migration would also change how `{unit.key[1]}` deploys {ref.kind} `{ref.name}`"
-            yield Problem(unit.root, Diagnostic(Reason.MIGRATION_BLOCKED, message, hint=_OVERLAY_HINT))
+            yield Problem(unit.project, Diagnostic(Reason.MIGRATION_BLOCKED, message, hint=_OVERLAY_HINT))
 
 
 def _deployed_ref(expected: Expectation) -> ObjectRef:
@@ -424,27 +432,27 @@ def _json_patch(path: str, actual: Any, wanted: Any) -> Iterator[dict[str, Any]]
         )
 
 
-def _compile(roots: Iterable[Root], options: RunOptions) -> Iterator[Problem]:
+def _compile(projects: Iterable[OpenedProject], options: RunOptions) -> Iterator[Problem]:
     """Compile projects and yield their errors. An error that affects several agents is repeated for each."""
-    for root in roots:
-        assert root.config is not None
-        result = prepare_root(root, root.config, options, no_progress)
+    for project in projects:
+        assert project.config is not None
+        result = prepare_project(project, project.config, options, no_progress)
         diagnostics = list(result.diagnostics)
         for pair in result.pairs:
             diagnostics += pair.diagnostics
-        yield from (Problem(root, diagnostic) for diagnostic in diagnostics if diagnostic.is_error)
+        yield from (Problem(project, diagnostic) for diagnostic in diagnostics if diagnostic.is_error)
 
 
 def _validate(
-    workspace: Workspace, roots: Sequence[Root], conversion: Conversion, options: RunOptions
+    workspace: Workspace, projects: Sequence[OpenedProject], conversion: Conversion, options: RunOptions
 ) -> Iterator[Problem]:
     """Compile the edited projects, and report each error at the 0.x object that causes it."""
     origins: dict[tuple[Path, ObjectRef | None], tuple[SourceObject, Expectation]] = {}
     for source, result in conversion.converted.items():
         for expected in result.expected:
-            origins[expected.build.unit.root.directory, _deployed_ref(expected)] = source, expected
-    for problem in _compile(map(workspace.preview, roots), options):
-        error, directory = problem.diagnostic, problem.root.directory
+            origins[expected.build.unit.project.directory, _deployed_ref(expected)] = source, expected
+    for problem in _compile(map(workspace.preview, projects), options):
+        error, directory = problem.diagnostic, problem.project.directory
         agent = (
             ObjectRef(NEW_VERSION, "Agent", error.pair.namespace, error.pair.template) if error.pair else None
         )
@@ -455,4 +463,4 @@ def _validate(
         source, build = origin[0], origin[1].build
         message = f"{error.message} (`{error.field}` of {error.object}, after the conversion)"
         reported = blocked(build.document, ("metadata", "name"), message, "")
-        yield Problem(build.unit.root, replace(reported, reason=error.reason, hint=error.hint), source)
+        yield Problem(build.unit.project, replace(reported, reason=error.reason, hint=error.hint), source)

@@ -1,6 +1,6 @@
 """Run the steps that turn the manifests of a project into rendered files.
 
-1. `roots` finds and opens each directory that has a `kagent-render.yaml`.
+1. `projects` finds and opens each directory that has a `kagent-render.yaml`.
 2. `compiler.prepare` compiles the manifests, with artifacts from `fetch` and plugin images from `images`.
 3. `plan` builds the files of each agent, as an `AgentResult`.
 4. `drift` compares them with the existing output.

@@ -42,9 +42,9 @@ from kagent_render.manifests.v0 import (
     OLD_GROUP,
     OLD_VERSION,
 )
-from kagent_render.pipeline.cache import open_render_cache
+from kagent_render.pipeline.cache import open_build_cache
 from kagent_render.pipeline.options import RunOptions
-from kagent_render.pipeline.roots import Root, open_directory
+from kagent_render.pipeline.projects import OpenedProject, open_directory
 from kagent_render.sources.builds.deployers import list_resources
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.discovery import Sources, discover_sources
@@ -72,7 +72,7 @@ class Survey:
         chart_agents: The group and kind of the agents in Helm templates, even if they cannot be built.
     """
 
-    root: Root
+    project: OpenedProject
     objects: Sequence[Document]
     entrypoints: Sequence[EntryPoint]
     diagnostics: Sequence[Diagnostic]
@@ -156,7 +156,7 @@ class Survey:
 
     def output(self, directory: str) -> str:
         """Return a name for a project's output directory that the repository does not use yet."""
-        listing = self.root.files.files(hidden=True, without=(".git",))
+        listing = self.project.files.files(hidden=True, without=(".git",))
         paths = (*listing.paths, *(skipped.path for skipped in listing.skipped))
         name, attempt = DEFAULT_OUTPUT, 0
         while any(is_within(path, posixpath.join(directory, name)) for path in paths):
@@ -180,21 +180,21 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
 
 
 def _survey(options: RunOptions) -> Survey | None:
-    root, namespace = open_directory(options), options.namespace
-    if root.config is None:
+    project, namespace = open_directory(options), options.namespace
+    if project.config is None:
         return None
-    config, checkout = root.config, root.checkout
+    config, checkout = project.config, project.checkout
 
     def read(**settings: Any) -> Sources:
         # No output exists yet, so a directory named `rendered` may hold the user's own manifests.
         changed = replace(config, output=CONFIG_FILE, **settings)
-        with open_render_cache(enabled=options.uses_render_cache) as checkout.builds:
-            return discover_sources(root.reader, changed, checkout=checkout)
+        with open_build_cache(enabled=options.uses_build_cache) as checkout.builds:
+            return discover_sources(project.reader, changed, checkout=checkout)
 
     sources = read()
-    if listed := _list_outside_deployers(root, sources):
+    if listed := _list_outside_deployers(project, sources):
         sources = read(entrypoints=listed)
-    objects = [*filter(is_primary, sources.documents), *_read_unbuilt(root, sources)]
+    objects = [*filter(is_primary, sources.documents), *_read_unbuilt(project, sources)]
     chart_agents: frozenset[tuple[str, str]] = frozenset()
     entrypoints, diagnostics = list(sources.entrypoints), list(sources.diagnostics)
     used = sorted(
@@ -205,12 +205,12 @@ def _survey(options: RunOptions) -> Survey | None:
     if sources.charts or not all(document.ref.namespace for document in objects):
         namespace = namespace or max(dict.fromkeys(used), key=used.count, default=_DEFAULT_NAMESPACE)
     if sources.charts:
-        paths = dict.fromkeys(_outermost_chart(root, chart) for chart in sources.charts)
+        paths = dict.fromkeys(_outermost_chart(project, chart) for chart in sources.charts)
         built = read(namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", path) for path in paths))
         for problem in built.diagnostics:
             if problem.is_error and problem not in sources.diagnostics:
                 diagnostics.append(problem)
-        chart_agents = frozenset(_list_template_agents(root, built.entrypoints))
+        chart_agents = frozenset(_list_template_agents(project, built.entrypoints))
         charts = [entry for entry in built.entrypoints if any(map(is_primary, entry.documents))]
         # A `file://` dependency is built as part of the chart that depends on it.
         for chart in charts:
@@ -226,43 +226,43 @@ def _survey(options: RunOptions) -> Survey | None:
     may_hide_agents = any(
         problem.is_error or problem.reason is Reason.AGENT_NOT_COMPILED for problem in diagnostics
     )
-    survey = Survey(root, objects, entrypoints, diagnostics, namespace, chart_agents)
+    survey = Survey(project, objects, entrypoints, diagnostics, namespace, chart_agents)
     return survey if objects or may_hide_agents else None
 
 
-def _list_template_agents(root: Root, charts: Iterable[EntryPoint]) -> Iterator[tuple[str, str]]:
+def _list_template_agents(project: OpenedProject, charts: Iterable[EntryPoint]) -> Iterator[tuple[str, str]]:
     """Yield the group and kind of the agents in Helm templates. This reads text, since a build may fail."""
     for chart in charts:
-        for path in map(root.checkout.to_repository, chart.inputs):
-            text = root.checkout.peek(path) if root.checkout.find_chart(path) else b""
+        for path in map(project.checkout.to_repository, chart.inputs):
+            text = project.checkout.peek(path) if project.checkout.find_chart(path) else b""
             if mentions_agent(text) and _AGENT_IN_TEMPLATE.search(text):
                 yield NEW_GROUP if NEW_GROUP.encode() in text else OLD_GROUP, "Agent"
 
 
-def _list_outside_deployers(root: Root, sources: Sources) -> tuple[EntryPointConfig, ...]:
+def _list_outside_deployers(project: OpenedProject, sources: Sources) -> tuple[EntryPointConfig, ...]:
     """Return the `spec.entrypoints` for a directory that is deployed by Flux or Argo CD objects outside it.
 
     The result has those Flux and Argo CD objects, plus any local entry points that they do not deploy.
     """
-    checkout = root.checkout
-    if not checkout.root:
+    checkout = project.checkout
+    if not checkout.project_path:
         return ()
     names = {document.path for document in sources.documents if is_primary(document)}
     for entry in sources.entrypoints:
         names.update(entry.inputs)
-    own = {path for path in map(checkout.to_repository, names) if is_within(path, checkout.root)}
+    own = {path for path in map(checkout.to_repository, names) if is_within(path, checkout.project_path)}
     finder = Finder(checkout, {}, lambda _: False)
 
     def is_needed(candidate: Candidate) -> bool:
         if candidate.deployer is None or finder.is_foreign(candidate):
             return False
-        # A parent, such as a cluster's root Kustomization, is needed only if it can change its children.
+        # A parent, such as a cluster's project Kustomization, is needed only if it can change its children.
         changes_children = candidate.plan.transforms or candidate.deployer.options.get("postBuild")
         return not own.isdisjoint(finder.reach(candidate) if changes_children else candidate.plan.inputs)
 
     needed: list[Candidate] = []
     for path in finder.manifests:
-        if not is_within(path, checkout.root) and mentions_deployer(checkout.peek(path)):
+        if not is_within(path, checkout.project_path) and mentions_deployer(checkout.peek(path)):
             needed += filter(is_needed, finder.candidates(path))
     entries, reached = [], set[str]()
     for candidate in finder.outermost(needed):
@@ -330,14 +330,14 @@ def _check_separable(entrypoints: Sequence[EntryPoint]) -> None:
         )
 
 
-def _read_unbuilt(root: Root, sources: Sources) -> Iterator[Document]:
+def _read_unbuilt(project: OpenedProject, sources: Sources) -> Iterator[Document]:
     """Yield the kagent objects of each failed build, read directly from their source files."""
     paths: set[str] = set()
     for entry in sources.entrypoints:
         if not entry.documents:
             paths |= entry.inputs.difference(entry.patches)
     for path in sorted(paths - {document.path for document in sources.documents}):
-        yield from filter(is_primary, root.checkout.documents(root.checkout.to_repository(path)))
+        yield from filter(is_primary, project.checkout.documents(project.checkout.to_repository(path)))
 
 
 def _is_outside(entry: EntryPoint) -> bool:
@@ -399,10 +399,10 @@ def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]
     return {"substrate": substrate, "images": images}
 
 
-def _outermost_chart(root: Root, chart: str) -> str:
+def _outermost_chart(project: OpenedProject, chart: str) -> str:
     """Return the directory of the chart that contains a subchart, or `chart` if it is not a subchart."""
     parents = [
-        parent for parent in parent_paths(chart) if root.reader.exists(posixpath.join(parent, CHART_FILE))
+        parent for parent in parent_paths(chart) if project.reader.exists(posixpath.join(parent, CHART_FILE))
     ]
     return (parents[-1] or ".") if parents else chart
 

@@ -36,7 +36,7 @@ from kagent_render.manifests.credentials import check_no_keys
 from kagent_render.manifests.packages.package import tree_digest
 from kagent_render.manifests.paths import TEST_DIRECTORY
 from kagent_render.pipeline.disk import write_file
-from kagent_render.pipeline.roots import Root
+from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.pipeline.status import AgentResult
 from kagent_render.pipeline.working_copy import WorkingCopy
 
@@ -97,13 +97,13 @@ class AgentTests:
         orphans: The transcripts that belong to no case. Empty if there are errors.
     """
 
-    def __init__(self, root: Root, agents: Sequence[AgentResult]) -> None:
+    def __init__(self, project: OpenedProject, agents: Sequence[AgentResult]) -> None:
         self.cases: dict[str, AgentCase] = {}
         self.errors: list[Diagnostic] = []
-        self._working_copy = WorkingCopy(root)
+        self._working_copy = WorkingCopy(project)
         self._leaks: list[Diagnostic] = []
-        self._root, self._files = root, root.files
-        self._agents = [agent for agent in agents if isinstance(agent.owner, PairRef)]
+        self._project, self._files = project, project.files
+        self._agents = [agent for agent in agents if isinstance(agent.ref, PairRef)]
         self._names = AgentNames(agent.pair for agent in self._agents)
         listing = self._files.files(TEST_DIRECTORY)
         for path in (
@@ -143,7 +143,7 @@ class AgentTests:
         Raises:
             RenderError: The file cannot be written.
         """
-        project = self._root.directory
+        project = self._project.directory
         write_file(project / path, None if text is None else text.encode(errors="replace"), project=project)
 
     def _reject(self, path: str, message: str, hint: str, line: int = 1, column: int = 1) -> None:
@@ -180,7 +180,7 @@ class AgentTests:
         if (agent := self._find_agent(document, dataset.name)) is None:
             return
         name = self._names.format(agent.pair)
-        lock = agent.build_lock() if agent.build_lock else None
+        lock = agent.lock
         view = _describe_model_input(lock, self._working_copy) if isinstance(lock, Lock) else None
         directory = "/".join([TRANSCRIPT_DIRECTORY, *map(file_name, name.split("/"))])
         for index, spec in enumerate(dataset.cases):
@@ -192,8 +192,8 @@ class AgentTests:
                 self.errors.append(_invalid(document, (*field, "name"), message, "rename one of them"))
                 continue
             evaluators: dict[FieldPath, Any] = {
-                (*owner, "evaluators", number): evaluator
-                for owner, group in ((field, spec.evaluators), ((), dataset.evaluators))
+                (*ref, "evaluators", number): evaluator
+                for ref, group in ((field, spec.evaluators), ((), dataset.evaluators))
                 for number, evaluator in enumerate(group)
             }
             if not evaluators and spec.expected_output is None:

@@ -50,17 +50,17 @@ _FLOCK_UNSUPPORTED: Final = (errno.EBADF, errno.EINVAL, errno.ENOLCK, errno.ENOT
 
 
 class DiskOutput:
-    """Reads and writes the directory `root/output` on disk. Use it as a context manager.
+    """Reads and writes the directory `project/output` on disk. Use it as a context manager.
 
-    `root` itself may be reached through symlinks, but symlinks below it are never followed. `entries` lists
+    `project` may be reached through symlinks, but symlinks below it are never followed. `entries` lists
     at most `max_depth` levels.
     """
 
-    def __init__(self, root: Path, output: str, max_depth: int = MAX_OUTPUT_DEPTH) -> None:
+    def __init__(self, project: Path, output: str, max_depth: int = MAX_OUTPUT_DEPTH) -> None:
         self.output = output
         self._max_depth = max_depth
         with self._translate_errors(output):
-            self._root = os.open(root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+            self._project = os.open(project, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         # The directories on the last used path, outermost first, as `("rendered/team/", descriptor)`.
         # They stay open, because the next path usually starts with the same directories.
         self._chain: list[tuple[str, int]] = []
@@ -72,7 +72,7 @@ class DiskOutput:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._close_cached()
-        os.close(self._root)
+        os.close(self._project)
 
     def open_descriptor(self) -> int:
         """Open the output directory, creating it if needed. The caller must close the descriptor."""
@@ -187,7 +187,7 @@ class DiskOutput:
         chain = self._chain
         while chain and not wanted.startswith(chain[-1][0]):
             os.close(chain.pop()[1])
-        opened, descriptor = chain[-1] if chain else ("", self._root)
+        opened, descriptor = chain[-1] if chain else ("", self._project)
         for segment in _segments(wanted[len(opened) : -1]):
             opened, descriptor = f"{opened}{segment}/", _open_directory(segment, descriptor, create=create)
             chain.append((opened, descriptor))
@@ -292,8 +292,8 @@ class TrackedOutput(DiskOutput):
     must be written.
     """
 
-    def __init__(self, root: Path, output: str, staged: Collection[str], planned: Collection[str]) -> None:
-        super().__init__(root, output)
+    def __init__(self, project: Path, output: str, staged: Collection[str], planned: Collection[str]) -> None:
+        super().__init__(project, output)
         self._known = frozenset((*staged, *planned))
         self._planned = frozenset(planned)
         self._directories = frozenset(directory for path in planned for directory in parent_directories(path))

@@ -20,7 +20,7 @@ from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.formats.json import text_digest
-from kagent_render.compiler.skills import Delivery, Packages, Request, Requests
+from kagent_render.compiler.resolve.skills import Delivery, Packages, Request, Requests
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin
 from kagent_render.manifests.packages.errors import ArtifactError
@@ -35,7 +35,7 @@ from kagent_render.manifests.packages.plugin import select_plugin_files
 from kagent_render.manifests.source_identity import format_source, source_key
 from kagent_render.pipeline.cache import ARTIFACT_CACHE_DIRECTORY, ensure_cache_directory
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.roots import Root, open_outputs
+from kagent_render.pipeline.projects import OpenedProject, open_outputs
 from kagent_render.pipeline.skills import CommittedSkills
 from kagent_render.pipeline.working_copy import WorkingCopy
 
@@ -43,7 +43,7 @@ _UNREACHABLE = (Reason.ARTIFACT_NOT_FOUND, Reason.ARTIFACT_FETCH_FAILED)
 
 
 def fetch_packages(
-    root: Root, config: RenderConfig, options: RunOptions, requests: Requests, progress: Progress
+    project: OpenedProject, config: RenderConfig, options: RunOptions, requests: Requests, progress: Progress
 ) -> Packages:
     """Fetch the artifacts that the compiler needs, and return a result for each source.
 
@@ -52,9 +52,9 @@ def fetch_packages(
     it. `options.refresh`, as in `kagent-render verify`, trusts nothing in the output.
     """
     progress(f"Reading {plural(len(requests), 'artifact')}")
-    with open_outputs(root, config.output) as outputs:
-        finder = _ArtifactFinder(root, options, CommittedSkills(outputs))
-        context = build_fetch_context(root, config, options, progress)
+    with open_outputs(project, config.output) as outputs:
+        finder = _ArtifactFinder(project, options, CommittedSkills(outputs))
+        context = build_fetch_context(project, config, options, progress)
         packages = {}
         for source, wanted in requests.items():
             if (found := finder.find_without_download(source, wanted, context)) is not None:
@@ -71,9 +71,9 @@ def fetch_packages(
 class _ArtifactFinder:
     """Finds what a repository itself has of an artifact."""
 
-    def __init__(self, root: Root, options: RunOptions, committed: CommittedSkills) -> None:
+    def __init__(self, project: OpenedProject, options: RunOptions, committed: CommittedSkills) -> None:
         self._options, self._committed = options, committed
-        self._own, self._working_copy = OwnRepository(root.repository), WorkingCopy(root)
+        self._own, self._working_copy = OwnRepository(project.repository), WorkingCopy(project)
 
     def find_without_download(
         self, source: ArtifactSource, requests: Collection[Request], context: FetchOptions
@@ -140,19 +140,19 @@ def _add_placeholders(
 
 
 def build_fetch_context(
-    root: Root, config: RenderConfig, options: RunOptions, progress: Progress
+    project: OpenedProject, config: RenderConfig, options: RunOptions, progress: Progress
 ) -> FetchOptions:
     """Decide from `options` where artifacts may come from: the project's repository, cache or network."""
     cache = None
     if options.use_cache and not options.downloads_everything and (directory := ensure_cache_directory()):
-        cache = LockCheckedCache(DiskCache(directory / ARTIFACT_CACHE_DIRECTORY), root, config.output)
+        cache = LockCheckedCache(DiskCache(directory / ARTIFACT_CACHE_DIRECTORY), project, config.output)
     return FetchOptions(
         LazyFetchers(config),
         cache,
         online=not options.offline,
         jobs=options.jobs,
         on_progress=progress,
-        read_local=OwnRepository(None if options.downloads_everything else root.repository).read,
+        read_local=OwnRepository(None if options.downloads_everything else project.repository).read,
     )
 
 
@@ -185,8 +185,8 @@ class LockCheckedCache:
     If wrong content were cached, later runs would keep failing even after the server was fixed.
     """
 
-    def __init__(self, cache: ArtifactCache, root: Root, output: str) -> None:
-        self._cache, self._root, self._output = cache, root, output
+    def __init__(self, cache: ArtifactCache, project: OpenedProject, output: str) -> None:
+        self._cache, self._project, self._output = cache, project, output
         self._locked: Mapping[str, Sequence[PinnedSelection]] | None = None
         self._mutex = threading.Lock()
 
@@ -198,7 +198,7 @@ class LockCheckedCache:
         """Cache the files of an artifact, unless they differ from a digest recorded in a lock."""
         with self._mutex:
             if self._locked is None:
-                with open_outputs(self._root, self._output) as outputs:
+                with open_outputs(self._project, self._output) as outputs:
                     self._locked = CommittedSkills(outputs).index_selections()
         try:
             verify_against_locks(source, package, self._locked.get(source_key(source), ()))

@@ -12,16 +12,15 @@ from kagent_render.common.diagnostics.model import (
 )
 from kagent_render.common.formats.document import Document
 from kagent_render.common.values import value_class
+from kagent_render.compiler.capabilities.records import RecordSet
 from kagent_render.compiler.controller.v0.model import V0Agent
-from kagent_render.compiler.lock.inputs import DigestedIndex
-from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.model.policy import Policy
 from kagent_render.compiler.prepare import PairOutcome
-from kagent_render.compiler.records import RecordSet
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.index import ObjectIndex
 
 if TYPE_CHECKING:
-    from kagent_render.compiler.skills import Packages, Requests
+    from kagent_render.compiler.resolve.skills import Packages, Requests
 
 
 @value_class
@@ -33,7 +32,7 @@ class Preparation:
     """
 
     documents: tuple[Document, ...]
-    digested: DigestedIndex
+    index: ObjectIndex
     policy: Policy
     pairs: tuple[PairOutcome, ...]
     diagnostics: tuple[Diagnostic, ...]
@@ -43,11 +42,6 @@ class Preparation:
     v0_agents: tuple[V0Agent, ...] = ()
     packages: Packages = dataclasses.field(default_factory=dict)
     requests: Requests = dataclasses.field(default_factory=dict)
-
-    @property
-    def inventory(self) -> ObjectIndex:
-        """The Harnesses, AgentTemplates and other objects that were parsed from the manifests."""
-        return self.digested.inventory
 
     @property
     def outcomes(self) -> tuple[PairOutcome | V0Agent, ...]:

@@ -8,42 +8,47 @@ from collections.abc import Callable, Sequence
 
 from kagent_render.common.diagnostics.model import Severity, deduplicate, escalate_warnings
 from kagent_render.pipeline.check import compare_again, plan_and_compare
-from kagent_render.pipeline.compile import compile_root
+from kagent_render.pipeline.compile import compile_project
 from kagent_render.pipeline.disk import DiskOutput, TrackedOutput, lock_output
 from kagent_render.pipeline.guards import (
     empty_output_error,
     find_ignored_copies,
     find_leftover_artifacts,
-    find_removed_owners,
+    find_removed_agents,
     removes_everything,
 )
 from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.projects import (
+    OpenedProject,
+    open_output,
+    require_work_tree,
+    translate_output_errors,
+)
 from kagent_render.pipeline.results import Compilation, ProjectReport
-from kagent_render.pipeline.roots import Root, open_output, require_work_tree, translate_output_errors
 from kagent_render.pipeline.status import AgentResult
 from kagent_render.pipeline.sync import report_unmanaged, write_plan
 
 
-def plan_root(
-    root: Root, options: RunOptions, progress: Progress, *, keep_going: bool, allow_empty: bool
+def plan_project(
+    project: OpenedProject, options: RunOptions, progress: Progress, *, keep_going: bool, allow_empty: bool
 ) -> ProjectReport:
     """Compile a project and work out which files to write. See `Project.plan` for the arguments."""
-    config = root.config
+    config = project.config
     if config is None:
-        return ProjectReport(root, root.diagnostics, aborted=True)
-    require_work_tree(root)
-    preparation, agents = compile_root(root, config, options, progress)
-    if root.is_review_only and not preparation.documents:
-        return ProjectReport(root, ())
+        return ProjectReport(project, project.diagnostics, aborted=True)
+    require_work_tree(project)
+    preparation, agents = compile_project(project, config, options, progress)
+    if project.is_review_only and not preparation.documents:
+        return ProjectReport(project, ())
 
     def compare(agents: Sequence[AgentResult]) -> list[Compilation]:
         if not options.staged:
-            with DiskOutput(root.directory, config.output) as disk:
-                return [plan_and_compare(root, options, preparation, agents, disk)]
-        with open_output(root, config.output) as index:
-            compilation = plan_and_compare(root, options, preparation, agents, index)
+            with DiskOutput(project.directory, config.output) as disk:
+                return [plan_and_compare(project, options, preparation, agents, disk)]
+        with open_output(project, config.output) as index:
+            compilation = plan_and_compare(project, options, preparation, agents, index)
             staged = frozenset(entry.path for entry in index.entries())
-        with TrackedOutput(root.directory, config.output, staged, compilation.plan.files) as tracked:
+        with TrackedOutput(project.directory, config.output, staged, compilation.plan.files) as tracked:
             return [
                 compilation,
                 dataclasses.replace(compare_again(compilation, tracked, options), staged=staged),
@@ -57,12 +62,17 @@ def plan_root(
         if compilation.failed:  # The errors probably explain why no agent is left.
             return dataclasses.replace(report, aborted=True, removed_agents=())
         flag = " --staged" if options.staged else "" if options.stdin is None else " -f -"
-        raise empty_output_error(os.path.relpath(root.directory / config.output), f"render{flag}")
-    problems = [*find_leftover_artifacts(root), *find_ignored_copies(root, config.output, compilation.plan)]
+        raise empty_output_error(os.path.relpath(project.directory / config.output), f"render{flag}")
+    problems = [
+        *find_leftover_artifacts(project),
+        *find_ignored_copies(project, config.output, compilation.plan),
+    ]
     report = dataclasses.replace(report, diagnostics=[*report.diagnostics, *problems])
     if compilation.staged is None:
         return report
-    with TrackedOutput(root.directory, config.output, compilation.staged, compilation.plan.files) as tracked:
+    with TrackedOutput(
+        project.directory, config.output, compilation.staged, compilation.plan.files
+    ) as tracked:
         untracked = tracked.has_untracked()
     return dataclasses.replace(
         report, unstaged=compilations[0].drift.changed_paths, has_untracked_output=untracked
@@ -90,12 +100,12 @@ def plan_write(
     """
     compilations = compare(agents)
     if blocked := {
-        owner: errors
+        ref: errors
         for compilation in reversed(compilations)
-        for owner, errors in compilation.drift.blocked.items()
+        for ref, errors in compilation.drift.blocked.items()
     }:
         compilations = compare(
-            [agent.reject(blocked[agent.owner]) if agent.owner in blocked else agent for agent in agents]
+            [agent.reject(blocked[agent.ref]) if agent.ref in blocked else agent for agent in agents]
         )
     compilation = compilations[-1]
     unmanaged = [
@@ -107,16 +117,16 @@ def plan_write(
     ]
     unmanaged = escalate_warnings(unmanaged, strict=strict)
     aborted = (compilation.failed and not keep_going) or any(diagnostic.is_error for diagnostic in unmanaged)
-    diagnostics = deduplicate([*compilation.root.diagnostics, *compilation.diagnostics, *unmanaged])
-    removed = () if aborted else find_removed_owners(compilations[0].drift.comparison)
+    diagnostics = deduplicate([*compilation.project.diagnostics, *compilation.diagnostics, *unmanaged])
+    removed = () if aborted else find_removed_agents(compilations[0].drift.comparison)
     return ProjectReport(
-        compilation.root, diagnostics, compilation.agents, (), compilation, aborted, removed_agents=removed
+        compilation.project, diagnostics, compilation.agents, (), compilation, aborted, removed_agents=removed
     ), compilations
 
 
-def write_root(report: ProjectReport, progress: Progress) -> ProjectReport:
-    """Write the result of `plan_root` while holding a file lock, and report which files changed."""
-    root, compilation = report.root, report.compilation
+def write_project(report: ProjectReport, progress: Progress) -> ProjectReport:
+    """Write the result of `plan_project` while holding a file lock, and report which files changed."""
+    project, compilation = report.project, report.compilation
     if (
         compilation is None
         or report.aborted
@@ -126,10 +136,10 @@ def write_root(report: ProjectReport, progress: Progress) -> ProjectReport:
     progress("Writing")
     name = compilation.config.output
     with (
-        translate_output_errors(root),
-        DiskOutput(root.directory, name)
+        translate_output_errors(project),
+        DiskOutput(project.directory, name)
         if compilation.staged is None
-        else TrackedOutput(root.directory, name, compilation.staged, compilation.plan.files) as output,
+        else TrackedOutput(project.directory, name, compilation.staged, compilation.plan.files) as output,
         lock_output(output, lambda: progress("Waiting for another kagent-render")),
     ):
         written = write_plan(compilation.plan, output)

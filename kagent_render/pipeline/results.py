@@ -18,13 +18,13 @@ from kagent_render.common.diagnostics.reasons import Reason
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from kagent_render.compiler.output.layout import Owner
+    from kagent_render.compiler.output.layout import AgentRef
     from kagent_render.compiler.output.plan import OutputPlan
     from kagent_render.manifests.config import RenderConfig
     from kagent_render.pipeline.agent_tests import AgentTests
     from kagent_render.pipeline.drift import Drift
     from kagent_render.pipeline.preparation import Preparation
-    from kagent_render.pipeline.roots import Root
+    from kagent_render.pipeline.projects import OpenedProject
     from kagent_render.pipeline.status import AgentResult
 
 
@@ -35,7 +35,7 @@ class Compilation:
     With `--staged`, `staged` lists the output files in the Git index. No other file may be deleted from disk.
     """
 
-    root: Root
+    project: OpenedProject
     config: RenderConfig
     preparation: Preparation
     agents: Sequence[AgentResult]
@@ -60,7 +60,7 @@ class ProjectReport:
     """The result of checking, planning or writing one project. Paths are relative to the project.
 
     Attributes:
-        root: The project's directory and configuration. Its structure may change between releases.
+        project: The project's directory and configuration. Its structure may change between releases.
         diagnostics: All errors, warnings and notes.
         agents: Every agent of any kind, with its revision and status conditions. PlatformAgents come last.
         changed: The files that were written or deleted. For a check, the files that are out of date.
@@ -72,14 +72,14 @@ class ProjectReport:
         has_untracked_output: True if the output directory has files that are neither staged nor expected.
     """
 
-    root: Root
+    project: OpenedProject
     diagnostics: Sequence[Diagnostic]
     agents: Sequence[AgentResult] = ()
     changed: Sequence[str] = ()
     compilation: Compilation | None = None
     aborted: bool = False
     removed: int = 0
-    removed_agents: Sequence[Owner] = ()
+    removed_agents: Sequence[AgentRef] = ()
     unstaged: Sequence[str] | None = None
     has_untracked_output: bool = False
 
@@ -93,17 +93,17 @@ class ProjectReport:
         """The project's test cases and their transcripts, read again on each access."""
         from kagent_render.pipeline.agent_tests import AgentTests  # slow to import
 
-        return AgentTests(self.root, self.agents)
+        return AgentTests(self.project, self.agents)
 
     @property
     def pairs(self) -> list[AgentResult]:
         """The part of `agents` that kagent runs. Each is named by a pair of a Harness and a template."""
-        return [agent for agent in self.agents if isinstance(agent.owner, PairRef)]
+        return [agent for agent in self.agents if isinstance(agent.ref, PairRef)]
 
     @property
     def platform_agents(self) -> list[AgentResult]:
         """The part of `agents` that kube-agents runs."""
-        return [agent for agent in self.agents if isinstance(agent.owner, PlatformAgentRef)]
+        return [agent for agent in self.agents if isinstance(agent.ref, PlatformAgentRef)]
 
     @property
     def plan(self) -> OutputPlan | None:
@@ -113,9 +113,9 @@ class ProjectReport:
     @property
     def names(self) -> AgentNames:
         """The names to print for the agents in this report."""
-        owners = [*(agent.owner for agent in self.agents), *self.removed_agents]
-        mentioned = (*owners, *(diagnostic.pair for diagnostic in self.diagnostics))
-        return AgentNames(owner for owner in mentioned if isinstance(owner, PairRef))
+        refs = [*(agent.ref for agent in self.agents), *self.removed_agents]
+        mentioned = (*refs, *(diagnostic.pair for diagnostic in self.diagnostics))
+        return AgentNames(ref for ref in mentioned if isinstance(ref, PairRef))
 
 
 def exit_code_for(diagnostics: Iterable[Diagnostic]) -> ExitCode:

@@ -54,16 +54,16 @@ class ToolServer:
 
 def list_servers(preparation: Preparation) -> Iterator[ToolServer]:
     """Yield the servers of a compiled project, sorted by namespace and name. The project may have errors."""
-    inventory = preparation.inventory
+    index = preparation.index
     bound: dict[tuple[str, str], McpServer | None] = {}
     tool_lists: dict[tuple[str, str], list[tuple[str, ...]]] = {}
-    for template in list_templates(inventory):
+    for template in list_templates(index):
         for tool in (tool for tool in template.tools if isinstance(tool, McpBinding)):
-            server = inventory.mcp_servers.get((tool.server_kind, template.namespace, tool.server_name))
+            server = index.mcp_servers.get((tool.server_kind, template.namespace, tool.server_name))
             key = server.identity if server else (template.namespace, tool.server_name)
             bound[key] = server
             tool_lists.setdefault(key, []).append(tool.tools)
-    servers = {server.identity: server for server in inventory.mcp_servers.values()} | bound
+    servers = {server.identity: server for server in index.mcp_servers.values()} | bound
     errors = {
         problem.source.path: problem
         for problem in preparation.diagnostics
@@ -71,23 +71,23 @@ def list_servers(preparation: Preparation) -> Iterator[ToolServer]:
     }
     for key, server in sorted(servers.items()):
         yield replace(
-            _describe(server, inventory) if server else ToolServer(*key),
+            _describe(server, index) if server else ToolServer(*key),
             is_used=key in bound,
             tool_lists=tuple(tool_lists.get(key, ())),
-            pin=inventory.tool_pins.get(key),
+            pin=index.tool_pins.get(key),
             pin_error=errors.get(ToolPin(*key, {}).path),
         )
 
 
-def _describe(server: McpServer, inventory: ObjectIndex) -> ToolServer:
+def _describe(server: McpServer, index: ObjectIndex) -> ToolServer:
     headers: dict[str, str | SecretKeyRef] = {}
     for header in server.headers:
         if not isinstance(value := header.value, ConfigMapKeyRef):
             headers[header.name] = value
-        elif config_map := inventory.config_maps.get((server.namespace, value.name)):
+        elif config_map := index.config_maps.get((server.namespace, value.name)):
             headers[header.name] = config_map.data.get(value.key, "")
     service = _find_service(server)
-    kmcp = inventory.mcp_servers.get(("MCPServer", service[1], service[0])) if service else None
+    kmcp = index.mcp_servers.get(("MCPServer", service[1], service[0])) if service else None
     deployment = kmcp.spec["deployment"] if kmcp and kmcp.spec.get("transportType") != "http" else {}
     return ToolServer(
         *server.identity,

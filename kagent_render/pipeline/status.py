@@ -9,14 +9,13 @@ from kagent_render.common.diagnostics.model import Diagnostic, PairRef
 from kagent_render.common.diagnostics.reasons import SUCCESS_REASONS, Condition, Reason
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
     from kagent_render.agentplugin.lock import AgentLock
     from kagent_render.agentplugin.model import AgentOutcome
-    from kagent_render.compiler.agent import Agent
     from kagent_render.compiler.controller.v0.model import V0Agent
     from kagent_render.compiler.lock.model import Lock
-    from kagent_render.compiler.output.layout import Owner
+    from kagent_render.compiler.output.layout import AgentRef
     from kagent_render.compiler.prepare import PairOutcome
 
 
@@ -40,30 +39,29 @@ class AgentResult:
     Attributes:
         outcome: The compiled agent or PlatformAgent.
         diagnostics: The problems that determine its status conditions.
-        revision: The revision digest, or None if it could not be rendered.
+        lock: Its lock, or None if it could not be rendered.
         files: The files in its output directory, keyed by relative path.
-        agent: Builds the agent's lock, and explains how it differs from another. Set if there is a revision.
-        missing_skills: An error for each skill whose copy `files` lacks.
+        missing_skills: An error for each skill whose copy `files` lacks, because only its digest is known.
+            Such an agent can be reviewed, but its files must not be written.
     """
 
-    owner: Owner
+    ref: AgentRef
     outcome: PairOutcome | V0Agent | AgentOutcome
     diagnostics: tuple[Diagnostic, ...]
-    revision: str | None = None
+    lock: Lock | AgentLock | None = field(default=None, repr=False)
     files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
-    agent: Agent[Lock | AgentLock] | None = field(default=None, repr=False)
     missing_skills: Sequence[Diagnostic] = ()
 
     @property
     def pair(self) -> PairRef:
         """The agent's namespace, Harness and template name. Do not use it for a kube-agents PlatformAgent."""
-        assert isinstance(self.owner, PairRef)
-        return self.owner
+        assert isinstance(self.ref, PairRef)
+        return self.ref
 
     @property
-    def build_lock(self) -> Callable[[], Lock | AgentLock] | None:
-        """A function that builds the agent's lock, which is slow, or None if there is no revision."""
-        return self.agent.build_lock if self.agent else None
+    def revision(self) -> str | None:
+        """The revision digest, or None if the agent could not be rendered."""
+        return self.lock.revision if self.lock else None
 
     @property
     def conditions(self) -> tuple[StatusCondition, ...]:
@@ -76,7 +74,7 @@ class AgentResult:
 
     def reject(self, errors: Iterable[Diagnostic]) -> AgentResult:
         """Return a copy marked as failed with `errors`, so that the agent's existing files are kept."""
-        return AgentResult(self.owner, self.outcome, (*self.diagnostics, *errors))
+        return AgentResult(self.ref, self.outcome, (*self.diagnostics, *errors))
 
 
 def derive_conditions(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> tuple[StatusCondition, ...]:

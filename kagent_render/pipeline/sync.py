@@ -25,11 +25,11 @@ from kagent_render.common.fs import (
 )
 from kagent_render.common.values import value_class
 from kagent_render.compiler.output.layout import (
+    AgentRef,
     FileRole,
-    Owner,
+    agent_directory,
     classify_path,
     is_rendered_object,
-    owner_directory,
     parent_directories,
     temporary_path,
     temporary_target,
@@ -112,12 +112,12 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> OutputDiff:
     )
 
 
-def find_locks(output: OutputReader) -> Iterator[tuple[Owner, str]]:
+def find_locks(output: OutputReader) -> Iterator[tuple[AgentRef, str]]:
     """Yield the agent or PlatformAgent and the path of each lock in an output directory, sorted by path."""
     for path in sorted(entry.path for entry in output.entries() if entry.kind is OutputEntryKind.FILE):
         info = classify_path(path)
-        if info and info.owner and info.role is FileRole.LOCK:
-            yield info.owner, path
+        if info and info.ref and info.role is FileRole.LOCK:
+            yield info.ref, path
 
 
 def keep_kustomization(plan: OutputPlan, output: OutputReader) -> OutputPlan:
@@ -181,31 +181,31 @@ def _classify_unplanned(plan: OutputPlan, output: OutputReader, paths: list[str]
     """
     unplanned = _Unplanned([], [], [])
     foreign = {path for path in paths if _is_foreign_manifest(plan, output, path)}
-    managed = _managed_owners(plan, set(paths) - foreign) if paths else set()
+    managed = _managed_agents(plan, set(paths) - foreign) if paths else set()
     for path in paths:
         info = classify_path(path)
         if temporary_target(path) is not None:
             unplanned.leftovers.append(path)
         elif info is None or path in foreign:
             unplanned.unmanaged.append(path)
-        elif info.owner is None:
+        elif info.ref is None:
             shared = _has_content(output, path, HEADER.encode(), prefix_only=True)
             (unplanned.orphaned if shared else unplanned.unmanaged).append(path)
-        elif info.owner not in plan.kept:
-            (unplanned.orphaned if info.owner in managed else unplanned.unmanaged).append(path)
+        elif info.ref not in plan.kept:
+            (unplanned.orphaned if info.ref in managed else unplanned.unmanaged).append(path)
     return unplanned
 
 
 def _is_foreign_manifest(plan: OutputPlan, output: OutputReader, path: str) -> bool:
     info = classify_path(path)
-    if info is None or info.role is not FileRole.MANIFEST or not isinstance(info.owner, PairRef):
+    if info is None or info.role is not FileRole.MANIFEST or not isinstance(info.ref, PairRef):
         return False
-    if info.owner in plan.kept:  # An agent that failed keeps all of its files.
+    if info.ref in plan.kept:  # An agent that failed keeps all of its files.
         return False
-    return not is_rendered_object(info.owner, path, output.read(path, _HEADER_BYTES))
+    return not is_rendered_object(info.ref, path, output.read(path, _HEADER_BYTES))
 
 
-def _managed_owners(plan: OutputPlan, paths: Iterable[str]) -> set[Owner]:
+def _managed_agents(plan: OutputPlan, paths: Iterable[str]) -> set[AgentRef]:
     """Return the agents and PlatformAgents whose output directories kagent-render may clean up.
 
     A directory qualifies if `plan` puts a lock in it, or if the existing files in `paths` include a lock
@@ -213,7 +213,7 @@ def _managed_owners(plan: OutputPlan, paths: Iterable[str]) -> set[Owner]:
     """
     infos = [classify_path(path) for path in paths]
     owning = (FileRole.LOCK, FileRole.MANIFEST)
-    return set(plan.owners) | {info.owner for info in infos if info and info.owner and info.role in owning}
+    return set(plan.refs) | {info.ref for info in infos if info and info.ref and info.role in owning}
 
 
 def _has_content(output: OutputReader, path: str, content: bytes, *, prefix_only: bool = False) -> bool:
@@ -229,7 +229,7 @@ def _find_blocking(plan: OutputPlan, entries: list[OutputEntry]) -> Iterator[str
     ]
     if not unexpected:
         return
-    files = (*planned, *(f"{owner_directory(owner)}/*" for owner in plan.kept))
+    files = (*planned, *(f"{agent_directory(ref)}/*" for ref in plan.kept))
     directories = {directory for path in files for directory in parent_directories(path)}
     for entry in unexpected:
         replaces_file = entry.path in planned

@@ -21,8 +21,8 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import MemoryFiles, Reader, ReadError, Subdirectory
 from kagent_render.common.net import SizeLimits
 from kagent_render.compiler.lock.model import Lock, LockedSkill
-from kagent_render.compiler.skills import artifact_fields
-from kagent_render.compiler.usage import collect_templates
+from kagent_render.compiler.resolve.skills import artifact_fields
+from kagent_render.compiler.tree.usage import collect_templates
 from kagent_render.manifests import v0
 from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, GitSource, Skill
 from kagent_render.manifests.index import ObjectIndex, map_templates
@@ -42,7 +42,7 @@ from kagent_render.manifests.packages.published import check_published_skill
 from kagent_render.manifests.packages.skill import SKILL_FILE
 from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.pipeline.preparation import Preparation
-from kagent_render.pipeline.roots import Root
+from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.files.checkout import is_within
 from kagent_render.sources.files.readers import WorkTree
 from kagent_render.sources.git.objects import is_object_id
@@ -132,21 +132,23 @@ class WorkingCopy:
         problems: Why a directory that was read is unusable, such as a dangling link, by its path.
     """
 
-    def __init__(self, root: Root) -> None:
-        self._root, self._own = root, OwnRepository(root.repository)
-        self._files = Subdirectory(root.repository_files, root.top) if root.top else root.repository_files
+    def __init__(self, project: OpenedProject) -> None:
+        self._project, self._own = project, OwnRepository(project.repository)
+        self._files = (
+            Subdirectory(project.repository_files, project.top) if project.top else project.repository_files
+        )
         self.problems: dict[str, str] = {}
         self._read = cache(self._read_directory)
 
     def read_in_tree(self, source: ArtifactSource) -> Package | ArtifactError:
         """Return the files of an in-tree skill or plugin, or the reason why they cannot be used."""
-        checkout = self._root.checkout
+        checkout = self._project.checkout
         hint = "set `path` to the skill's own directory, from the top of the repository, and `git add` it"
         # Such a skill would contain the lock that has its digest.
-        if is_within(checkout.root, source.path):
+        if is_within(checkout.project_path, source.path):
             problem = "it contains the project"
         elif (package := self._read(source.path)) and package.files:
-            return replace(package, location=str(self._root.directory / checkout.to_project(source.path)))
+            return replace(package, location=str(self._project.directory / checkout.to_project(source.path)))
         else:
             problem = self.problems.get(source.path, f"Git has no `{SKILL_FILE}` or `{MANIFEST_FILE}` there")
             if source.path not in self.problems and (others := self._list_other_skills(source.path)):
@@ -229,8 +231,8 @@ class WorkingCopy:
 
         file = _read_file(self._files, path)
         # One lock must fit the index, and every clone whatever its line endings.
-        if isinstance(self._files, WorkTree) and self._root.repository:
-            return replace(file, data=convert_line_endings(self._root.repository, path, file.data))
+        if isinstance(self._files, WorkTree) and self._project.repository:
+            return replace(file, data=convert_line_endings(self._project.repository, path, file.data))
         return file
 
 
@@ -242,14 +244,14 @@ class LocalSkills:
     placeholder Git source.
     """
 
-    def __init__(self, root: Root, directories: Mapping[str, Path]) -> None:
+    def __init__(self, project: OpenedProject, directories: Mapping[str, Path]) -> None:
         self.packages: dict[ArtifactSource, Package] = {}
-        self._top, self._directories = root.repository, directories
-        self._working_copy = WorkingCopy(root)
+        self._top, self._directories = project.repository, directories
+        self._working_copy = WorkingCopy(project)
 
-    def apply(self, inventory: ObjectIndex) -> ObjectIndex:
+    def apply(self, index: ObjectIndex) -> ObjectIndex:
         """Return the project's objects with skills replaced. Raise RenderError for an invalid skill."""
-        return map_templates(inventory, self._replace)
+        return map_templates(index, self._replace)
 
     def _replace(self, template: AgentTemplate) -> AgentTemplate:
         local = {}
@@ -283,9 +285,9 @@ class LocalSkills:
         return None
 
 
-def check_working_copies(root: Root, preparation: Preparation) -> Iterator[Diagnostic]:
+def check_working_copies(project: OpenedProject, preparation: Preparation) -> Iterator[Diagnostic]:
     """Warn about each skill whose directory in this repository differs from its pinned commit."""
-    working_copy = WorkingCopy(root)
+    working_copy = WorkingCopy(project)
     for template in collect_templates(pair.graph for pair in preparation.pairs).values():
         fields = {source: field for field, source in artifact_fields(template)}
         for name, source, inner in list_skills(template):
@@ -314,18 +316,18 @@ def report_unpinned_edit(document: Document, field: FieldPath, directory: str, n
     )
 
 
-def check_followed_branches(root: Root, preparation: Preparation) -> Iterator[Diagnostic]:
+def check_followed_branches(project: OpenedProject, preparation: Preparation) -> Iterator[Diagnostic]:
     """Warn about each pinned commit of this repository that is not on the branch that its comment names.
 
     kagent clones the commit when an agent starts, which can fail once no branch contains the commit.
     """
-    own = OwnRepository(root.repository)
+    own = OwnRepository(project.repository)
     contains = cache(own.branch_contains)
     for document, field, origin in _list_git_pins(preparation):
         if not is_object_id(origin.commit) or not own.is_source_of(origin):
             continue
         position = document.position(field)
-        lines = root.checkout.peek(root.checkout.to_repository(position.path)).splitlines()
+        lines = project.checkout.peek(project.checkout.to_repository(position.path)).splitlines()
         comment = REF_COMMENT.search(
             b"".join(lines[position.line - 1 : position.line]).decode(errors="replace")
         )

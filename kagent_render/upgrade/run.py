@@ -19,7 +19,7 @@ from kagent_render.common.diagnostics.wording import plural, suggest
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, MemoryFiles, ReadError
-from kagent_render.compiler.skills import Delivery, Request
+from kagent_render.compiler.resolve.skills import Delivery, Request
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import SAME_COMMIT, ArtifactSource, GitSource
 from kagent_render.manifests.objects import get_field
@@ -31,15 +31,15 @@ from kagent_render.manifests.renderconfig import read_config
 from kagent_render.pipeline.fetch import fetch_packages
 from kagent_render.pipeline.images import read_locked_digests
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.render import plan_root, write_root
-from kagent_render.pipeline.results import ProjectReport
-from kagent_render.pipeline.roots import (
-    Root,
+from kagent_render.pipeline.projects import (
+    OpenedProject,
     open_commit,
-    open_roots,
+    open_projects,
     require_work_tree,
     translate_output_errors,
 )
+from kagent_render.pipeline.render import plan_project, write_project
+from kagent_render.pipeline.results import ProjectReport
 from kagent_render.pipeline.working_copy import report_unpinned_edit
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.files.edits import EditedFiles, FileEdit, write_edits
@@ -61,7 +61,7 @@ class Update:
     `tag` is the newer release that `latest` belongs to, or empty if the pin keeps its tag.
     """
 
-    root: Root
+    project: OpenedProject
     pin: Pin
     current: str
     latest: str
@@ -72,7 +72,7 @@ class Update:
 class NewerRelease:
     """A release that a pin does not move to, because it follows an older tag."""
 
-    root: Root
+    project: OpenedProject
     pin: Pin
     tag: str
 
@@ -129,12 +129,12 @@ def upgrade_projects(
     options = replace(options, unlocked_images=unlocked, allows_unreachable=True)
     with ExitStack() as rollback:
         _edit_manifests(found.updates, finder, rollback)
-        roots = open_roots(options, nested=True)
-        plans = [_plan(root, options, progress) for root in roots]
+        projects = open_projects(options, nested=True)
+        plans = [_plan(project, options, progress) for project in projects]
         if any(planned.plan is None for planned in plans):
             return replace(found, reports=_merge_reports(found.reports, plans))
         rollback.pop_all()
-    reports = [write_root(planned, progress) for planned in plans]
+    reports = [write_project(planned, progress) for planned in plans]
     return replace(found, reports=_merge_reports(found.reports, reports), written=True)
 
 
@@ -145,9 +145,9 @@ def _merge_reports(earlier: Iterable[ProjectReport], later: Iterable[ProjectRepo
     ]
 
 
-def _plan(root: Root, options: RunOptions, progress: Progress) -> ProjectReport:
-    with translate_output_errors(root):
-        return plan_root(root, options, progress, keep_going=False, allow_empty=False)
+def _plan(project: OpenedProject, options: RunOptions, progress: Progress) -> ProjectReport:
+    with translate_output_errors(project):
+        return plan_project(project, options, progress, keep_going=False, allow_empty=False)
 
 
 def _edit_manifests(updates: Sequence[Update], finder: _UpdateFinder, rollback: ExitStack) -> None:
@@ -171,7 +171,7 @@ def _build_edits(updates: Iterable[Update]) -> Iterator[FileEdit]:
     changes: defaultdict[tuple[Path, str], dict[tuple[int, int], str]] = defaultdict(dict)
     for update in updates:
         for place in update.pin.occurrences if update.tag or not update.pin.is_in_lock else ():
-            path = Path(normpath(update.root.directory / place.path))
+            path = Path(normpath(update.project.directory / place.path))
             for start, end, text in update.pin.replacements(place, update.latest, update.tag):
                 changes[path, place.text][start, end] = text
     for (path, before), replacements in changes.items():
@@ -196,16 +196,16 @@ class _UpdateFinder:
         updates: list[Update] = []
         releases: list[NewerRelease] = []
         reports, is_blocked = [], False
-        for root in open_roots(self._options, nested=True):
-            with translate_output_errors(root):
-                found = list(self._examine(root))
+        for project in open_projects(self._options, nested=True):
+            with translate_output_errors(project):
+                found = list(self._examine(project))
             updates += (result for result in found if isinstance(result, Update))
             releases += (result for result in found if isinstance(result, NewerRelease))
             problems = deduplicate(result for result in found if isinstance(result, Diagnostic))
             problems = escalate_warnings(problems, strict=self._options.strict)
             is_blocked |= any(problem.is_error for problem in problems)
             failures = deduplicate(result.diagnostic for result in found if isinstance(result, _FailedLookup))
-            reports.append(ProjectReport(root, [*problems, *failures]))
+            reports.append(ProjectReport(project, [*problems, *failures]))
         result = UpgradeResult(updates, reports, releases, is_blocked)
         if not is_blocked and (unknown := sorted(self._names - self._known_names)):
             similar = suggest(unknown[0], sorted(self._known_names))
@@ -217,18 +217,18 @@ class _UpdateFinder:
             )
         return result
 
-    def _examine(self, root: Root) -> Iterator[_Finding]:
-        written = root.checkout.documents(root.checkout.to_repository(CONFIG_FILE))
-        pins = list(find_pins(root.checkout, written))
-        config = root.config or _read_unpinned_config(root, pins)
+    def _examine(self, project: OpenedProject) -> Iterator[_Finding]:
+        written = project.checkout.documents(project.checkout.to_repository(CONFIG_FILE))
+        pins = list(find_pins(project.checkout, written))
+        config = project.config or _read_unpinned_config(project, pins)
         if config is None:
-            yield from root.diagnostics
+            yield from project.diagnostics
             return
-        require_work_tree(root)
-        sources = discover_sources(root.reader, config, checkout=root.checkout)
+        require_work_tree(project)
+        sources = discover_sources(project.reader, config, checkout=project.checkout)
         yield from (diagnostic for diagnostic in sources.diagnostics if diagnostic.is_error)
         pins += find_pins(
-            root.checkout, sources.documents, sources.entrypoints, partial(_rebuild, root, config)
+            project.checkout, sources.documents, sources.entrypoints, partial(_rebuild, project, config)
         )
         if unsafe := next((pin for pin in pins if pin.has_credentials), None):
             message, hint = "the address must not contain credentials", "remove the user name and password"
@@ -238,18 +238,20 @@ class _UpdateFinder:
             return
         self._known_names.update(*(pin.names for pin in pins))
         pins = [pin for pin in pins if not self._names or self._names & pin.names]
-        yield from self._compare(root, config, [pin for pin in pins if pin.value != SAME_COMMIT])
+        yield from self._compare(project, config, [pin for pin in pins if pin.value != SAME_COMMIT])
 
-    def _compare(self, root: Root, config: RenderConfig, pins: Sequence[Pin]) -> Iterator[_Finding]:
-        own, checked_out = OwnRepository(root.repository), {}
+    def _compare(
+        self, project: OpenedProject, config: RenderConfig, pins: Sequence[Pin]
+    ) -> Iterator[_Finding]:
+        own, checked_out = OwnRepository(project.repository), {}
         for pin in pins:
             if isinstance(ref := pin.tracks, GitSource) and own.is_source_of(GitSource(ref.url, pin.version)):
                 checked_out[id(pin)] = own.commit_to_pin(ref.commit, pin.directory)
-        lookups = self._lookups.setdefault(root.directory, Lookups(config))
+        lookups = self._lookups.setdefault(project.directory, Lookups(config))
         remote = [pin for pin in pins if pin.tracks and not checked_out.get(id(pin))]
         self._progress(f"Looking up {plural(len(remote), 'version')}")
         lookups.prefetch(remote, self._options.jobs)
-        locked = read_locked_digests(root, config)
+        locked = read_locked_digests(project, config)
         for pin in pins:
             current = locked.get(pin.value, "") if pin.is_in_lock else pin.version
             if pin.tracks is None:
@@ -258,19 +260,21 @@ class _UpdateFinder:
                 if pin.directory and own.has_uncommitted(pin.directory):
                     name = get_field(pin.document.value, *pin.field[:-3], "name") or pin.document.ref.name
                     yield report_unpinned_edit(pin.document, pin.field, pin.directory, str(name))
-                yield from self._move(Update(root, pin, current, head), config)
+                yield from self._move(Update(project, pin, current, head), config)
             else:
-                yield from self._compare_remote(root, config, pin, current)
+                yield from self._compare_remote(project, config, pin, current)
 
-    def _compare_remote(self, root: Root, config: RenderConfig, pin: Pin, current: str) -> Iterator[_Finding]:
+    def _compare_remote(
+        self, project: OpenedProject, config: RenderConfig, pin: Pin, current: str
+    ) -> Iterator[_Finding]:
         assert pin.tracks is not None
-        lookups = self._lookups[root.directory]
+        lookups = self._lookups[project.directory]
         version = lookups.find_version(pin.tracks)
         if isinstance(version, ArtifactError):
             # Without a version, the project would not compile.
             yield _FailedLookup(_report_error(pin, version)) if current else _report_error(pin, version)
             return
-        if current and version != current.lower() and _was_tag_moved(root, pin, current):
+        if current and version != current.lower() and _was_tag_moved(project, pin, current):
             yield _report_moved_tag(pin)
         newer = lookups.find_newer_tag(pin)
         if isinstance(newer, ArtifactError):
@@ -285,17 +289,17 @@ class _UpdateFinder:
             if isinstance(version, ArtifactError):
                 yield _FailedLookup(_report_error(pin, version))
             else:
-                yield from self._move(Update(root, pin, current, version, newer), config)
+                yield from self._move(Update(project, pin, current, version, newer), config)
             return
         elif newer:
-            yield NewerRelease(root, pin, newer)
-        yield from self._move(Update(root, pin, current, version), config)
+            yield NewerRelease(project, pin, newer)
+        yield from self._move(Update(project, pin, current, version), config)
 
     def _move(self, update: Update, config: RenderConfig) -> Iterator[_Finding]:
         """Yield an update if it changes anything, or the reason why it cannot be written."""
         pin = update.pin
         if not update.tag and (
-            update.latest == update.current or self._can_keep(update.root, config, pin, update.latest)
+            update.latest == update.current or self._can_keep(update.project, config, pin, update.latest)
         ):
             return
         if pin.occurrences or (pin.is_in_lock and not update.tag):
@@ -307,7 +311,7 @@ class _UpdateFinder:
             Reason.PIN_NOT_UPGRADABLE, pin.field, message, hint=hint, sensitive=True
         )
 
-    def _can_keep(self, root: Root, config: RenderConfig, pin: Pin, commit: str) -> bool:
+    def _can_keep(self, project: OpenedProject, config: RenderConfig, pin: Pin, commit: str) -> bool:
         """Return whether a Git pin can stay, because its skills are the same in another commit.
 
         Otherwise a skill in the project's own repository would always look outdated, because committing an
@@ -316,7 +320,7 @@ class _UpdateFinder:
         if not isinstance(pin.tracks, GitSource) or pin.version.lower() in ("", commit):
             return False
         # kagent clones the commit, so the pin must leave one that a squash merge has discarded.
-        is_merged = partial(OwnRepository(root.repository).branch_contains, pin.tracks.commit)
+        is_merged = partial(OwnRepository(project.repository).branch_contains, pin.tracks.commit)
         if config.locks_only and is_merged(commit) and is_merged(pin.version.lower()) is False:
             return False
         names = get_field(pin.document.value, *pin.field[:-3], "skills")
@@ -328,7 +332,7 @@ class _UpdateFinder:
         delivery = Delivery.CONTROLLER if config.locks_only else Delivery.COPY
         request = Request(tuple(map(str, names)) if is_plugin else (), is_plugin, delivery)
         packages = fetch_packages(
-            root, config, self._options, {source: [request] for source in sources}, self._progress
+            project, config, self._options, {source: [request] for source in sources}, self._progress
         )
         versions = []
         for package in packages.values():
@@ -341,29 +345,31 @@ class _UpdateFinder:
         return versions[0] == versions[1]
 
 
-def _rebuild(root: Root, config: RenderConfig, texts: Mapping[str, str]) -> Sequence[Document]:
+def _rebuild(project: OpenedProject, config: RenderConfig, texts: Mapping[str, str]) -> Sequence[Document]:
     """Return the objects that a project would have if some files had other contents. Nothing is written."""
     contents = {
-        Path(normpath(root.directory / path)): text.encode(errors="surrogateescape")
+        Path(normpath(project.directory / path)): text.encode(errors="surrogateescape")
         for path, text in texts.items()
     }
     edited = replace(
-        root,
-        reader=EditedFiles(root.reader, root.directory, contents),
+        project,
+        reader=EditedFiles(project.reader, project.directory, contents),
         repository_files=EditedFiles(
-            root.repository_files, root.repository or Path(root.directory.anchor), contents
+            project.repository_files, project.repository or Path(project.directory.anchor), contents
         ),
     )
     return discover_sources(edited.reader, config, checkout=edited.checkout).documents
 
 
-def _read_unpinned_config(root: Root, pins: Iterable[Pin]) -> RenderConfig | None:
+def _read_unpinned_config(project: OpenedProject, pins: Iterable[Pin]) -> RenderConfig | None:
     """Read a RenderConfig whose only error is that some of its images have no digest yet."""
-    edit = next(_build_edits(Update(root, pin, "", f"sha256:{'0' * 64}") for pin in pins if pin.tracks), None)
+    edit = next(
+        _build_edits(Update(project, pin, "", f"sha256:{'0' * 64}") for pin in pins if pin.tracks), None
+    )
     return read_config(MemoryFiles({CONFIG_FILE: edit.after or b""}))[0] if edit else None
 
 
-def _was_tag_moved(root: Root, pin: Pin, pinned: str) -> bool:
+def _was_tag_moved(project: OpenedProject, pin: Pin, pinned: str) -> bool:
     """Return whether a release tag was moved, given that it does not point to the `pinned` version.
 
     It was not if the user has written that tag since the last commit. Only the project can show this,
@@ -372,13 +378,13 @@ def _was_tag_moved(root: Root, pin: Pin, pinned: str) -> bool:
     release = parse_release(pin.tag)
     if release is None or not release.is_exact or not pinned.removeprefix("sha256:").strip("0"):
         return False
-    head = open_commit(root.repository, "HEAD") if root.repository else None
+    head = open_commit(project.repository, "HEAD") if project.repository else None
     if head is None:
         return True
     tag = re.compile(rf"(?<![\w.-]){re.escape(pin.tag)}(?![\w.-])")
     for place in pin.occurrences:
         with suppress(ReadError):
-            committed = head.read(root.checkout.to_repository(place.path)).decode(errors="replace")
+            committed = head.read(project.checkout.to_repository(place.path)).decode(errors="replace")
             if pinned in committed and len(tag.findall(place.text)) > len(tag.findall(committed)):
                 return False
     return True

@@ -13,7 +13,7 @@ from pathlib import Path
 import click
 
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.roots import EMPTY_TREE
+from kagent_render.pipeline.projects import EMPTY_TREE
 from kagent_render.sources.git.command import GitRunner
 from kagent_render.sources.git.repository import find_work_tree_root, read_commit_ids
 from kagent_review.diff.diff import diff_revisions

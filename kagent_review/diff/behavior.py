@@ -13,20 +13,22 @@ from kagent_render.manifests.objects import walk_fields
 from kagent_render.pipeline.agent_tests import AgentCase, AgentTests
 from kagent_review.diff.changes import ChangeKind, Patch
 from kagent_review.diff.model import CaseChange
-from kagent_review.diff.snapshot import RootSnapshot
+from kagent_review.diff.snapshot import ProjectSnapshot
 from kagent_review.diff.textdiff import unified_diff
 
 _MAX_SUMMARY_CHARS = 300
 _STATUSES = {"passed": "passes", "failed": "fails", "other model": "ran with another model"}
 
 
-def compare_tests(root: str, before: RootSnapshot | None, after: RootSnapshot | None) -> Iterator[CaseChange]:
+def compare_tests(
+    project: str, before: ProjectSnapshot | None, after: ProjectSnapshot | None
+) -> Iterator[CaseChange]:
     """Yield each case whose definition, transcript or agent changed."""
     old, new = _read_cases(before), _read_cases(after)
     for path in sorted(old.keys() | new.keys()):
         earlier, case = old.get(path), new.get(path)
         if case is None:
-            yield CaseChange(root, old[path].agent, old[path].spec.name, "deleted or invalid")
+            yield CaseChange(project, old[path].agent, old[path].spec.name, "deleted or invalid")
             continue
         if earlier and (earlier.digest, earlier.text) == (case.digest, case.text):
             continue
@@ -42,7 +44,7 @@ def compare_tests(root: str, before: RootSnapshot | None, after: RootSnapshot | 
             notes += [] if lines else ["same transcript"]
         patch = Patch("", ChangeKind.CHANGED, lines)
         yield CaseChange(
-            root,
+            project,
             case.agent,
             case.spec.name,
             status,
@@ -69,10 +71,10 @@ def _list_calls(case: AgentCase | None) -> set[str]:
     return {str(call).partition(" ")[0] for field, call in walk_fields(turns) if field[-1] == "call"}
 
 
-def _read_cases(side: RootSnapshot | None) -> dict[str, AgentCase]:
+def _read_cases(side: ProjectSnapshot | None) -> dict[str, AgentCase]:
     if side is None or side.compilation is None:
         return {}
-    return AgentTests(side.root, side.compilation.agents).cases
+    return AgentTests(side.opened, side.compilation.agents).cases
 
 
 def _define(case: AgentCase) -> object:

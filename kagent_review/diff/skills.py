@@ -13,9 +13,9 @@ from typing import Final, NamedTuple
 from kagent_render.artifacts.fetch import resolve_sources
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.bundle import ResolvedSkill
-from kagent_render.compiler.skills import PinnedArtifact, Request, artifact_fields
-from kagent_render.compiler.usage import collect_templates
+from kagent_render.compiler.model.bundle import ResolvedSkill
+from kagent_render.compiler.resolve.skills import PinnedArtifact, Request, artifact_fields
+from kagent_render.compiler.tree.usage import collect_templates
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import PLACEHOLDER, LockedContent, Package
@@ -29,7 +29,7 @@ from kagent_render.manifests.source_identity import (
 from kagent_render.pipeline.fetch import LazyFetchers, build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_review.diff.skill_files import compare_skill_files, list_unshown_files, measure_unshown_by_git
-from kagent_review.diff.snapshot import RootSnapshot, load_snapshot
+from kagent_review.diff.snapshot import ProjectSnapshot, load_snapshot
 from kagent_review.inventory.kinds.base import Gap
 from kagent_review.inventory.units import digest_units
 
@@ -54,8 +54,11 @@ class _Use(NamedTuple):
 
 
 def read_changed_skills(
-    projects: Sequence[RootSnapshot], others: Sequence[RootSnapshot], options: RunOptions, progress: Progress
-) -> list[RootSnapshot]:
+    projects: Sequence[ProjectSnapshot],
+    others: Sequence[ProjectSnapshot],
+    options: RunOptions,
+    progress: Progress,
+) -> list[ProjectSnapshot]:
     """Return one version's `projects`, compiled with the skills that the other version does not have.
 
     With `options.offline`, only `options.anonymous_charts` allows a download, and it sends no credentials.
@@ -75,7 +78,7 @@ def read_changed_skills(
     return results
 
 
-def _list_uses(project: RootSnapshot) -> Iterator[_Use]:
+def _list_uses(project: ProjectSnapshot) -> Iterator[_Use]:
     if project.preparation is None:
         return
     for source, requests in project.preparation.requests.items():
@@ -83,34 +86,34 @@ def _list_uses(project: RootSnapshot) -> Iterator[_Use]:
         yield from (_Use(source, server, request) for request in requests)
 
 
-def _list_claims(project: RootSnapshot) -> Iterator[tuple[str, object]]:
+def _list_claims(project: ProjectSnapshot) -> Iterator[tuple[str, object]]:
     """Yield each artifact's `source_key` with what the project says about its content."""
     for identity, selection in _list_artifacts(project):
         claim = selection.tree_digest, *selection.servers, *sorted(selection.skills.items())
         yield identity_key(identity), claim
 
 
-def _list_artifacts(project: RootSnapshot) -> Iterator[PinnedArtifact]:
+def _list_artifacts(project: ProjectSnapshot) -> Iterator[PinnedArtifact]:
     for outcome in project.preparation.pairs if project.preparation else ():
         for template in outcome.attempted.resolved.values() if outcome.attempted else ():
             yield from template.artifacts
 
 
 def _download(
-    project: RootSnapshot, sources: Sequence[ArtifactSource], options: RunOptions, progress: Progress
-) -> RootSnapshot:
-    root, config = project.root, project.root.config
+    project: ProjectSnapshot, sources: Sequence[ArtifactSource], options: RunOptions, progress: Progress
+) -> ProjectSnapshot:
+    opened, config = project.opened, project.opened.config
     assert config is not None
     # A pull request chooses the hosts, so CI must not send them credentials.
     fetchers = LazyFetchers(config, anonymous=options.offline)
-    context = replace(build_fetch_context(root, config, options, progress), fetchers=fetchers, online=True)
+    context = replace(build_fetch_context(opened, config, options, progress), fetchers=fetchers, online=True)
     outcomes = resolve_sources(sources, context)
     originals = {source: found for source, found in outcomes.items() if isinstance(found, Package)}
     failures = {source: found for source, found in outcomes.items() if isinstance(found, ArtifactError)}
     if not originals:
         return replace(project, failed_downloads=failures)
     options = replace(options, originals=originals)
-    reloaded = load_snapshot(root, options, progress, sources_only=project.sources_only)
+    reloaded = load_snapshot(opened, options, progress, sources_only=project.sources_only)
     drift = reloaded.compilation.drift.findings if reloaded.compilation else []
     # Unlike a stale lock, a forged one is an error, which no approval excuses.
     forgeries = [found for found in drift if found.reason is Reason.ARTIFACT_DIGEST_MISMATCH]
@@ -122,14 +125,14 @@ def _download(
     )
 
 
-def list_unread_skills(base: Sequence[RootSnapshot], head: Sequence[RootSnapshot]) -> Iterator[Gap]:
+def list_unread_skills(base: Sequence[ProjectSnapshot], head: Sequence[ProjectSnapshot]) -> Iterator[Gap]:
     """Yield a gap for each new or changed skill that a reviewer cannot read in full, or cannot trust."""
     yield from _list_missing_skills(base, head)
     yield from _list_contradictions(base, head)
     yield from _list_unshown_skills(base, head)
 
 
-def _list_missing_skills(base: Sequence[RootSnapshot], head: Sequence[RootSnapshot]) -> Iterator[Gap]:
+def _list_missing_skills(base: Sequence[ProjectSnapshot], head: Sequence[ProjectSnapshot]) -> Iterator[Gap]:
     """Yield a gap for each new or changed skill or plugin that has neither a copy nor a download."""
     known = {use for project in base for use in _list_uses(project)}
     for project in head:
@@ -145,7 +148,7 @@ def _list_missing_skills(base: Sequence[RootSnapshot], head: Sequence[RootSnapsh
             yield _build_gap(project, _locate(project, use.source), found.error.reason, message, identity)
 
 
-def _list_contradictions(base: Sequence[RootSnapshot], head: Sequence[RootSnapshot]) -> Iterator[Gap]:
+def _list_contradictions(base: Sequence[ProjectSnapshot], head: Sequence[ProjectSnapshot]) -> Iterator[Gap]:
     """Yield a gap for each skill whose digest changed although its source, which is immutable, did not."""
     known = {key: digest for project in base for key, digest in _list_digests(project)}
     for project in head:
@@ -163,14 +166,14 @@ def _list_contradictions(base: Sequence[RootSnapshot], head: Sequence[RootSnapsh
                 )
 
 
-def _list_digests(project: RootSnapshot) -> Iterator[tuple[tuple[str, bool, str], str]]:
+def _list_digests(project: ProjectSnapshot) -> Iterator[tuple[tuple[str, bool, str], str]]:
     """Yield each skill's digest, keyed by its `source_key`, whether that is a plugin, and its name."""
     for identity, selection in _list_artifacts(project):
         for name, digest in selection.skills.items() if selection.location != PLACEHOLDER else ():
             yield (identity_key(identity), bool(selection.manifest), name), digest
 
 
-def _list_unshown_skills(base: Sequence[RootSnapshot], head: Sequence[RootSnapshot]) -> Iterator[Gap]:
+def _list_unshown_skills(base: Sequence[ProjectSnapshot], head: Sequence[ProjectSnapshot]) -> Iterator[Gap]:
     """Yield a gap for each skill with changes that neither the review nor a committed copy shows."""
     earlier = {key: skill for project in base for key, skill in _list_skills(project)}
     known = {skill.digest for skill in earlier.values()}
@@ -196,33 +199,33 @@ def _list_unshown_skills(base: Sequence[RootSnapshot], head: Sequence[RootSnapsh
                 yield replace(gap, remedy="read the change at its source, then approve it")
 
 
-def _list_skills(project: RootSnapshot) -> Iterator[tuple[_SkillKey, ResolvedSkill]]:
+def _list_skills(project: ProjectSnapshot) -> Iterator[tuple[_SkillKey, ResolvedSkill]]:
     for outcome in project.preparation.pairs if project.preparation else ():
         for member, skill in outcome.attempted.list_skills() if outcome.attempted else ():
-            yield _SkillKey(project.root.repo_path, str(outcome.pair), member, skill.name), skill
+            yield _SkillKey(project.opened.repo_path, str(outcome.pair), member, skill.name), skill
 
 
-def _has_copy(project: RootSnapshot, key: _SkillKey, skill: ResolvedSkill) -> bool:
+def _has_copy(project: ProjectSnapshot, key: _SkillKey, skill: ResolvedSkill) -> bool:
     """Return whether the version that is reviewed has a skill's files in Git."""
-    assert project.root.config is not None
-    path = f"{project.root.config.output}/{key.pair}/{skill_path(key.member, key.name)}"
-    return skill.source.is_in_tree or (not project.sources_only and project.root.files.exists(path))
+    assert project.opened.config is not None
+    path = f"{project.opened.config.output}/{key.pair}/{skill_path(key.member, key.name)}"
+    return skill.source.is_in_tree or (not project.sources_only and project.opened.files.exists(path))
 
 
 def _build_gap(
-    project: RootSnapshot, position: SourcePosition, reason: Reason, message: str, identity: object
+    project: ProjectSnapshot, position: SourcePosition, reason: Reason, message: str, identity: object
 ) -> Gap:
-    path, grants = project.root.checkout.to_repository(position.path), digest_units([identity])
+    path, grants = project.opened.checkout.to_repository(position.path), digest_units([identity])
     return Gap(path, reason, message, _REMEDY, frozenset(), None, grants=grants, line=position.line)
 
 
-def explain_unread(project: RootSnapshot, source: ArtifactSource) -> str:
+def explain_unread(project: ProjectSnapshot, source: ArtifactSource) -> str:
     """Say why an artifact was not downloaded."""
     failure = project.failed_downloads.get(source)
     return failure.cause if failure else "network access is disabled"
 
 
-def _locate(project: RootSnapshot, source: ArtifactSource) -> SourcePosition:
+def _locate(project: ProjectSnapshot, source: ArtifactSource) -> SourcePosition:
     assert project.preparation is not None
     for template in collect_templates(outcome.graph for outcome in project.preparation.pairs).values():
         for field, used in artifact_fields(template):

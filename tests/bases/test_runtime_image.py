@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.compiler.boundary import RUNTIME_PROGRAM
+from kagent_render.compiler.targets.base import RUNTIME_PROGRAM
 from tests.apply.cli.calling import call
 from tests.render.artifacts.oci.registry import Buildah
 from tests.support import REPOSITORY

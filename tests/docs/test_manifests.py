@@ -12,8 +12,8 @@ import pytest
 from kagent_render.common.formats.document import Document
 from kagent_render.common.gotemplate.errors import TemplateLimits
 from kagent_render.common.net import SizeLimits
-from kagent_render.compiler.assemble import RESERVED_NAMES
-from kagent_render.compiler.providers import resolve_provider
+from kagent_render.compiler.bundles.assemble import RESERVED_NAMES
+from kagent_render.compiler.resolve.providers import resolve_provider
 from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.compiler.targets.ate_v1alpha1 import MAX_ENV_BYTES, MAX_LABEL
 from kagent_render.compiler.targets.base import MAX_ENV

@@ -7,7 +7,7 @@ import re
 import yaml
 
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.credentials import CredentialBinding, egress_rules
+from kagent_render.compiler.bundles.credentials import CredentialBinding, egress_rules
 from kagent_render.manifests.hub import SecretKeyRef, Variant
 from tests.docs.markdown import code_blocks, read_page
 

@@ -44,7 +44,9 @@ def template(name: str, *skills: str) -> str:
     return MEMBER.format(name) + (f"  skills:\n{lines}" if lines else "")
 
 
-def write_root(directory: Path, *, helper: Sequence[str] = ("triage",), critic: Sequence[str] = ()) -> Path:
+def write_project(
+    directory: Path, *, helper: Sequence[str] = ("triage",), critic: Sequence[str] = ()
+) -> Path:
     """Write the sample team, assigning the given skills to its two sub-agents."""
     write_team(directory)
     (directory / "helper.yaml").write_text(template("helper", *helper))

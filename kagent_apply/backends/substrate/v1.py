@@ -48,7 +48,7 @@ from kagent_apply.model.errors import (
     StartFailedError,
 )
 from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
-from kagent_render.compiler.origins import DEFAULT_PORTS
+from kagent_render.compiler.model.origins import DEFAULT_PORTS
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 
 POLICY_NAME: Final = "default"

@@ -48,7 +48,7 @@ def format_markdown_report(
     shown, omitted = ordered[:count], ordered[count:]
     rows = [_format_row(finding) for finding in sorted(shown, key=_by_file)]
     table = [*_TABLE_HEADER, *rows] if rows else []
-    footer = [*_format_omitted_findings(omitted), *_format_omitted_roots(len(lines) - len(listed))]
+    footer = [*_format_omitted_findings(omitted), *_format_omitted_projects(len(lines) - len(listed))]
     return "\n".join([_TITLE, "", *listed, *table, *footer]) + "\n"
 
 
@@ -110,7 +110,7 @@ def _format_omitted_findings(findings: Sequence[LocatedDiagnostic]) -> list[str]
     ]
 
 
-def _format_omitted_roots(count: int) -> list[str]:
+def _format_omitted_projects(count: int) -> list[str]:
     return ["", f"{plural(count, 'project summary', 'project summaries')} omitted"] if count else []
 
 

@@ -1,4 +1,4 @@
-"""Adapters, which convert a sandbox's resolved settings to the configuration format of one runtime."""
+"""Part of step 4: convert a sandbox's bundle to the configuration format of one runtime."""
 
 from __future__ import annotations
 

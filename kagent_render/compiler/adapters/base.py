@@ -8,7 +8,7 @@ from typing import Any, Protocol
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.formats.json import compact_json
 from kagent_render.common.values import value_class
-from kagent_render.compiler.bundle import (
+from kagent_render.compiler.model.bundle import (
     AgentConfiguration,
     Bundle,
     DedicatedTool,
@@ -16,10 +16,10 @@ from kagent_render.compiler.bundle import (
     Requirement,
     ResolvedSkill,
 )
-from kagent_render.compiler.env import EnvVar, Provenance
-from kagent_render.compiler.origins import s3_endpoint
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.providers import Provider
+from kagent_render.compiler.model.connections import Provider
+from kagent_render.compiler.model.env import EnvVar, Provenance
+from kagent_render.compiler.model.origins import s3_endpoint
+from kagent_render.compiler.model.policy import Policy
 from kagent_render.manifests.hub import (
     ArtifactSource,
     ConfigMapKeyRef,

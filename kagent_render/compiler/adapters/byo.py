@@ -17,8 +17,8 @@ from kagent_render.compiler.adapters.python import (
     is_reserved_env,
     origins,
 )
-from kagent_render.compiler.bundle import Bundle
-from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.model.bundle import Bundle
+from kagent_render.compiler.model.policy import Policy
 
 __all__ = [
     "CREDENTIAL_PREFIX",

@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_choices
-from kagent_render.compiler.bundle import AgentConfiguration
-from kagent_render.compiler.providers import Provider
+from kagent_render.compiler.model.bundle import AgentConfiguration
+from kagent_render.compiler.model.connections import Provider
 from kagent_render.manifests.hub import (
     ManifestObject,
     McpProtocol,

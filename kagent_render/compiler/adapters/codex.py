@@ -14,9 +14,9 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders
 from kagent_render.compiler.adapters.checks import check_model_headers, check_providers, is_header_value
 from kagent_render.compiler.adapters.python import CREDENTIAL_PREFIX, build_output
-from kagent_render.compiler.bundle import Bundle, Requirement
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.providers import Provider
+from kagent_render.compiler.model.bundle import Bundle, Requirement
+from kagent_render.compiler.model.connections import Provider
+from kagent_render.compiler.model.policy import Policy
 
 __all__ = [
     "CREDENTIAL_PREFIX",

@@ -28,7 +28,7 @@ from kagent_render.compiler.adapters.base import (
 )
 from kagent_render.compiler.adapters.checks import check_ignored_model_fields, check_ignored_server_fields
 from kagent_render.compiler.adapters.python_limits import check_runtime_limits
-from kagent_render.compiler.bundle import (
+from kagent_render.compiler.model.bundle import (
     AgentConfiguration,
     Bundle,
     DedicatedTool,
@@ -36,10 +36,10 @@ from kagent_render.compiler.bundle import (
     Requirement,
     tool_protocol,
 )
-from kagent_render.compiler.env import Provenance
-from kagent_render.compiler.mcp import CREDENTIAL_PREFIX, ResolvedServer, credential_env, format_headers
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.providers import Provider
+from kagent_render.compiler.model.connections import Provider, ResolvedServer
+from kagent_render.compiler.model.env import Provenance
+from kagent_render.compiler.model.policy import Policy
+from kagent_render.compiler.resolve.mcp import CREDENTIAL_PREFIX, credential_env, format_headers
 from kagent_render.manifests.hub import Compaction, McpProtocol
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.manifests.toolpins import digest_definitions

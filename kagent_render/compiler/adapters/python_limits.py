@@ -12,9 +12,9 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.adapters.base import INVOKE_PREFIX
-from kagent_render.compiler.bundle import AgentConfiguration, OutputSchema
-from kagent_render.compiler.output_schema import walk_schemas
-from kagent_render.compiler.providers import Provider, uses_ollama_cloud
+from kagent_render.compiler.model.bundle import AgentConfiguration, OutputSchema
+from kagent_render.compiler.model.connections import Provider, uses_ollama_cloud
+from kagent_render.compiler.resolve.output_schema import walk_schemas
 
 _Problem = tuple[FieldPath, str, str]
 """An unsupported setting, as (field path relative to `spec`, description, hint)."""

@@ -16,11 +16,11 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severi
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.adapters import python
 from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders
-from kagent_render.compiler.bundle import AgentConfiguration, Bundle, McpTool, Requirement
-from kagent_render.compiler.env import EnvVar, Provenance
-from kagent_render.compiler.mcp import credential_env
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.providers import Provider
+from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle, McpTool, Requirement
+from kagent_render.compiler.model.connections import Provider
+from kagent_render.compiler.model.env import EnvVar, Provenance
+from kagent_render.compiler.model.policy import Policy
+from kagent_render.compiler.resolve.mcp import credential_env
 from kagent_render.manifests.hub import Variant
 from kagent_render.manifests.providers import PROVIDERS
 

@@ -1,4 +1,4 @@
-"""Capability records, which list what a specific version of a runtime supports.
+"""Step 3: derive what a sandbox requires. A capability record lists what one runtime version supports.
 
 See `docs/reference/runtimes.md` for the file format.
 """
@@ -13,7 +13,7 @@ from kagent_render.common.values import value_class
 from kagent_render.manifests.providers import PROVIDERS
 
 if TYPE_CHECKING:
-    from kagent_render.compiler.bundle import Requirement
+    from kagent_render.compiler.model.bundle import Requirement
 
 
 FLAG: Final = "flag"

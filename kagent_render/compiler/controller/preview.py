@@ -11,7 +11,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.controller.stand_ins import add_stand_ins, find_references
 from kagent_render.compiler.controller.v0.agents import decode_as
-from kagent_render.compiler.providers import provider_block
+from kagent_render.compiler.model.connections import provider_block
 from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.external import CHART_MODEL, CHART_OBJECTS, is_stand_in, report_missing
@@ -34,7 +34,7 @@ def preview_config(config: RenderConfig) -> RenderConfig:
     return replace(config, preview=config.target == ateapi_v1.TARGET)
 
 
-def use_localhost(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
+def use_localhost(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Replace loopback addresses in model and MCP URLs, because egress rules cannot hold IP addresses.
 
     Return the updated objects and a warning for each replaced address.
@@ -54,32 +54,32 @@ def use_localhost(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]
         )
         return _LOOPBACK.sub(r"\1localhost", url)
 
-    models, servers = dict(inventory.model_configs), dict(inventory.mcp_servers)
-    for name, model in inventory.model_configs.items():
+    models, servers = dict(index.model_configs), dict(index.mcp_servers)
+    for name, model in index.model_configs.items():
         section, block = PROVIDERS[model.provider].block, provider_block(model)
         for field in _URL_FIELDS:
             if _LOOPBACK.match(block.get(field) or ""):
                 url = rewrite(block[field], model, section, field)
                 models[name] = replace(model, spec={**model.spec, section: {**block, field: url}})
-    for key, server in inventory.mcp_servers.items():
+    for key, server in index.mcp_servers.items():
         if _LOOPBACK.match(server.url):
             url = rewrite(server.url, server, "url")
             servers[key] = replace(server, url=url, spec={**server.spec, "url": url})
-    return replace(inventory, model_configs=models, mcp_servers=servers), warnings
+    return replace(index, model_configs=models, mcp_servers=servers), warnings
 
 
-def add_installed_objects(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
+def add_installed_objects(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Stand in for the Harnesses and the ModelConfig that kagent's installer creates, and warn about each.
 
     Any other missing name may be a typing mistake, so it stays an error.
     """
-    harnesses, models, warnings = dict(inventory.harnesses), dict(inventory.model_configs), []
-    completed, _ = add_stand_ins(inventory)
+    harnesses, models, warnings = dict(index.harnesses), dict(index.model_configs), []
+    completed, _ = add_stand_ins(index)
     tables: dict[str, Mapping[Any, Any]] = {
         "Harness": completed.harnesses,
         "ModelConfig": completed.model_configs,
     }
-    for referrer, field, kind, name in find_references(inventory):
+    for referrer, field, kind, name in find_references(index):
         key = (referrer.namespace, name)
         found = tables.get(kind, {}).get(key)
         if not found or not is_stand_in(found.document) or name not in CHART_OBJECTS[kind]:
@@ -95,22 +95,22 @@ def add_installed_objects(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Dia
         missing = report_missing(referrer.document, reason, ("spec", *field), kind, name)
         message = f"kagent installs {kind} `{name}`; this run uses a stand-in with {detail}"
         warnings.append(replace(missing, message=message, severity=Severity.WARNING))
-    return replace(inventory, harnesses=harnesses, model_configs=models), warnings
+    return replace(index, harnesses=harnesses, model_configs=models), warnings
 
 
-def _choose_model(inventory: ObjectIndex, namespace: str) -> Mapping[str, Any]:
+def _choose_model(index: ObjectIndex, namespace: str) -> Mapping[str, Any]:
     """Return a default ModelConfig's spec. Claude Code and Codex each support only one API."""
-    variants = {harness.variant for harness in inventory.harnesses.values() if harness.namespace == namespace}
+    variants = {harness.variant for harness in index.harnesses.values() if harness.namespace == namespace}
     if variants == {Variant.CLAUDE}:
         key = {"apiKeySecret": "kagent-anthropic", "apiKeySecretKey": "ANTHROPIC_API_KEY"}
         return {"provider": "Anthropic", "model": "claude-haiku-4-5", **key}
     return {**CHART_MODEL, "openAI": {"apiFormat": "responses"}} if Variant.CODEX in variants else CHART_MODEL
 
 
-def replace_stock_runtimes(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
+def replace_stock_runtimes(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Switch Harnesses to kagent-runtime. Return the new objects and a warning for each feature it lacks."""
-    harnesses, warnings = dict(inventory.harnesses), []
-    for key, harness in inventory.harnesses.items():
+    harnesses, warnings = dict(index.harnesses), []
+    for key, harness in index.harnesses.items():
         if harness.variant is Variant.BYO:
             continue
         harnesses[key] = replace(harness, image=_IMAGE, command=(), args=(), memory=None)
@@ -124,4 +124,4 @@ def replace_stock_runtimes(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Di
                     severity=Severity.WARNING,
                 )
             )
-    return replace(inventory, harnesses=harnesses), warnings
+    return replace(index, harnesses=harnesses), warnings

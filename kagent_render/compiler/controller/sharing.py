@@ -22,18 +22,18 @@ from kagent_render.manifests.objects import admits_other_namespaces, get_field
 Object = TypeVar("Object", bound=ManifestObject)
 
 
-def add_shared_objects(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
+def add_shared_objects(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Add a copy of each object that another namespace refers to. Report those that do not admit it."""
-    models, servers = dict(inventory.model_configs), dict(inventory.mcp_servers)
-    config_maps, secrets = dict(inventory.config_maps), dict(inventory.secrets)
-    broken, errors = set(inventory.broken), []
-    for referrer, field, kind, qualified in find_references(inventory):
+    models, servers = dict(index.model_configs), dict(index.mcp_servers)
+    config_maps, secrets = dict(index.config_maps), dict(index.secrets)
+    broken, errors = set(index.broken), []
+    for referrer, field, kind, qualified in find_references(index):
         home, _, name = qualified.rpartition("/")
         if not home:
             continue
         namespace = referrer.namespace
         broken.update(
-            (kind, namespace, f"{home}/{name}") for kind, scope, name in inventory.broken if scope == home
+            (kind, namespace, f"{home}/{name}") for kind, scope, name in index.broken if scope == home
         )
         shared = models.get((home, name)) if kind == "ModelConfig" else servers.get((kind, home, name))
         if shared is None:
@@ -52,10 +52,10 @@ def add_shared_objects(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagno
             models[namespace, qualified] = _share_model(shared, namespace)
         else:
             servers[kind, namespace, qualified] = _share_server(shared, namespace)
-        config_maps |= _share_all(inventory.config_maps, home, namespace)
-        secrets |= _share_all(inventory.secrets, home, namespace)
+        config_maps |= _share_all(index.config_maps, home, namespace)
+        secrets |= _share_all(index.secrets, home, namespace)
     result = replace(
-        inventory,
+        index,
         model_configs=models,
         mcp_servers=servers,
         config_maps=config_maps,

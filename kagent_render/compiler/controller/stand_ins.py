@@ -46,38 +46,36 @@ _KINDS: Final = {
 """The attribute of `ObjectIndex` that holds each kind, and the reason code for a missing object."""
 
 
-def add_stand_ins(inventory: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
+def add_stand_ins(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Add a placeholder for each missing object. Return all objects, and a warning per missing reference."""
-    tables: dict[str, dict[Any, Any]] = {
-        table: dict(getattr(inventory, table)) for table, _ in _KINDS.values()
-    }
+    tables: dict[str, dict[Any, Any]] = {table: dict(getattr(index, table)) for table, _ in _KINDS.values()}
     warnings = []
-    for referrer, field, kind, name in find_references(inventory):
+    for referrer, field, kind, name in find_references(index):
         (attribute, reason), namespace = _KINDS[kind], referrer.namespace
         scope = (kind, namespace) if attribute == "mcp_servers" else (namespace,)
-        known = getattr(inventory, attribute)
-        if (*scope, name) in known or (kind, namespace, name) in inventory.broken:
+        known = getattr(index, attribute)
+        if (*scope, name) in known or (kind, namespace, name) in index.broken:
             continue
         if (*scope, name) not in tables[attribute]:
-            tables[attribute][*scope, name] = _create(kind, name, referrer, inventory)
+            tables[attribute][*scope, name] = _create(kind, name, referrer, index)
         similar = suggest_sorted_name(name, sorted(key[-1] for key in known if key[:-1] == scope))
         error = report_missing(referrer.document, reason, ("spec", *field), kind, name, similar=similar)
         warnings.append(tolerate_missing(error, kind, name))
-    return replace(inventory, **tables), warnings  # type: ignore[arg-type]
+    return replace(index, **tables), warnings  # type: ignore[arg-type]
 
 
-def find_references(inventory: ObjectIndex) -> Iterator[tuple[ManifestObject, FieldPath, str, str]]:
+def find_references(index: ObjectIndex) -> Iterator[tuple[ManifestObject, FieldPath, str, str]]:
     """Yield each reference as (referring object, field below `spec`, target kind, target name)."""
-    for agent in inventory.agents.values():
+    for agent in index.agents.values():
         yield agent, ("harnessRef", "name"), "Harness", agent.harness
         if isinstance(agent.template, str):
             yield agent, ("template", "ref", "name"), "AgentTemplate", agent.template
-        for index, name in enumerate(agent.egress_policies):
-            yield agent, ("egressPolicyRefs", index, "name"), "EgressPolicy", name
-    for harness in inventory.harnesses.values():
+        for position, name in enumerate(agent.egress_policies):
+            yield agent, ("egressPolicyRefs", position, "name"), "EgressPolicy", name
+    for harness in index.harnesses.values():
         for _, field, name in harness.model_references():
             yield harness, field, "ModelConfig", name
-    for template in list_templates(inventory):
+    for template in list_templates(index):
         for field, kind, name in _find_template_references(template):
             yield template, field, kind, name
 
@@ -96,7 +94,7 @@ def _find_template_references(template: AgentTemplate) -> Iterator[tuple[FieldPa
             yield ("tools", index, "mcp", "server", "name"), tool.server_kind, tool.server_name
 
 
-def _create(kind: str, name: str, referrer: ManifestObject, inventory: ObjectIndex) -> ManifestObject:
+def _create(kind: str, name: str, referrer: ManifestObject, index: ObjectIndex) -> ManifestObject:
     version = "v1" if kind == "ConfigMap" else KAGENT_V1
     value = {"apiVersion": version, "kind": kind, "metadata": {"namespace": referrer.namespace, "name": name}}
     document = Document(STAND_IN_PATH, value, referrer.document.locator)
@@ -115,7 +113,7 @@ def _create(kind: str, name: str, referrer: ManifestObject, inventory: ObjectInd
         case "EgressPolicy":
             return EgressPolicy(*empty, ())
         case "ConfigMap":
-            data = {key: f"(key {key} of ConfigMap {name})" for key in _find_prompt_keys(inventory)}
+            data = {key: f"(key {key} of ConfigMap {name})" for key in _find_prompt_keys(index)}
             return ConfigMap(*empty, data, frozenset())
         case _:
             return create_unknown_server(document)
@@ -126,9 +124,9 @@ def create_unknown_server(document: Document) -> McpServer:
     return McpServer(document.ref, {}, document, "", McpProtocol.STREAMABLE_HTTP, (), None, None, None, None)
 
 
-def _find_prompt_keys(inventory: ObjectIndex) -> set[str]:
+def _find_prompt_keys(index: ObjectIndex) -> set[str]:
     """Return the ConfigMap keys that prompts read, either directly or through `include "source/key"`."""
-    prompts = [template.system_prompt for template in list_templates(inventory)]
-    texts = walk_strings([*prompts, *(config_map.data for config_map in inventory.config_maps.values())])
+    prompts = [template.system_prompt for template in list_templates(index)]
+    texts = walk_strings([*prompts, *(config_map.data for config_map in index.config_maps.values())])
     included = (key for text in texts for key in re.findall(r'/([\w.-]+)["`]', text))
     return {*included, *(prompt.key for prompt in prompts if isinstance(prompt, ConfigMapKeyRef))}

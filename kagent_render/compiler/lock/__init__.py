@@ -1,1 +1,1 @@
-"""Lock files, which record every input of a rendered agent. See docs/reference/lock.md."""
+"""Step 6: record one prepared revision, as a lock that pins every input. See `docs/reference/lock.md`."""

@@ -10,7 +10,7 @@ import dataclasses
 import re
 from collections.abc import Callable, Mapping
 from enum import StrEnum
-from typing import Annotated, Any, Final, Generic, Protocol, Self, TypeVar
+from typing import Annotated, Any, Final, Generic, NamedTuple, Protocol, Self, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic.alias_generators import to_camel
@@ -147,7 +147,7 @@ class _TypeMeta(LockSection):
     kind: str
 
 
-class SealedLock(Protocol):
+class VersionedLock(Protocol):
     """The lock of an agent or PlatformAgent, once its revision digest has been computed."""
 
     @property
@@ -161,7 +161,7 @@ class SealedLock(Protocol):
         ...
 
 
-AnyLock = TypeVar("AnyLock", bound=SealedLock)
+AnyLock = TypeVar("AnyLock", bound=VersionedLock)
 
 
 @value_class
@@ -205,7 +205,7 @@ class LockProblem(Generic[AnyLock]):
 
 
 def build_document(
-    kind: str, namespace: str, name: str, lock: SealedLock, spec: Mapping[str, Any]
+    kind: str, namespace: str, name: str, lock: VersionedLock, spec: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Build a complete lock document by adding header fields, such as `kind`, to a serialized spec."""
     schema = {"version": lock.schema.version, "revision": lock.schema.revision}
@@ -401,12 +401,19 @@ def from_document(value: Any) -> Lock:
     return _decode_pair(LockHeader.decode(value, ()), value["spec"])
 
 
-def seal_with_document(lock: Lock) -> tuple[Lock, dict[str, Any]]:
+class SealedLock(NamedTuple):
+    """A lock with its revision digest, and the document to write."""
+
+    lock: Lock
+    document: dict[str, Any]
+
+
+def seal_with_document(lock: Lock) -> SealedLock:
     """Compute a lock's revision digest, and return the updated lock as both an object and a dict."""
     document = to_document(lock)
     spec = document["spec"]
     spec["revision"] = document_revision(spec)
-    return dataclasses.replace(lock, revision=spec["revision"]), document
+    return SealedLock(dataclasses.replace(lock, revision=spec["revision"]), document)
 
 
 def document_revision(spec: Mapping[str, Any]) -> str:

@@ -9,15 +9,15 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from kagent_render.common.formats.document import as_mapping
-from kagent_render.compiler.approvals import (
+from kagent_render.compiler.lock.model import LockedMember, LockedModel, LockedServer
+from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
+from kagent_render.compiler.resolve.approvals import (
     APPROVAL_AMBIGUOUS,
     APPROVAL_NOT_REQUIRED,
     APPROVAL_REQUIRED,
     tool_approvals,
 )
-from kagent_render.compiler.bundle import AgentConfiguration, Bundle
-from kagent_render.compiler.lock.model import LockedMember, LockedModel, LockedServer
-from kagent_render.compiler.skills import PinnedArtifact
+from kagent_render.compiler.resolve.skills import PinnedArtifact
 from kagent_render.manifests.credentials import public_url
 from kagent_render.manifests.external import is_stand_in
 from kagent_render.manifests.hub import Variant

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final
 
-from kagent_render.common.diagnostics.model import FieldPath, format_field
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, format_field
 from kagent_render.common.formats.json import compact_json, json_digest
 from kagent_render.common.values import value_class
 from kagent_render.compiler.lock.model import (
@@ -284,3 +284,20 @@ def _renderer_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     elif old_record != record:
         message = f"the capability record `{record.record}` changed"
         yield StaleCause(message, "CapabilityRecord", record.record, ("spec",))
+
+
+@value_class
+class LockDifference:
+    """Why a committed lock differs from the one that `render` would write.
+
+    Attributes:
+        causes: The inputs that were edited.
+        errors: What is wrong with the committed lock, or with an artifact that it pins.
+        blocking: The errors that forbid overwriting the agent's files.
+        is_equivalent: True if a newer, compatible release wrote the lock and only added fields.
+    """
+
+    causes: Sequence[StaleCause] = ()
+    errors: Sequence[Diagnostic] = ()
+    blocking: Sequence[Diagnostic] = ()
+    is_equivalent: bool = False

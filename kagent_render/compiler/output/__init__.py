@@ -1,1 +1,1 @@
-"""Work out which files the output directory should contain, and at which paths."""
+"""After the steps: lay out finished revisions as files, and load them again."""

@@ -37,7 +37,7 @@ _OBJECT_NAME: Final = re.compile(r"^  name: (\S+)$", re.MULTILINE)
 _MAX_PREFIX_LENGTH: Final = 50
 
 
-Owner = PairRef | PlatformAgentRef
+AgentRef = PairRef | PlatformAgentRef
 """The agent or PlatformAgent that an output subdirectory belongs to."""
 
 
@@ -54,11 +54,11 @@ class FileRole(Enum):
 class PathInfo:
     """The kind of file at an output path, and the agent or PlatformAgent that it belongs to.
 
-    `owner` is None for a file that belongs to no single agent, such as the top-level kustomization.
+    `ref` is None for a file that belongs to no single agent, such as the top-level kustomization.
     """
 
     role: FileRole
-    owner: Owner | None = None
+    ref: AgentRef | None = None
 
 
 _SHARED: Final = {ATTRIBUTES: PathInfo(FileRole.ATTRIBUTES), KUSTOMIZATION: PathInfo(FileRole.KUSTOMIZATION)}
@@ -72,21 +72,21 @@ def pair_directory(pair: PairRef) -> str:
     return f"{pair.namespace}/{pair.harness}/{pair.template}"
 
 
-def agent_directory(agent: PlatformAgentRef) -> str:
+def _platform_agent_directory(agent: PlatformAgentRef) -> str:
     """Return a PlatformAgent's directory, or raise ValueError if its names cannot form a path."""
     if not NAMESPACE_PATTERN.fullmatch(agent.namespace) or not NAME_PATTERN.fullmatch(agent.name):
         raise ValueError(f"`{agent}` cannot be used as a directory path")
     return f"{agent.namespace}/{AGENT_PLUGINS}/{agent.name}"
 
 
-def owner_directory(owner: Owner) -> str:
+def agent_directory(ref: AgentRef) -> str:
     """Return the directory of an agent or PlatformAgent."""
-    return pair_directory(owner) if isinstance(owner, PairRef) else agent_directory(owner)
+    return pair_directory(ref) if isinstance(ref, PairRef) else _platform_agent_directory(ref)
 
 
-def lock_path(owner: Owner) -> str:
+def lock_path(ref: AgentRef) -> str:
     """Return the lock path of an agent or PlatformAgent."""
-    return f"{owner_directory(owner)}/{LOCK}"
+    return f"{agent_directory(ref)}/{LOCK}"
 
 
 def parent_directories(path: str) -> list[str]:

@@ -11,8 +11,8 @@ from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import value_class
 from kagent_render.compiler.output.layout import (
     ATTRIBUTES,
-    Owner,
-    owner_directory,
+    AgentRef,
+    agent_directory,
     pair_directory,
 )
 from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
@@ -43,13 +43,13 @@ class OutputPlan:
 
     Attributes:
         files: The files to write, sorted by path.
-        owners: The agents and PlatformAgents that `files` belong to.
+        refs: The agents and PlatformAgents that `files` belong to.
         kept: Agents and PlatformAgents whose existing files must be left unchanged.
     """
 
     files: Files
-    owners: frozenset[Owner] = frozenset()
-    kept: frozenset[Owner] = frozenset()
+    refs: frozenset[AgentRef] = frozenset()
+    kept: frozenset[AgentRef] = frozenset()
 
 
 def pair_files(lock: bytes, manifests: Files, skills: Iterable[str] = ()) -> dict[str, bytes]:
@@ -65,7 +65,7 @@ def pair_files(lock: bytes, manifests: Files, skills: Iterable[str] = ()) -> dic
 
 
 def plan_output(
-    rendered: Iterable[tuple[Owner, Files]], kept: Iterable[Owner] = (), *, locks_only: bool = False
+    rendered: Iterable[tuple[AgentRef, Files]], kept: Iterable[AgentRef] = (), *, locks_only: bool = False
 ) -> OutputPlan:
     """Work out all files of the output directory, including the kustomizations and `.gitattributes`.
 
@@ -80,17 +80,17 @@ def plan_output(
     Raises:
         ValueError: One of the names is not safe to use in a file path.
     """
-    by_owner, kept = dict(rendered), frozenset(kept)
+    by_agent, kept = dict(rendered), frozenset(kept)
     files: dict[str, bytes] = {}
-    for owner, owned in by_owner.items():
-        directory = owner_directory(owner)
+    for ref, owned in by_agent.items():
+        directory = agent_directory(ref)
         files |= {f"{directory}/{path}": content for path, content in owned.items()}
-    if pairs := [owner for owner in {*by_owner, *kept} if isinstance(owner, PairRef)]:
+    if pairs := [ref for ref in {*by_agent, *kept} if isinstance(ref, PairRef)]:
         resources = {KUSTOMIZATION: []} if locks_only else _list_resources(pairs)
         files |= {path: kustomization_text(listed).encode() for path, listed in resources.items()}
-    if by_owner or kept:
+    if by_agent or kept:
         files[ATTRIBUTES] = ATTRIBUTES_TEXT.encode()
-    return OutputPlan(dict(sorted(files.items())), frozenset(by_owner), kept)
+    return OutputPlan(dict(sorted(files.items())), frozenset(by_agent), kept)
 
 
 def kustomization_text(resources: Iterable[str]) -> str:

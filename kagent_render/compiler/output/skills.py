@@ -10,8 +10,8 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_size
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import value_class
-from kagent_render.compiler.bundle import ResolvedSkill
 from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.model.bundle import ResolvedSkill
 from kagent_render.compiler.targets.base import delivery_annotations
 from kagent_render.manifests.packages.package import SkillFiles, tree_digest
 from kagent_render.manifests.packages.prepared import (

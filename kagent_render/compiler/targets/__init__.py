@@ -1,1 +1,1 @@
-"""Build and validate ActorTemplates for each supported Substrate API. See `docs/reference/targets.md`."""
+"""Step 5: build an ActorTemplate for each bundle. See `docs/reference/targets.md`."""

@@ -12,9 +12,11 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.env import EnvVar
+from kagent_render.compiler.model.bundle import Bundle
+from kagent_render.compiler.model.env import EnvVar
+from kagent_render.compiler.model.target import TargetSetting
 from kagent_render.compiler.targets import ateapi_v1
-from kagent_render.compiler.targets.base import EnvLimits, TargetSetting, check_env_limits
+from kagent_render.compiler.targets.base import EnvLimits, check_env_limits
 from kagent_render.manifests.config import CONTROLLER_TARGET
 from kagent_render.manifests.hub import KAGENT_V1, ManifestObject
 
@@ -80,3 +82,13 @@ def check_api_version(resource: ManifestObject) -> Iterator[Diagnostic]:
             hint=f"set `apiVersion: {KAGENT_V1}`, and create an Agent for each Harness and template;"
             f" or use the target `{ateapi_v1.TARGET}` with a kagent-runtime image",
         )
+
+
+def check_bundle(bundle: Bundle) -> Iterator[Diagnostic]:
+    """Report the objects of a sandbox that kagent 1.0 does not read."""
+    for resource in (
+        *(member.template for member in bundle.agent.members()),
+        *(provider.model for provider in bundle.providers),
+        *(tool.server.server for tool in bundle.mcp_tools),
+    ):
+        yield from check_api_version(resource)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from kagent_render.compiler.model.target import Target
 from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1, kagent_v1
-from kagent_render.compiler.targets.base import SubstrateTarget, Target
+from kagent_render.compiler.targets.base import SubstrateTarget
 from kagent_render.manifests.config import LOCK_ONLY_TARGETS
 
 

@@ -1,1 +1,1 @@
-"""Match Harnesses with AgentTemplates, build each agent's tree of sub-agents, and split it into sandboxes."""
+"""Step 1: find each agent, resolve its tree of AgentTemplates, and reject cycles."""

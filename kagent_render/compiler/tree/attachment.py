@@ -109,15 +109,15 @@ class PairGraph:
 
 
 def resolve_pairs(
-    inventory: ObjectIndex,
+    index: ObjectIndex,
     broken: Iterable[BrokenTemplate] = (),
     broken_harnesses: Iterable[BrokenHarness] = (),
 ) -> list[PairGraph]:
     """Build and check every agent's tree of sub-agents, sorted by namespace, Harness and template."""
-    namespaces = split_namespaces(inventory)
+    namespaces = split_namespaces(index)
     return [
         resolve_pair(candidate, namespaces.get(candidate.pair.namespace, Namespace()))
-        for candidate in find_candidates(inventory, broken, broken_harnesses)
+        for candidate in find_candidates(index, broken, broken_harnesses)
     ]
 
 
@@ -150,7 +150,7 @@ def resolve_pair(candidate: DeclaredAgent, namespace: Namespace) -> PairGraph:
 
 
 def find_candidates(
-    inventory: ObjectIndex,
+    index: ObjectIndex,
     broken: Iterable[BrokenTemplate] = (),
     broken_harnesses: Iterable[BrokenHarness] = (),
 ) -> list[DeclaredAgent]:
@@ -162,7 +162,7 @@ def find_candidates(
     """
     invalid_templates = group_by(broken, lambda template: template.namespace)
     invalid_harnesses = group_by(broken_harnesses, lambda harness: harness.namespace)
-    namespaces = split_namespaces(inventory)
+    namespaces = split_namespaces(index)
     candidates: dict[PairRef, DeclaredAgent] = {}
     for name in {*namespaces, *invalid_templates}:
         namespace = namespaces.get(name, Namespace())
@@ -170,7 +170,7 @@ def find_candidates(
             name, namespace, invalid_templates[name], invalid_harnesses[name]
         ):
             candidates.setdefault(candidate.pair, candidate)
-    for agent in inventory.agents.values():
+    for agent in index.agents.values():
         candidate = _find_agent_candidate(agent, namespaces.get(agent.namespace, Namespace()))
         # If a `kagent.dev` template declares a pair of the same name, either it or the Agent uses a Harness
         # of the wrong API version. Keep that candidate, so that its error is reported.

@@ -35,12 +35,12 @@ class Namespace:
     broken_templates: frozenset[str] = frozenset()
 
 
-def split_namespaces(inventory: ObjectIndex) -> dict[str, Namespace]:
+def split_namespaces(index: ObjectIndex) -> dict[str, Namespace]:
     """Group a project's Harnesses and AgentTemplates by namespace, sorted by name."""
-    harnesses = _by_namespace(inventory.harnesses)
-    templates = _by_namespace(inventory.templates)
-    broken_harnesses = _broken_by_namespace(inventory, "Harness")
-    broken_templates = _broken_by_namespace(inventory, "AgentTemplate")
+    harnesses = _by_namespace(index.harnesses)
+    templates = _by_namespace(index.templates)
+    broken_harnesses = _broken_by_namespace(index, "Harness")
+    broken_templates = _broken_by_namespace(index, "AgentTemplate")
     return {
         name: Namespace(
             harnesses.get(name, {}),
@@ -61,9 +61,9 @@ def _by_namespace(objects: Mapping[tuple[str, str], _T]) -> dict[str, dict[str, 
     return split
 
 
-def _broken_by_namespace(inventory: ObjectIndex, kind: str) -> dict[str, set[str]]:
+def _broken_by_namespace(index: ObjectIndex, kind: str) -> dict[str, set[str]]:
     split: defaultdict[str, set[str]] = defaultdict(set)
-    for broken_kind, namespace, name in inventory.broken:
+    for broken_kind, namespace, name in index.broken:
         if broken_kind == kind:
             split[namespace].add(name)
     return split

@@ -118,7 +118,7 @@ class Builder:
             self.diagnostics += error.diagnostics
             documents = []
         # If the project lies inside the chart, its other files are ordinary manifests.
-        holds_project = is_within(self._checkout.root, directory)
+        holds_project = is_within(self._checkout.project_path, directory)
         self.consumed.update(
             path for path in chart.inputs if not holds_project or self._checkout.find_chart(path) is not None
         )

@@ -183,12 +183,12 @@ def read_listed(
     checkout: Checkout, config: RenderConfig, entry: EntryPointConfig, position: SourcePosition
 ) -> Release:
     """Return the release that a `helm` entry of the project's `spec.entrypoints` describes."""
-    directory = resolve_path(checkout.root, entry.path) or ""
+    directory = resolve_path(checkout.project_path, entry.path) or ""
     chart = _remote(entry.repository, entry.path, entry.version) if entry.repository else directory
     release = Release(chart, entry.release, entry.namespace or config.namespace, position)
     for name in entry.values:
-        is_in_project = checkout.exists(resolve_path(checkout.root, name) or "")
-        release.add_values_file(checkout, checkout.root if is_in_project else directory, name)
+        is_in_project = checkout.exists(resolve_path(checkout.project_path, name) or "")
+        release.add_values_file(checkout, checkout.project_path if is_in_project else directory, name)
     if config.kube_version:
         release.flags.append(f"--kube-version={config.kube_version}")
     return release

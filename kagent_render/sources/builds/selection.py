@@ -11,7 +11,8 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.manifests.config import EntryPoint, EntryPointConfig, RenderConfig, compile_filter
+from kagent_render.manifests.config import EntryPoint, EntryPointConfig, RenderConfig
+from kagent_render.manifests.globs import compile_filter
 from kagent_render.manifests.objects import PRIMARY_KINDS, find_config_map_names, is_primary
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.builds.builder import Builder, as_skipped
@@ -148,11 +149,11 @@ class _ProjectBuild:
 
         The rendered output is always left out. So are nested projects, unless `spec.entrypoints` is set.
         """
-        root = self._checkout.root
+        project_path = self._checkout.project_path
         directories = (
             directory
             for directory in (path, *parent_paths(path))
-            if directory != root and is_within(directory, root)
+            if directory != project_path and is_within(directory, project_path)
         )
         return is_within(path, self._output) or (
             self._config.entrypoints is None
@@ -173,13 +174,13 @@ class _ProjectBuild:
 
     def _is_selected(self, path: str) -> bool:
         """Return whether `spec.sources` allows a file that a kustomization lists, whatever its extension."""
-        if path in self._files or not is_within(path, self._checkout.root):
+        if path in self._files or not is_within(path, self._checkout.project_path):
             return True
         name = self._checkout.to_project(path)
         return self._filter.matches(f"{name}.yaml") and not self._filter.excludes(name)
 
     def _add_listed(self, entry: EntryPointConfig, position: SourcePosition) -> None:
-        path = resolve_path(self._checkout.root, entry.path)
+        path = resolve_path(self._checkout.project_path, entry.path)
         hint = "use a path in the same Git repository, relative to `kagent-render.yaml`"
         if path is None:
             message = f"`{entry.path}` is outside the repository"

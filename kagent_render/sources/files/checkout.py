@@ -66,15 +66,15 @@ class BuildCache(Protocol):
 
 
 class Checkout:
-    """The files of one version of a repository. `root` is the path of the project's directory in it.
+    """The files of one version of a repository. `project_path` is the path of the project's directory in it.
 
     `project` supplies the files inside the project, and `repository` supplies all others. Set `builds` to
     reuse the results of earlier builds. Two versions of a repository can share `parsed`, which holds the
     objects of each file by its path and content.
     """
 
-    def __init__(self, project: Reader, repository: Reader | None = None, root: str = "") -> None:
-        self.root = root
+    def __init__(self, project: Reader, repository: Reader | None = None, project_path: str = "") -> None:
+        self.project_path = project_path
         self.builds: BuildCache | None = None
         self.parsed: dict[tuple[str, bytes], list[Document]] = {}
         self._project = project
@@ -85,11 +85,11 @@ class Checkout:
 
     def to_repository(self, path: str) -> str:
         """Convert a path that is relative to the project into one that is relative to the repository."""
-        return resolve_path(self.root, path) or "" if self.root or path == "." else path
+        return resolve_path(self.project_path, path) or "" if self.project_path or path == "." else path
 
     def to_project(self, path: str) -> str:
         """Convert a path that is relative to the repository into one that is relative to the project."""
-        return posixpath.relpath(f"/{path}", f"/{self.root}") if self.root else path or "."
+        return posixpath.relpath(f"/{path}", f"/{self.project_path}") if self.project_path else path or "."
 
     def read(self, path: str, limit: int = MAX_READ_BYTES) -> bytes:
         """Return the content of a file, or raise `ReadError`. Symbolic links are not followed."""
@@ -118,7 +118,7 @@ class Checkout:
     def _committable(self) -> set[str]:
         paths = self._repository.list_committable() if isinstance(self._repository, WorkTree) else set()
         # A project in an ignored directory is the user's own, like one outside Git.
-        return paths if any(is_within(path, self.root) for path in paths) else set()
+        return paths if any(is_within(path, self.project_path) for path in paths) else set()
 
     def read_source(self, path: str) -> bytes:
         """Return the content of a file, given its path relative to the project, or raise `ReadError`."""
@@ -156,7 +156,7 @@ class Checkout:
     def files(self, directory: str) -> list[str]:
         """List the regular files below a directory, including hidden ones."""
         reader, inner = self._locate(directory)
-        prefix = self.root if is_within(directory, self.root) else ""
+        prefix = self.project_path if is_within(directory, self.project_path) else ""
         listing = self._list_directory(reader, inner)
         return [posixpath.join(prefix, path) for path in listing.paths]
 
@@ -215,8 +215,8 @@ class Checkout:
         return self._listings[key]
 
     def _locate(self, path: str) -> tuple[Reader, str]:
-        if is_within(path, self.root):
-            return self._project, path[len(self.root) :].lstrip("/")
+        if is_within(path, self.project_path):
+            return self._project, path[len(self.project_path) :].lstrip("/")
         return self._repository, path
 
 

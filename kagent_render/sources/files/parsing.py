@@ -41,16 +41,16 @@ class ParsedFile:
     mentions_deployer: bool = False
 
 
-def parse_file(path: str, data: bytes, cached: Sequence[Document] | None = None) -> ParsedFile:
-    """Parse a source file, unless `cached` already has its objects."""
+def parse_file(path: str, data: bytes, known: Sequence[Document] | None = None) -> ParsedFile:
+    """Parse a source file, unless `known` already has its objects."""
     is_json = path.endswith(".json")
     if problem := find_opaque_content(data):
         diagnostic = describe_unreadable(path, problem, "store it as plain text")
         return ParsedFile((), [_as_note(diagnostic) if is_json else diagnostic])
-    if is_json and cached is None and is_unrelated_json(data):
+    if is_json and known is None and is_unrelated_json(data):
         return ParsedFile()
     try:
-        documents = read_objects(path, data) if cached is None and may_contain_input(data) else cached
+        documents = read_objects(path, data) if known is None and may_contain_input(data) else known
     except YAMLInvalidError as error:
         primary = mentions_compiled_version(data)
         if is_json and primary:

@@ -17,7 +17,6 @@ from kagent_render.common.diagnostics.model import ObjectRef
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.json import json_digest
 from kagent_render.common.formats.yaml_reader import read_yaml
-from kagent_render.compiler.lock.inputs import SpecDigests
 from kagent_render.manifests.hub import (
     KUBEAGENTS_GROUP,
     AgentPlugin,
@@ -25,6 +24,7 @@ from kagent_render.manifests.hub import (
     PlatformAgent,
     PluginEnvVar,
 )
+from kagent_render.manifests.index import SpecDigests
 
 NAMESPACE = "kubeagents-system"
 AGENT = "platform-agent"
@@ -100,4 +100,4 @@ def ready(plugin: AgentPlugin, **changes: Any) -> PluginStatus:
 
 
 def spec_digests(*objects: ManifestObject) -> SpecDigests:
-    return SpecDigests({found.ref: json_digest(found.spec) for found in objects})
+    return {found.ref: json_digest(found.spec) for found in objects}

@@ -254,9 +254,9 @@ spec: {agentRef: gone, image: i, %s}
     ],
 )
 def test_source_lines_with_literals_are_hidden(field: str, hidden: bool) -> None:
-    inventory, diagnostics = decode_text(INLINE_PLUGIN % field)
+    index, diagnostics = decode_text(INLINE_PLUGIN % field)
     assert not diagnostics
-    (diagnostic,) = report_orphans(inventory.agent_plugins.values(), set())
+    (diagnostic,) = report_orphans(index.agent_plugins.values(), set())
     assert diagnostic.sensitive is hidden
 
 

@@ -102,15 +102,15 @@ def test_stdin_with_only_agents_removes_pairs(mixed: Path) -> None:
 
 
 @pytest.fixture
-def two_roots(tmp_path: Path, rendered_platform: Path, rendered_team: Path) -> Path:
+def two_projects(tmp_path: Path, rendered_platform: Path, rendered_team: Path) -> Path:
     shutil.copytree(rendered_platform, tmp_path / "agents")
     shutil.copytree(rendered_team, tmp_path / "pairs")
     return tmp_path
 
 
-def test_multiple_projects_share_one_report(two_roots: Path) -> None:
-    edit(two_roots / "agents/stockout.yaml", "- stockout", "- stock")
-    result = check(two_roots)
+def test_multiple_projects_share_one_report(two_projects: Path) -> None:
+    edit(two_projects / "agents/stockout.yaml", "- stockout", "- stock")
+    result = check(two_projects)
     assert len(result.json["pairs"]) == 3
     assert len(result.json["platformAgents"]) == 2
     assert [diagnostic["source"]["path"] for diagnostic in result.errors] == ["agents/stockout.yaml"]
@@ -120,7 +120,9 @@ def test_multiple_projects_share_one_report(two_roots: Path) -> None:
 @pytest.mark.parametrize(
     ("broken", "edited"), [("agents", "pairs"), ("pairs", "agents")], ids=["agents", "pairs"]
 )
-def test_failed_project_blocks_others_without_keep_going(two_roots: Path, broken: str, edited: str) -> None:
+def test_failed_project_blocks_others_without_keep_going(
+    two_projects: Path, broken: str, edited: str
+) -> None:
     changes = {
         "agents": ("stockout.yaml", "- stockout", "- stock"),
         "pairs": ("lead.yaml", "You lead.", "You decide."),
@@ -129,26 +131,26 @@ def test_failed_project_blocks_others_without_keep_going(two_roots: Path, broken
         "agents": ("stockout.yaml", "agentRef:", "agentReff:"),
         "pairs": ("lead.yaml", "name: search}", "name: serch}"),
     }
-    edit(two_roots / edited / changes[edited][0], *changes[edited][1:])
-    edit(two_roots / broken / breaking[broken][0], *breaking[broken][1:])
-    before = tree(two_roots)
-    assert render(two_roots).status == 1
-    assert tree(two_roots) == before
-    going = render(two_roots, "--keep-going")
+    edit(two_projects / edited / changes[edited][0], *changes[edited][1:])
+    edit(two_projects / broken / breaking[broken][0], *breaking[broken][1:])
+    before = tree(two_projects)
+    assert render(two_projects).status == 1
+    assert tree(two_projects) == before
+    going = render(two_projects, "--keep-going")
     assert {path.partition("/")[0] for path in going.json["changed"]} == {edited}
 
 
-def test_degraded_plugin_blocks_no_project(two_roots: Path) -> None:
-    (two_roots / "agents/more.yaml").write_text(plugin("my-plugin"))
-    edit(two_roots / "pairs/lead.yaml", "You lead.", "You decide.")
-    result = render(two_roots)
+def test_degraded_plugin_blocks_no_project(two_projects: Path) -> None:
+    (two_projects / "agents/more.yaml").write_text(plugin("my-plugin"))
+    edit(two_projects / "pairs/lead.yaml", "You lead.", "You decide.")
+    result = render(two_projects)
     assert result.status == 1
     assert {path.partition("/")[0] for path in result.json["changed"]} == {"agents", "pairs"}
 
 
-def test_plugin_cannot_reference_agent_in_another_project(two_roots: Path) -> None:
-    shutil.move(two_roots / "agents/stockout.yaml", two_roots / "pairs/stockout.yaml")
-    result = check(two_roots)
+def test_plugin_cannot_reference_agent_in_another_project(two_projects: Path) -> None:
+    shutil.move(two_projects / "agents/stockout.yaml", two_projects / "pairs/stockout.yaml")
+    result = check(two_projects)
     assert ("AgentNotFound", "AgentPlugin/stockout", "spec.agentRef") in summarize_errors(result)
     assert "LockStale" in {diagnostic["reason"] for diagnostic in result.errors}
 

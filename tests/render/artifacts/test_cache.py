@@ -14,7 +14,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import Package, PackageFile
-from tests.render.skills import serve, skill, write_root
+from tests.render.skills import serve, skill, write_project
 from tests.running import run
 
 SETTINGS = {"region": "eu-west-1"}
@@ -88,7 +88,7 @@ def test_cache_is_used_only_if_it_is_private(
     tmp_path: Path, fresh_cache: Path, monkeypatch: pytest.MonkeyPatch, mode: int, expected: int
 ) -> None:
     downloads = serve(monkeypatch, {"triage": skill("triage")})
-    root = write_root(tmp_path, helper=["triage"])
+    root = write_project(tmp_path, helper=["triage"])
     assert run("render", cwd=root).status == 0
     (fresh_cache / "kagent-render").chmod(mode)
     shutil.rmtree(root / "rendered")

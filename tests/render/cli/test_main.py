@@ -40,8 +40,8 @@ def call(
 
 BUG = (
     "import kagent_render.pipeline.compile as r\n"
-    "def prepare_root(*a): return {}['a password']\n"
-    "r.prepare_root = prepare_root"
+    "def prepare_project(*a): return {}['a password']\n"
+    "r.prepare_project = prepare_project"
 )
 
 
@@ -100,8 +100,8 @@ def test_interrupt_exits_130_without_changes(team: Path) -> None:
     before = tree(team)
     interrupt = (
         "import os, signal, kagent_render.pipeline.compile as r\n"
-        "def prepare_root(*a): os.kill(os.getpid(), signal.SIGINT)\n"
-        "r.prepare_root = prepare_root"
+        "def prepare_project(*a): os.kill(os.getpid(), signal.SIGINT)\n"
+        "r.prepare_project = prepare_project"
     )
     result = call("render", cwd=team, before=interrupt)
     assert result.returncode == 130

@@ -242,7 +242,7 @@ def test_interrupt_that_a_library_wraps_is_not_a_bug(
         except KeyboardInterrupt:
             raise ValueError from None
 
-    monkeypatch.setattr("kagent_render.cli.watch.render_roots", render)
+    monkeypatch.setattr("kagent_render.cli.watch.render_projects", render)
     assert run("watch", "--offline", cwd=directory).status == 0
 
 

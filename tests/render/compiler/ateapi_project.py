@@ -13,7 +13,7 @@ ACCESS_KEYS = INPUTS.replace("AWS_BEARER_TOKEN_BEDROCK", "AWS_ACCESS_KEY_ID: a\n
 """Bedrock credentials that only `ate.dev/v1alpha1` supports."""
 
 
-def write_root(directory: Path, **texts: str) -> Path:
+def write_project(directory: Path, **texts: str) -> Path:
     """Write the test project for `ateapi/v1`. `texts` replaces files, keyed by name without `.yaml`."""
     write_team(directory)
     for name, text in texts.items():

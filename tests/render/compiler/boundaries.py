@@ -7,20 +7,23 @@ from collections.abc import Mapping
 from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic
-from kagent_render.compiler.assemble import assemble_bundle
-from kagent_render.compiler.boundary import CompiledBoundary, compile_boundary
-from kagent_render.compiler.bundle import Bundle
+from kagent_render.compiler.bundles.assemble import assemble_bundle
+from kagent_render.compiler.bundles.boundary import CompiledBoundary, compile_boundary
 from kagent_render.compiler.capabilities import Capability, CapabilityRecord
-from kagent_render.compiler.lock.inputs import digest_specs
-from kagent_render.compiler.origins import SERVICE_SUFFIX
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.resolve import Resolution, resolve_template
-from kagent_render.compiler.settings import qualify_service_names
+from kagent_render.compiler.capabilities.requirements import derive_requirements
+from kagent_render.compiler.model.bundle import Bundle
+from kagent_render.compiler.model.origins import SERVICE_SUFFIX
+from kagent_render.compiler.model.policy import Policy
+from kagent_render.compiler.resolve.agents import resolve_agent
+from kagent_render.compiler.resolve.templates import Resolution, resolve_template
+from kagent_render.compiler.targets.registry import get_target
 from kagent_render.compiler.tree.attachment import resolve_pairs
+from kagent_render.compiler.validate.digests import digest_specs
+from kagent_render.compiler.validate.settings import qualify_service_names
 from kagent_render.manifests.hub import ArtifactSource, SecretKeyRef
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import Package, PackageFile
-from tests.sample_manifests import HARNESS, inventory, model
+from tests.sample_manifests import HARNESS, model, object_index
 
 POLICY = Policy(
     "ateapi/v1",
@@ -55,10 +58,9 @@ def agent(name: str, isolation: str = "Shared", *, of: str = "", description: st
 
 
 def resolve(*texts: str, name: str = "lead", packages: Packages | None = None) -> Resolution:
-    digested, diagnostics = digest_specs(inventory(*texts))
+    found, diagnostics = digest_specs(object_index(*texts))
     assert not diagnostics
-    found = digested.inventory
-    return resolve_template(found.templates["team", name], found, digested.digests.by_ref, packages or {})
+    return resolve_template(found.templates["team", name], found, found.digests, packages or {})
 
 
 def bundle(
@@ -74,8 +76,7 @@ def bundle(
     """Assemble the boundary at `path` under the root template `name`. `env` sets the Harness's `spec.env`."""
     manifest = HARNESS.replace("python: {}", f"{variant}: {{}}") + (f"  env: {env}\n" if env else "")
     manifest = manifest.replace("  workload:\n", "  workload:\n    command: [/runtime]\n")
-    digested, _ = digest_specs(qualify_service_names(inventory(manifest, MODEL, *texts), policy))
-    found = digested.inventory
+    found, _ = digest_specs(qualify_service_names(object_index(manifest, MODEL, *texts), policy))
     graph = next(graph for graph in resolve_pairs(found) if graph.candidate.pair.template == name)
     assert graph.is_valid, graph.diagnostics
     assert graph.tree is not None
@@ -83,12 +84,14 @@ def bundle(
     assert harness is not None
     resolved = {}
     for node in graph.tree.nodes:
-        outcome = resolve_template(node.template, found, digested.digests.by_ref, packages or {})
+        outcome = resolve_template(node.template, found, found.digests, packages or {})
         assert outcome.resolved is not None, outcome.diagnostics
         resolved[node.template.name] = outcome.resolved
     head = next(head for head, *_ in graph.boundaries if head.path == path)
+    agent = resolve_agent(head, graph.tree, resolved)
+    requirements = derive_requirements(agent, harness)
     return assemble_bundle(
-        graph.candidate.pair, head, harness, harness.image or "", resolved, policy, runtime
+        graph.candidate.pair, agent, resolved[head.template.key], requirements, harness, policy, runtime
     )
 
 
@@ -119,7 +122,12 @@ def compile_lead(
     *texts: str, path: str = "", policy: Policy = POLICY, packages: Packages | None = None
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
     """Compile a boundary of the root template `lead`."""
-    return compile_boundary(bundle(*texts, path=path, policy=policy, packages=packages), record(), policy)
+    return compile_boundary(
+        bundle(*texts, path=path, policy=policy, packages=packages),
+        record(),
+        policy,
+        get_target(policy.target),
+    )
 
 
 def documents_of(boundary: CompiledBoundary) -> dict[str, Any]:

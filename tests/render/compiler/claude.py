@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from kagent_render.common.diagnostics.model import Diagnostic
-from kagent_render.compiler.boundary import CompiledBoundary, compile_boundary
+from kagent_render.compiler.bundles.boundary import CompiledBoundary, compile_boundary
 from kagent_render.compiler.capabilities import choose_record
 from kagent_render.compiler.capabilities.loader import load_catalog
-from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.model.policy import Policy
+from kagent_render.compiler.targets.registry import get_target
 from tests.render.compiler.boundaries import POLICY, Packages, bundle, record
 from tests.sample_manifests import model
 
@@ -35,4 +36,4 @@ def claude(
     )
     built_in = choose_record(load_catalog(), "claude", "")
     assert built_in is not None
-    return compile_boundary(found, record() if proven else built_in, policy)
+    return compile_boundary(found, record() if proven else built_in, policy, get_target(policy.target))

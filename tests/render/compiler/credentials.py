@@ -6,10 +6,11 @@ from dataclasses import dataclass
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.boundary import CompiledBoundary, compile_boundary
-from kagent_render.compiler.bundle import Bundle
-from kagent_render.compiler.credentials import CredentialBinding, bind_credentials
-from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.bundles.boundary import CompiledBoundary, compile_boundary
+from kagent_render.compiler.bundles.credentials import CredentialBinding, bind_credentials
+from kagent_render.compiler.model.bundle import Bundle
+from kagent_render.compiler.model.policy import Policy
+from kagent_render.compiler.targets.registry import get_target
 from kagent_render.manifests.hub import SecretKeyRef
 from tests.render.compiler.boundaries import POLICY, Packages, bundle, record
 from tests.sample_manifests import model
@@ -64,6 +65,6 @@ def bind(
     if llm:  # use a new name, because `bundle` always adds the default model
         texts = (model(llm, "chosen"), *(text.replace("{name: model}", "{name: chosen}") for text in texts))
     found = bundle(*texts, variant=variant, env=env, policy=policy, packages=packages)
-    boundary, _ = compile_boundary(found, record(), policy)
+    boundary, _ = compile_boundary(found, record(), policy, get_target(policy.target))
     bindings, diagnostics = bind_credentials(found, get_adapter(found.harness.variant), boundary.env, policy)
     return BindingResult(bindings, diagnostics, boundary)

@@ -9,7 +9,7 @@ import pytest
 from kagent_render.common.diagnostics.model import Severity
 from kagent_render.compiler.adapters import python as python
 from kagent_render.compiler.adapters.base import ModelVariable
-from kagent_render.compiler.assemble import (
+from kagent_render.compiler.bundles.assemble import (
     FIXED_NAMES,
     RESERVED_NAMES,
     check_collisions,
@@ -18,12 +18,12 @@ from kagent_render.compiler.assemble import (
     harness_variables,
     order_environment,
 )
-from kagent_render.compiler.bundle import DedicatedTool, McpTool
-from kagent_render.compiler.env import EnvVar, Provenance, deduplicate
-from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.model.bundle import DedicatedTool, McpTool
+from kagent_render.compiler.model.env import EnvVar, Provenance, deduplicate
+from kagent_render.compiler.model.policy import Policy
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, S3Source, SecretKeyRef
 from tests.render.compiler.boundaries import POLICY, agent, bundle, skill, template
-from tests.sample_manifests import HARNESS, documents, inventory, reasons_and_fields, server
+from tests.sample_manifests import HARNESS, documents, object_index, reasons_and_fields, server
 
 SERVER = server("{description: d, url: 'https://mcp.example.com'}")
 MCP = "{mcp: {server: {kind: RemoteMCPServer, name: server}, tools: [a, b]}}"
@@ -182,7 +182,7 @@ def test_fixed_variables(tools: bool) -> None:
 def test_harness_variables() -> None:
     reference = "credentialRef: {name: s, key: k, optional: true}"
     env = f"[{{name: B, value: x}}, {{name: A, {reference}}}, {{name: C, value: ''}}]"
-    harness = inventory(HARNESS + f"  env: {env}\n").harnesses["team", "runtime"]
+    harness = object_index(HARNESS + f"  env: {env}\n").harnesses["team", "runtime"]
     found = harness_variables(harness)
     assert [(variable.name, variable.value) for variable in found] == [
         ("B", "x"),

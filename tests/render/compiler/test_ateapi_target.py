@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from kagent_render.common.formats.yaml_reader import read_yaml
-from tests.render.compiler.ateapi_project import ACCESS_KEYS, write_root
+from tests.render.compiler.ateapi_project import ACCESS_KEYS, write_project
 from tests.render.team import (
     CONFIG,
     HARNESS,
@@ -74,7 +74,7 @@ def test_lock_lists_shared_header_for_each_variable(tmp_path: Path) -> None:
     of_server = SHARED_HEADER.partition("---\n")[2]
     elsewhere = of_server.replace("name: a}", "name: b}").replace("a.example", "b.example")
     rest = INPUTS.partition("---\n")[2]
-    root = write_root(tmp_path / "root", inputs=f"{SHARED_HEADER}{elsewhere}{rest}")
+    root = write_project(tmp_path / "root", inputs=f"{SHARED_HEADER}{elsewhere}{rest}")
     for name in ("a", "b"):
         tool = f"  - mcp: {{server: {{kind: RemoteMCPServer, name: {name}}}, tools: [{name}]}}\n"
         append(root / "lead.yaml", tool)
@@ -184,7 +184,7 @@ AWS = ("CredentialUnsupported", "ModelConfig/aws", "spec.apiKeySecret")
 def test_rejects_unsupported_configuration(
     texts: dict[str, str], expected: list[tuple[str, str, str]], tmp_path: Path
 ) -> None:
-    done = run("check", "--offline", "-o", "json", cwd=write_root(tmp_path / "root", **texts))
+    done = run("check", "--offline", "-o", "json", cwd=write_project(tmp_path / "root", **texts))
     found = {
         (
             diagnostic["reason"],
@@ -217,7 +217,7 @@ def test_rejects_credential_in_variable_of_older_harness(incident: Path) -> None
 @pytest.mark.parametrize("name", ["SSL_CERT_FILE", "SSL_CERT_DIR"])
 def test_v1alpha1_allows_variables_reserved_by_v1(name: str, tmp_path: Path) -> None:
     texts = {"kagent-render": JUNE_CONFIG, "harness": HARNESS.replace("LEVEL", name)}
-    done = run("render", "--offline", cwd=write_root(tmp_path / "root", **texts))
+    done = run("render", "--offline", cwd=write_project(tmp_path / "root", **texts))
     assert done.status == 0, done.err
 
 
@@ -233,7 +233,7 @@ def test_removed_target_names_its_replacement(team: Path, target: str) -> None:
 def with_substrate(directory: Path, *lines: str) -> Path:
     """Write the test project with additional lines in `spec.substrate`."""
     added = "".join(f"    {line}\n" for line in lines)
-    return write_root(directory, **{"kagent-render": f"{CONFIG}  substrate:\n{added}"})
+    return write_project(directory, **{"kagent-render": f"{CONFIG}  substrate:\n{added}"})
 
 
 def test_defaults_to_one_cpu_and_the_pool_in_the_agents_namespace(rendered_team: Path) -> None:
@@ -280,7 +280,7 @@ def test_rejects_limits_on_a_target_that_would_ignore_them(june_team: Path) -> N
     ],
 )
 def test_warns_about_short_service_names(tmp_path: Path, address: str, suggestion: str | None) -> None:
-    root = write_root(tmp_path / "root", inputs=INPUTS.replace("https://search.example.com", address))
+    root = write_project(tmp_path / "root", inputs=INPUTS.replace("https://search.example.com", address))
     done = run("render", "--offline", cwd=root)
     assert done.status == 0
     assert suggestion in done.err if suggestion else "EgressUnsupported" not in done.err
@@ -289,7 +289,7 @@ def test_warns_about_short_service_names(tmp_path: Path, address: str, suggestio
 def test_in_cluster_server_gets_its_full_name(tmp_path: Path) -> None:
     server = "apiVersion: kagent.dev/v1alpha1\nkind: MCPServer\n"
     server += "metadata: {namespace: team, name: files}\nspec: {deployment: {port: 3000}}\n"
-    root = write_root(tmp_path / "root", server=server)
+    root = write_project(tmp_path / "root", server=server)
     # A kagent 1.0 template cannot refer to an MCPServer.
     template = "kagent.dev/v1alpha3\nkind: AgentTemplate"
     edit(root / "helper.yaml", f"api.{template}", template.replace("v1alpha3", "v1alpha2"))

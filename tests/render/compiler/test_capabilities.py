@@ -7,9 +7,10 @@ import re
 import pytest
 
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.boundary import compile_boundary
+from kagent_render.compiler.bundles.boundary import compile_boundary
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, UNPROVEN, CapabilityRecord
 from kagent_render.compiler.capabilities.loader import load_catalog
+from kagent_render.compiler.targets.registry import get_target
 from kagent_render.manifests.hub import ArtifactSource, OciSource, Variant
 from tests.render.compiler.boundaries import POLICY, agent, bundle, skill, template
 from tests.sample_manifests import ZEROS, model, reasons_and_fields, server
@@ -118,7 +119,7 @@ def test_kagent_adk_record_rejects_ignored_features(
     if llm:
         lead = lead.replace("{name: model}", "{name: other}")
     found = bundle(lead, template("one"), SERVER, *([model(llm, "other")] if llm else []), packages=PACKAGES)
-    _, diagnostics = compile_boundary(found, KAGENT_ADK, POLICY)
+    _, diagnostics = compile_boundary(found, KAGENT_ADK, POLICY, get_target(POLICY.target))
     assert {
         summary
         for summary, diagnostic in zip(reasons_and_fields(diagnostics), diagnostics, strict=True)

@@ -8,9 +8,9 @@ import re
 import pytest
 
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.credentials import bind_credentials, credential_uri
-from kagent_render.compiler.mcp import credential_name
-from kagent_render.compiler.origins import parse_destination
+from kagent_render.compiler.bundles.credentials import bind_credentials, credential_uri
+from kagent_render.compiler.model.origins import parse_destination
+from kagent_render.compiler.resolve.mcp import credential_name
 from kagent_render.manifests.hub import SecretKeyRef
 from tests.render.compiler.boundaries import POLICY, agent, template
 from tests.render.compiler.credentials import KEY, bind

@@ -12,21 +12,26 @@ from hypothesis import strategies as st
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.credentials import CredentialBinding, egress_rules
-from kagent_render.compiler.egress import check_egress, config_egress_problem, egress_uses, server_uses
-from kagent_render.compiler.origins import (
+from kagent_render.compiler.bundles.credentials import CredentialBinding, egress_rules
+from kagent_render.compiler.bundles.egress import (
+    check_egress,
+    config_egress_problem,
+    egress_uses,
+    server_uses,
+)
+from kagent_render.compiler.model.origins import (
     Destination,
     host_problem,
     is_ip_address,
     parse_destination,
     url_origin,
 )
-from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.model.policy import Policy
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, S3Source, SecretKeyRef
 from tests.render.compiler.boundaries import POLICY, Packages, agent, bundle, skill, template
 from tests.render.compiler.credentials import KEY, Summary, bind, summarize
 from tests.render.compiler.targets.substrate_rules import is_host_pattern
-from tests.sample_manifests import inventory, model, server
+from tests.sample_manifests import model, object_index, server
 
 SECRET = SecretKeyRef("s", "k")
 
@@ -392,7 +397,7 @@ def test_reports_in_cluster_server_at_port() -> None:
 
 def test_in_cluster_host_comes_from_name() -> None:
     text = KMCP.replace("namespace: team, name: kmcp", "namespace: '1', name: '0x7f'")
-    (use,) = server_uses(inventory(text).mcp_servers["MCPServer", "1", "0x7f"])
+    (use,) = server_uses(object_index(text).mcp_servers["MCPServer", "1", "0x7f"])
     assert use.destination == Destination("http", "0x7f.1", 3000)
     assert host_problem(use.destination.host)
     assert use.host_field is not None

@@ -6,10 +6,11 @@ import pytest
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, format_field
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.mcp import ResolvedServer, credential_env, credential_name, resolve_server
+from kagent_render.compiler.model.connections import ResolvedServer
+from kagent_render.compiler.resolve.mcp import credential_env, credential_name, resolve_server
 from kagent_render.manifests.decoding import decode_documents
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
-from tests.sample_manifests import documents, inventory, model, reasons_and_fields, server
+from tests.sample_manifests import documents, model, object_index, reasons_and_fields, server
 from tests.tokens import fake_token
 
 URL = "description: d, url: 'https://mcp.example.com/mcp'"
@@ -18,7 +19,7 @@ KEY = "sk-" + "Qw3rTy9x" * 4
 
 
 def resolve(spec: str) -> tuple[ResolvedServer | None, list[Diagnostic]]:
-    found = inventory(server(spec))
+    found = object_index(server(spec))
 
     def value(reference: ConfigMapKeyRef, holder: McpServer, index: int) -> str | Diagnostic:
         if reference.name == "texts":
@@ -165,7 +166,7 @@ def test_accepts_ordinary_query(query: str) -> None:
 
 def test_warns_about_credential_in_config_map_header() -> None:
     headers = "headersFrom: [{name: Authorization, valueFrom: {type: ConfigMap, name: c, key: k}}]"
-    found = inventory(server(f"{{description: d, url: 'https://mcp.example.com', {headers}}}"))
+    found = object_index(server(f"{{description: d, url: 'https://mcp.example.com', {headers}}}"))
     subject = found.mcp_servers["RemoteMCPServer", "team", "server"]
     resolved, diagnostics = resolve_server(subject, lambda *_: f"Bearer {KEY}")
     assert resolved is not None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.compiler.origins import artifact_origin, s3_endpoint, url_origin
+from kagent_render.compiler.model.origins import artifact_origin, s3_endpoint, url_origin
 from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
 
 DIGEST = "sha256:" + "0" * 64

@@ -9,9 +9,9 @@ import pytest
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.formats.document import Document
-from kagent_render.compiler.bundle import OutputSchema
-from kagent_render.compiler.env import Provenance
-from kagent_render.compiler.output_schema import read_output_schema
+from kagent_render.compiler.model.bundle import OutputSchema
+from kagent_render.compiler.model.env import Provenance
+from kagent_render.compiler.resolve.output_schema import read_output_schema
 from tests.render.manifests.manifests import NullLocator
 
 FIELD = Provenance(Document("agent.yaml", {}, NullLocator()), ("schema",))

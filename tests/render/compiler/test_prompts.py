@@ -12,7 +12,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
-from kagent_render.compiler.prompts import Prompt, compose_prompt, tool_names
+from kagent_render.compiler.resolve.prompts import Prompt, compose_prompt, tool_names
 from kagent_render.manifests.hub import (
     AgentBinding,
     AgentTemplate,

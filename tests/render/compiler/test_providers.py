@@ -8,14 +8,15 @@ import pytest
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.compiler.adapters.python import model_settings
-from kagent_render.compiler.env import EnvValue
-from kagent_render.compiler.providers import Provider, resolve_provider
+from kagent_render.compiler.model.connections import Provider
+from kagent_render.compiler.model.env import EnvValue
+from kagent_render.compiler.resolve.providers import resolve_provider
 from kagent_render.manifests.hub import ConfigMapKeyRef, ModelConfig, SecretKeyRef
-from tests.sample_manifests import inventory, model, reasons_and_fields
+from tests.sample_manifests import model, object_index, reasons_and_fields
 
 
 def resolve(spec: str, *others: str) -> tuple[Provider | None, list[Diagnostic]]:
-    found = inventory(model(spec), *others)
+    found = object_index(model(spec), *others)
 
     def value(reference: ConfigMapKeyRef, _: ModelConfig) -> str | Diagnostic:
         return found.config_maps["team", reference.name].data[reference.key]

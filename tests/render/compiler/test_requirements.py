@@ -12,7 +12,7 @@ from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.adapters import python as python
 from kagent_render.compiler.capabilities import UNPROVEN, Capability, CapabilityRecord, choose_record
-from kagent_render.compiler.requirements import check_requirements
+from kagent_render.compiler.capabilities.requirements import check_requirements
 from tests.render.compiler.boundaries import agent, bundle, record, template
 from tests.sample_manifests import model, reasons_and_fields, server
 

@@ -10,13 +10,13 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate, format_field
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.skills import PinnedContent, artifact_fields, pin_artifacts
+from kagent_render.compiler.resolve.skills import PinnedContent, artifact_fields, pin_artifacts
 from kagent_render.manifests.hub import ArtifactSource, OciSource
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import LockedContent, Package, PackageFile, PinnedSelection
 from kagent_render.manifests.packages.plugin import SCHEMA
 from tests.render.compiler.boundaries import Packages, skill, template
-from tests.sample_manifests import inventory, reasons_and_fields
+from tests.sample_manifests import object_index, reasons_and_fields
 
 REFERENCE = "r.example/content@sha256:" + "0" * 64
 ORIGIN = OciSource(REFERENCE)
@@ -34,7 +34,7 @@ def plugin(*names: str) -> Package:
 def pin(
     spec: str, packages: Packages | Mapping[ArtifactSource, LockedContent]
 ) -> tuple[PinnedContent, list[Diagnostic]]:
-    found = inventory(template("lead", spec)).templates["team", "lead"]
+    found = object_index(template("lead", spec)).templates["team", "lead"]
     return pin_artifacts(found, packages)
 
 
@@ -178,7 +178,7 @@ def test_preserves_fetch_error_message() -> None:
 
 def test_lists_artifact_fields() -> None:
     spec = f"skills: [{skill_entry('one')}]\nplugins: [{plugin_entry('two', source=', path: plugins/one')}]"
-    (found,) = inventory(template("lead", spec)).templates.values()
+    (found,) = object_index(template("lead", spec)).templates.values()
     assert list(artifact_fields(found)) == [
         (("spec", "skills", 0, "source"), WHOLE),
         (("spec", "plugins", 0, "source"), INSIDE),
@@ -213,7 +213,7 @@ def test_deduplicates_plugin_warnings_across_templates() -> None:
     packages = {WHOLE: PLUGIN_WITH_WARNINGS, INSIDE: PLUGIN_WITH_WARNINGS}
     twice = f"plugins: [{plugin_entry('one')}, {plugin_entry(source=', path: plugins/one')}]"
     texts = [template(name, twice) for name in ("one", "two", "three")]
-    found = inventory(*texts).templates.values()
+    found = object_index(*texts).templates.values()
     diagnostics = [diagnostic for each in found for diagnostic in pin_artifacts(each, packages)[1]]
     noted = [
         (diagnostic.object and diagnostic.object.name, diagnostic.reason.value, diagnostic.field)
@@ -234,7 +234,7 @@ def test_reports_plugin_errors_for_each_template() -> None:
     texts = [template(name, f"plugins: [{plugin_entry('two')}]") for name in ("one", "two")]
     diagnostics = [
         diagnostic
-        for each in inventory(*texts).templates.values()
+        for each in object_index(*texts).templates.values()
         for diagnostic in pin_artifacts(each, {WHOLE: PLUGIN_WITH_WARNINGS})[1]
     ]
     errors = [diagnostic for diagnostic in deduplicate(diagnostics) if diagnostic.is_error]

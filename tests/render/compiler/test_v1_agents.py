@@ -6,7 +6,6 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
@@ -193,17 +192,6 @@ def test_keep_going_keeps_the_output_of_an_invalid_agent(full: Shop, mistake: di
     full.agent.update(mistake)
     assert full.run("render", "--keep-going").status == 1
     assert tree(full.root / "rendered") == before
-
-
-def test_cached_pair_is_compiled_again_when_a_secret_manifest_changes(full: Shop) -> None:
-    full.lock()
-    with patch("kagent_render.compiler.prepare.compile_boundary", side_effect=AssertionError):
-        assert full.errors("check") == []
-    full.add("ConfigMap", "parcels", wrong="")
-    full.objects["ConfigMap-parcels"]["kind"] = "Secret"
-    for _ in range(2):
-        (warning,) = full.run("check", "-o", "json").json["diagnostics"]
-        assert warning["reason"] == "CredentialKeysUnknown"
 
 
 def _nest_sub_agents(shop: Shop) -> None:

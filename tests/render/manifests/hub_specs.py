@@ -8,9 +8,9 @@ if TYPE_CHECKING:
     pass
 
 
-def hub_spec(inventory: Any) -> Any:
+def hub_spec(index: Any) -> Any:
     tables = (
-        *(inventory.harnesses, inventory.templates, inventory.model_configs, inventory.mcp_servers),
-        inventory.agent_plugins,
+        *(index.harnesses, index.templates, index.model_configs, index.mcp_servers),
+        index.agent_plugins,
     )
     return next((value.spec for table in tables for value in table.values()), None)

@@ -25,16 +25,16 @@ def plugin(**spec: Any) -> dict[str, Any]:
 
 
 def decode_valid(value: dict[str, Any]) -> AgentPlugin:
-    inventory, diagnostics = decode_value(value)
+    index, diagnostics = decode_value(value)
     assert diagnostics == []
-    (found,) = inventory.agent_plugins.values()
+    (found,) = index.agent_plugins.values()
     return found
 
 
 def decode_invalid(**spec: Any) -> list[Diagnostic]:
-    inventory, diagnostics = decode_value(plugin(**spec))
-    assert not inventory.agent_plugins
-    assert inventory.broken == {("AgentPlugin", "team", "subject")}
+    index, diagnostics = decode_value(plugin(**spec))
+    assert not index.agent_plugins
+    assert index.broken == {("AgentPlugin", "team", "subject")}
     return deduplicate(diagnostics)
 
 
@@ -62,9 +62,9 @@ spec:
 
 
 def test_decodes_upstream_example() -> None:
-    inventory, diagnostics = decode_text(DOCUMENTED)
+    index, diagnostics = decode_text(DOCUMENTED)
     assert diagnostics == []
-    found = inventory.agent_plugins["kubeagents-system", "stockouthandler"]
+    found = index.agent_plugins["kubeagents-system", "stockouthandler"]
     assert (found.agent, found.profile, found.pull_policy) == ("platform-agent", "", "IfNotPresent")
     assert found.image == "us-docker.pkg.dev/my-project/plugins/stockouthandler:v1.0.0"
     source = {"secretKeyRef": {"name": "slack-secrets", "key": "api-token"}}
@@ -222,7 +222,7 @@ def test_rejects_cross_namespace_reference() -> None:
 
 
 def test_empty_profile_is_reported_and_treated_as_default() -> None:
-    inventory, (diagnostic,) = decode_text(
+    index, (diagnostic,) = decode_text(
         yaml_manifest("v1alpha1", "AgentPlugin", "agentRef: a\nimage: i\ntargetProfile: ''")
     )
     assert (diagnostic.reason.value, diagnostic.field, diagnostic.severity) == (
@@ -232,8 +232,8 @@ def test_empty_profile_is_reported_and_treated_as_default() -> None:
     )
     assert diagnostic.source is not None
     assert diagnostic.source.line == 9
-    assert not inventory.broken
-    found = inventory.agent_plugins["team", "subject"]
+    assert not index.broken
+    found = index.agent_plugins["team", "subject"]
     assert found.profile == ""
     assert found.spec == {"agentRef": "a", "image": "i"}
 
@@ -265,9 +265,9 @@ def test_name_syntax_is_not_validated_during_decoding(name: str) -> None:
 def test_name_must_be_a_non_empty_string(name: object) -> None:
     value = plugin()
     value["metadata"]["name"] = name
-    inventory, diagnostics = decode_value(value)
+    index, diagnostics = decode_value(value)
     assert reasons_and_fields(diagnostics) == [("InvalidSpec", "metadata.name")]
-    assert not inventory.agent_plugins
+    assert not index.agent_plugins
 
 
 STATUSES: dict[str, tuple[object, tuple[str, ...]]] = {

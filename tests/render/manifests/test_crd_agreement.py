@@ -87,7 +87,7 @@ def test_decoding_agrees_with_the_api_server(oracle: CrdOracle, crd: str, versio
             if spec:
                 mutate(spec, schema, rng)
         subject = manifest(version, kind, spec)
-        inventory, diagnostics = decode_value(copy.deepcopy(subject))
+        index, diagnostics = decode_value(copy.deepcopy(subject))
         errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
         verdict = oracle.validate(crd, version, subject)
         context = f"{json.dumps(subject)}\n{verdict}\n{errors}"
@@ -99,7 +99,7 @@ def test_decoding_agrees_with_the_api_server(oracle: CrdOracle, crd: str, versio
                 context
             )
         else:
-            assert hub_spec(inventory) == verdict.defaulted["spec"], context
+            assert hub_spec(index) == verdict.defaulted["spec"], context
             stored += 1
     assert stored > CASES // 8, "too few of the generated objects are valid"
     assert rejected > CASES // 8, "too few of the generated objects are invalid"

@@ -163,8 +163,8 @@ KUBEAGENTS_CASES = [
 def test_warns_about_credential_in_plugin_or_platform_agent(
     kind: str, spec: str, field: str, fix: str
 ) -> None:
-    inventory, (warning,) = decode_text(yaml_manifest("v1alpha1", kind, spec))
-    assert not inventory.broken
+    index, (warning,) = decode_text(yaml_manifest("v1alpha1", kind, spec))
+    assert not index.broken
     assert (warning.reason, warning.severity) == (Reason.CREDENTIAL_LITERAL, Severity.WARNING)
     assert (warning.field, warning.sensitive) == (field, True)
     assert warning.hint is not None
@@ -179,8 +179,8 @@ def test_ignores_random_value_in_plugin_config() -> None:
 @pytest.mark.parametrize("kind", KAGENT_CASES)
 def test_warning_suggests_secret_reference(kind: str) -> None:
     version, spec, field, fix = KAGENT_CASES[kind]
-    inventory, (warning,) = decode_text(yaml_manifest(version, kind, spec))
-    assert not inventory.broken
+    index, (warning,) = decode_text(yaml_manifest(version, kind, spec))
+    assert not index.broken
     assert (warning.reason, warning.severity) == (Reason.CREDENTIAL_LITERAL, Severity.WARNING)
     assert (warning.field, warning.sensitive) == (field, True)
     assert warning.hint is not None
@@ -328,6 +328,6 @@ values = st.recursive(
 )
 def test_random_specs_never_leak_values(subject: tuple[str, str], spec: Any) -> None:
     version, kind = subject
-    inventory, diagnostics = decode_value(manifest(version, kind, spec))
+    index, diagnostics = decode_value(manifest(version, kind, spec))
     assert CANARY not in join_messages(diagnostics)
-    assert bool(inventory.broken) == any(diagnostic.is_error for diagnostic in diagnostics)
+    assert bool(index.broken) == any(diagnostic.is_error for diagnostic in diagnostics)

@@ -1,9 +1,7 @@
-"""Decoding of manifests into an inventory: versions, metadata, duplicates, ConfigMaps and Secrets."""
+"""Decoding of manifests into an index: versions, metadata, duplicates, ConfigMaps and Secrets."""
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import textwrap
 
 import pytest
@@ -143,9 +141,9 @@ HARNESS_V1ALPHA3 = f"""
 
 
 def test_decodes_v1alpha3_harness() -> None:
-    inventory, diagnostics = decode_text(yaml_manifest("v1alpha3", "Harness", HARNESS_V1ALPHA3))
+    index, diagnostics = decode_text(yaml_manifest("v1alpha3", "Harness", HARNESS_V1ALPHA3))
     assert diagnostics == []
-    harness = inventory.harnesses["team", "subject"]
+    harness = index.harnesses["team", "subject"]
     assert (harness.variant, harness.image) == (hub.Variant.CLAUDE, IMAGE)
     assert (harness.worker_pool, harness.snapshot_location) == ("pool", "s3://snapshots")
     assert harness.env == (
@@ -159,26 +157,26 @@ def test_decodes_v1alpha3_harness() -> None:
 
 
 def test_v1alpha2_harness_settings_are_optional() -> None:
-    inventory, diagnostics = decode_text(yaml_manifest("v1alpha2", "Harness", "python: {}"))
+    index, diagnostics = decode_text(yaml_manifest("v1alpha2", "Harness", "python: {}"))
     assert diagnostics == []
-    harness = inventory.harnesses["team", "subject"]
+    harness = index.harnesses["team", "subject"]
     assert (harness.variant, harness.image, harness.worker_pool) == (hub.Variant.PYTHON, None, None)
     assert (harness.snapshot_location, harness.admission, harness.env) == (None, None, ())
 
 
 def test_empty_selector_matches_everything() -> None:
     spec = "python: {}\nallowedAgentTemplates: {selector: {}}"
-    inventory, _ = decode_text(yaml_manifest("v1alpha2", "Harness", spec))
-    admission = inventory.harnesses["team", "subject"].admission
+    index, _ = decode_text(yaml_manifest("v1alpha2", "Harness", spec))
+    admission = index.harnesses["team", "subject"].admission
     assert admission is not None
     assert admission.matches({})
 
 
 @pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
 def test_decodes_template_in_both_versions(version: str) -> None:
-    inventory, diagnostics = decode_text(yaml_manifest(version, "AgentTemplate", TEMPLATE))
+    index, diagnostics = decode_text(yaml_manifest(version, "AgentTemplate", TEMPLATE))
     assert diagnostics == []
-    template = inventory.templates["team", "subject"]
+    template = index.templates["team", "subject"]
     assert (template.model_config, template.description) == ("m", "d")
     assert template.system_prompt == hub.ConfigMapKeyRef("prompts", "main")
     assert template.prompt_sources == (hub.PromptSource("a"), hub.PromptSource("b", "c"))
@@ -252,10 +250,10 @@ def test_enforces_version_specific_fields(version: str, kind: str, spec: str, fi
 )
 def test_unknown_version_lists_supported_versions(api_version: str, kind: str, supported: str) -> None:
     subject = {**manifest("v", kind, {}), "apiVersion": api_version}
-    inventory, (error,) = decode_value(subject)
+    index, (error,) = decode_value(subject)
     assert (error.reason.value, error.field) == ("UnsupportedVersion", "apiVersion")
     assert supported in (error.hint or "")
-    assert inventory.broken == {(kind, "team", "subject")}
+    assert index.broken == {(kind, "team", "subject")}
 
 
 @pytest.mark.parametrize(
@@ -270,16 +268,16 @@ def test_unknown_version_lists_supported_versions(api_version: str, kind: str, s
     ],
 )
 def test_ignores_unrelated_kinds(api_version: str, kind: str) -> None:
-    inventory, diagnostics = decode_value({"apiVersion": api_version, "kind": kind, "spec": {"x": 1}})
-    assert (diagnostics, inventory.broken) == ([], frozenset())
+    index, diagnostics = decode_value({"apiVersion": api_version, "kind": kind, "spec": {"x": 1}})
+    assert (diagnostics, index.broken) == ([], frozenset())
 
 
 @pytest.mark.parametrize(("text", "reason", "field"), IDENTITY.values(), ids=IDENTITY)
 def test_rejects_invalid_metadata(text: str, reason: str, field: str) -> None:
     head = "apiVersion: kagent.dev/v1alpha2\nkind: Harness\nspec: {python: {}}\n"
-    inventory, diagnostics = decode_text(head + text)
+    index, diagnostics = decode_text(head + text)
     assert [(diagnostic.reason.value, diagnostic.field) for diagnostic in diagnostics] == [(reason, field)]
-    assert not inventory.harnesses
+    assert not index.harnesses
 
 
 @pytest.mark.parametrize(("spec", "line"), [("", 1), ("spec: null", 4), ("spec: []", 4)])
@@ -302,7 +300,7 @@ def test_reports_misspelled_metadata_field() -> None:
 
 
 def test_does_not_validate_status_or_server_metadata() -> None:
-    inventory, diagnostics = decode_text(
+    index, diagnostics = decode_text(
         textwrap.dedent("""
         apiVersion: kagent.dev/v1alpha2
         kind: Harness
@@ -312,27 +310,27 @@ def test_does_not_validate_status_or_server_metadata() -> None:
         """)
     )
     assert diagnostics == []
-    assert inventory.harnesses["x", "z"].spec == {"python": {}}
+    assert index.harnesses["x", "z"].spec == {"python": {}}
 
 
 def test_duplicate_object_reports_both_positions() -> None:
     first = yaml_manifest("v1alpha2", "Harness", "python: {}")
     second = yaml_manifest("v1alpha3", "Harness", HARNESS_V1ALPHA3)
-    inventory, (error,) = decode_text(f"{first}---\n{second}")
+    index, (error,) = decode_text(f"{first}---\n{second}")
     assert (error.reason.value, error.field) == ("DuplicateObject", "metadata.name")
     assert "at agents.yaml:5:3 and at agents.yaml:13:3" in error.message
     assert error.source is not None
     assert error.source.line == 13
-    assert not inventory.harnesses
-    assert inventory.broken == {("Harness", "team", "subject")}
+    assert not index.harnesses
+    assert index.broken == {("Harness", "team", "subject")}
 
 
 @pytest.mark.parametrize("text", [PLUGIN, AGENT], ids=["AgentPlugin", "PlatformAgent"])
 def test_reports_duplicate_kube_agents_objects(text: str) -> None:
-    inventory, (error,) = decode_text(f"{text}---\n{text}")
+    index, (error,) = decode_text(f"{text}---\n{text}")
     assert (error.reason.value, error.field) == ("DuplicateObject", "metadata.name")
-    assert not inventory.agent_plugins
-    assert not inventory.platform_agents
+    assert not index.agent_plugins
+    assert not index.platform_agents
 
 
 @pytest.mark.parametrize(
@@ -340,13 +338,13 @@ def test_reports_duplicate_kube_agents_objects(text: str) -> None:
 )
 def test_reports_misspelled_kind(kind: str, suggestion: str) -> None:
     subject = {**manifest("v1alpha1", "AgentPlugin", {}), "kind": kind}
-    inventory, (error,) = decode_value(subject)
+    index, (error,) = decode_value(subject)
     assert (error.reason.value, error.field, error.hint) == (
         "UnknownField",
         "kind",
         f"did you mean `{suggestion}`?",
     )
-    assert inventory.broken == {(kind, "team", "subject")}
+    assert index.broken == {(kind, "team", "subject")}
 
 
 @pytest.mark.parametrize("version", ["v1", "kubeagents.x-k8s.io/v1alpha1"])
@@ -354,9 +352,9 @@ def test_unwraps_kube_agents_objects_from_lists(version: str) -> None:
     items = "".join(f"- {text.rstrip()}\n".replace("\n", "\n  ").rstrip() + "\n" for text in (PLUGIN, AGENT))
     kind = "List" if version == "v1" else "AgentPluginList"
     found = read_objects("a.yaml", f"apiVersion: {version}\nkind: {kind}\nitems:\n{items}".encode())
-    inventory, diagnostics = decode_documents(found)
+    index, diagnostics = decode_documents(found)
     assert diagnostics == []
-    plugin, agent = inventory.agent_plugins["team", "subject"], inventory.platform_agents["team", "subject"]
+    plugin, agent = index.agent_plugins["team", "subject"], index.platform_agents["team", "subject"]
     assert str(plugin.document.position(("spec", "image"))) == "a.yaml:11:5"
     assert str(agent.document.position(("spec",))) == "a.yaml:17:3"
 
@@ -406,48 +404,41 @@ def test_document_order_does_not_affect_inventory() -> None:
     assert forth.templates.keys() == back.templates.keys()
 
 
-def test_kind_models_are_imported_on_demand() -> None:
-    package = "kagent_render.manifests"
-    code = f"import sys, {package}.decoding; print('{package}.v1alpha2' in sys.modules)"
-    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert result.stdout == "False\n"
-
-
 @pytest.mark.parametrize(("text", "keys"), KEYS.values(), ids=KEYS)
 def test_reads_secret_key_names(text: str, keys: set[str]) -> None:
-    inventory, diagnostics = decode_text(text)
+    index, diagnostics = decode_text(text)
     assert diagnostics == []
-    assert inventory.secrets["team", "s"].keys == keys
+    assert index.secrets["team", "s"].keys == keys
 
 
 def test_ignores_external_secret_with_unknown_keys() -> None:
-    inventory, diagnostics = decode_text(
+    index, diagnostics = decode_text(
         "apiVersion: external-secrets.io/v1\nkind: ExternalSecret\nmetadata: {namespace: team, name: s}\n"
         "spec: {dataFrom: [{extract: {key: x}}], data: [{secretKey: a}]}\n"
     )
-    assert (inventory.secrets, inventory.broken, diagnostics) == ({}, frozenset(), [])
+    assert (index.secrets, index.broken, diagnostics) == ({}, frozenset(), [])
 
 
 def test_merges_keys_of_manifests_that_create_the_same_secret() -> None:
-    inventory, _ = decode_text(
+    index, _ = decode_text(
         "---\n".join([KEYS["Secret"][0], KEYS["ExternalSecret whose template replaces"][0]])
     )
-    assert inventory.secrets["team", "s"].keys == {"a", "b", "c"}
+    assert index.secrets["team", "s"].keys == {"a", "b", "c"}
 
 
 def test_external_secret_with_malformed_data_has_no_keys() -> None:
-    inventory, _ = decode_text(
+    index, _ = decode_text(
         "apiVersion: external-secrets.io/v1\nkind: ExternalSecret\nmetadata: {namespace: team, name: s}\n"
         "spec: {data: 5}\n"
     )
-    assert not inventory.secrets["team", "s"].keys
+    assert not index.secrets["team", "s"].keys
 
 
 def test_discards_secret_values() -> None:
-    inventory, _ = decode_text(
+    index, _ = decode_text(
         "apiVersion: v1\nkind: Secret\nmetadata: {namespace: team, name: s}\nstringData: {a: hush}\n"
     )
-    assert "hush" not in repr(inventory.secrets["team", "s"])
+    assert "hush" not in repr(index.secrets["team", "s"])
 
 
 def config_map(body: str) -> str:
@@ -455,10 +446,10 @@ def config_map(body: str) -> str:
 
 
 def test_reads_config_map_data_and_binary_keys() -> None:
-    inventory, diagnostics = decode_text(config_map("data: {a: x}\nbinaryData: {b: eA==}\nimmutable: true"))
+    index, diagnostics = decode_text(config_map("data: {a: x}\nbinaryData: {b: eA==}\nimmutable: true"))
     assert diagnostics == []
-    assert inventory.config_maps["team", "c"].data == {"a": "x"}
-    assert inventory.config_maps["team", "c"].binary == {"b"}
+    assert index.config_maps["team", "c"].data == {"a": "x"}
+    assert index.config_maps["team", "c"].binary == {"b"}
 
 
 @pytest.mark.parametrize(
@@ -466,11 +457,11 @@ def test_reads_config_map_data_and_binary_keys() -> None:
     [("data: {a: x, port: 80}", "data.port"), ("data: [x]", "data"), ("data: {a: null}", "data.a")],
 )
 def test_config_map_errors_are_deferred(body: str, field: str) -> None:
-    inventory, diagnostics = decode_text(config_map(body))
+    index, diagnostics = decode_text(config_map(body))
     assert diagnostics == []
-    assert inventory.config_maps == {}
-    assert inventory.broken == {("ConfigMap", "team", "c")}
-    (diagnostic,) = inventory.deferred_errors["ConfigMap", "team", "c"]
+    assert index.config_maps == {}
+    assert index.broken == {("ConfigMap", "team", "c")}
+    (diagnostic,) = index.deferred_errors["ConfigMap", "team", "c"]
     assert (diagnostic.reason.value, diagnostic.field) == ("InvalidSpec", field)
     assert diagnostic.source is not None
     assert diagnostic.source.line == 4
@@ -479,15 +470,13 @@ def test_config_map_errors_are_deferred(body: str, field: str) -> None:
 @pytest.mark.parametrize("kind", ["ConfigMap", "Secret"])
 def test_duplicate_supporting_object_errors_are_deferred(kind: str) -> None:
     text = f"apiVersion: v1\nkind: {kind}\nmetadata: {{namespace: team, name: c}}\ndata: {{}}\n"
-    inventory, diagnostics = decode_text(f"{text}---\n{text}")
+    index, diagnostics = decode_text(f"{text}---\n{text}")
     assert diagnostics == []
-    assert (inventory.config_maps, inventory.secrets) == ({}, {})
-    (diagnostic,) = inventory.deferred_errors[kind, "team", "c"]
+    assert (index.config_maps, index.secrets) == ({}, {})
+    (diagnostic,) = index.deferred_errors[kind, "team", "c"]
     assert diagnostic.reason.value == "DuplicateObject"
 
 
 def test_ignores_config_map_without_namespace() -> None:
-    inventory, diagnostics = decode_text(
-        "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata: {a: 1}\n"
-    )
-    assert (inventory.config_maps, inventory.broken, diagnostics) == ({}, frozenset(), [])
+    index, diagnostics = decode_text("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: c}\ndata: {a: 1}\n")
+    assert (index.config_maps, index.broken, diagnostics) == ({}, frozenset(), [])

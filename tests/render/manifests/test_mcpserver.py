@@ -82,9 +82,9 @@ def test_invalid_spec_reports_one_error(kind: str, spec: str, field: str, line: 
 
 @pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
 def test_remote_server_defaults(version: str) -> None:
-    inventory, diagnostics = decode_text(yaml_manifest(version, "RemoteMCPServer", REMOTE))
+    index, diagnostics = decode_text(yaml_manifest(version, "RemoteMCPServer", REMOTE))
     assert diagnostics == []
-    server = inventory.mcp_servers["RemoteMCPServer", "team", "subject"]
+    server = index.mcp_servers["RemoteMCPServer", "team", "subject"]
     assert (server.url, server.protocol) == ("https://mcp.example.com/mcp", McpProtocol.STREAMABLE_HTTP)
     assert (server.timeout, server.sse_read_timeout, server.terminate_on_close) == (30.0, None, True)
     assert (server.headers, server.tls) == ((), None)
@@ -104,9 +104,9 @@ def test_decodes_every_remote_server_field() -> None:
         - {name: C, valueFrom: {type: Secret, name: s, key: k}}
         tls: {caCertSecretRef: ca, caCertSecretKey: pem, disableSystemCAs: true}
         """
-    inventory, diagnostics = decode_text(yaml_manifest("v1alpha3", "RemoteMCPServer", spec))
+    index, diagnostics = decode_text(yaml_manifest("v1alpha3", "RemoteMCPServer", spec))
     assert diagnostics == []
-    server = inventory.mcp_servers["RemoteMCPServer", "team", "subject"]
+    server = index.mcp_servers["RemoteMCPServer", "team", "subject"]
     assert (server.timeout, server.sse_read_timeout, server.terminate_on_close) == (90.0, 0.5, None)
     assert server.headers == (
         Header("A", ""),
@@ -120,9 +120,9 @@ def test_decodes_every_remote_server_field() -> None:
     ("deployment", "port"), [("{}", 3000), ("{port: null}", 3000), ("{port: 8080}", 8080)]
 )
 def test_in_cluster_server_uses_service_url(deployment: str, port: int) -> None:
-    inventory, diagnostics = decode_text(yaml_manifest("v1alpha1", "MCPServer", f"deployment: {deployment}"))
+    index, diagnostics = decode_text(yaml_manifest("v1alpha1", "MCPServer", f"deployment: {deployment}"))
     assert diagnostics == []
-    server = inventory.mcp_servers["MCPServer", "team", "subject"]
+    server = index.mcp_servers["MCPServer", "team", "subject"]
     assert server.url == f"http://subject.team:{port}/mcp"
     assert (server.protocol, server.timeout) == (McpProtocol.STREAMABLE_HTTP, 30.0)
 
@@ -134,6 +134,6 @@ def test_accepts_deployment_fields_without_validation() -> None:
         stdioTransport: {}
         timeout: 5s
         """
-    inventory, diagnostics = decode_text(yaml_manifest("v1alpha1", "MCPServer", spec))
+    index, diagnostics = decode_text(yaml_manifest("v1alpha1", "MCPServer", spec))
     assert diagnostics == []
-    assert inventory.mcp_servers["MCPServer", "team", "subject"].timeout == 5.0
+    assert index.mcp_servers["MCPServer", "team", "subject"].timeout == 5.0

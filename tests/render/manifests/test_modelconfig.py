@@ -115,9 +115,9 @@ CROSS_NAMESPACE = {
 @pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
 @pytest.mark.parametrize("provider", PROVIDERS)
 def test_decodes_minimal_config_for_each_provider(version: str, provider: str) -> None:
-    inventory, diagnostics = decode_text(yaml_manifest(version, "ModelConfig", PROVIDERS[provider]))
+    index, diagnostics = decode_text(yaml_manifest(version, "ModelConfig", PROVIDERS[provider]))
     assert diagnostics == []
-    config = inventory.model_configs["team", "subject"]
+    config = index.model_configs["team", "subject"]
     assert (config.provider, config.model) == (provider, "m")
     assert config.spec["provider"] == provider
     for block, filled in DEFAULTS.get(provider, {}).items():
@@ -152,7 +152,7 @@ def test_only_v1alpha2_allows_max_reasoning_effort() -> None:
 def test_free_form_nulls_are_kept() -> None:
     settings = "{region: r, additionalModelRequestFields: {a: null}, guardrail: null}"
     spec = f"model: m\nprovider: Bedrock\nbedrock: {settings}"
-    inventory, _ = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
-    bedrock = inventory.model_configs["team", "subject"].spec["bedrock"]
+    index, _ = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
+    bedrock = index.model_configs["team", "subject"].spec["bedrock"]
     assert bedrock["additionalModelRequestFields"] == {"a": None}
     assert "guardrail" not in bedrock

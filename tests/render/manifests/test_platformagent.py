@@ -26,16 +26,16 @@ def agent(harness: dict[str, Any] | None = None, **spec: Any) -> dict[str, Any]:
 
 
 def decode_valid(value: dict[str, Any]) -> PlatformAgent:
-    inventory, diagnostics = decode_value(value)
+    index, diagnostics = decode_value(value)
     assert diagnostics == []
-    (found,) = inventory.platform_agents.values()
+    (found,) = index.platform_agents.values()
     return found
 
 
 def test_decodes_minimal_agent() -> None:
-    inventory, diagnostics = decode_text(MINIMAL)
+    index, diagnostics = decode_text(MINIMAL)
     assert diagnostics == []
-    found = inventory.platform_agents["kubeagents-system", "platform-agent"]
+    found = index.platform_agents["kubeagents-system", "platform-agent"]
     assert found == PlatformAgent(found.ref, found.spec, found.document)
     assert (found.home, found.replicas, found.front_door) == ("/opt/data", 1, False)
 
@@ -207,10 +207,10 @@ INVALID: dict[str, tuple[dict[str, Any], str]] = {
 
 @pytest.mark.parametrize(("value", "field"), INVALID.values(), ids=INVALID)
 def test_validates_known_fields_strictly(value: dict[str, Any], field: str) -> None:
-    inventory, diagnostics = decode_value(value)
+    index, diagnostics = decode_value(value)
     assert reasons_and_fields(diagnostics) == [("InvalidSpec", f"spec.{field}")]
-    assert inventory.broken == {("PlatformAgent", "team", "subject")}
-    assert not inventory.platform_agents
+    assert index.broken == {("PlatformAgent", "team", "subject")}
+    assert not index.platform_agents
 
 
 @pytest.mark.parametrize(

@@ -503,16 +503,16 @@ def test_rejects_invalid_template(spec: str, reason: str, field: str, line: int)
 
 
 def test_template_needs_only_a_model() -> None:
-    inventory, diagnostics = decode_text(yaml_manifest("v1alpha2", "AgentTemplate", "modelConfig: {name: m}"))
+    index, diagnostics = decode_text(yaml_manifest("v1alpha2", "AgentTemplate", "modelConfig: {name: m}"))
     assert diagnostics == []
-    assert inventory.templates["team", "subject"].model_config == "m"
+    assert index.templates["team", "subject"].model_config == "m"
 
 
 def decode_invalid(kind: str, spec: str) -> list[tuple[str, str | None, int | None]]:
-    inventory, diagnostics = decode_text(yaml_manifest("v1alpha2", kind, spec))
-    assert inventory.broken == {(kind, "team", "subject")}
-    assert not inventory.harnesses
-    assert not inventory.templates
+    index, diagnostics = decode_text(yaml_manifest("v1alpha2", kind, spec))
+    assert index.broken == {(kind, "team", "subject")}
+    assert not index.harnesses
+    assert not index.templates
     assert all(diagnostic.object is not None and diagnostic.object.kind == kind for diagnostic in diagnostics)
     return [
         (diagnostic.reason.value, diagnostic.field, diagnostic.source.line if diagnostic.source else None)

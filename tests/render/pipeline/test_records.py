@@ -7,7 +7,7 @@ from dataclasses import field
 
 from kagent_render.common.fs import Listing, MemoryFiles, ReadError
 from kagent_render.common.values import value_class
-from kagent_render.compiler.records import find_record_files
+from kagent_render.compiler.capabilities.records import find_record_files
 from kagent_render.manifests.renderconfig import read_config
 from tests.sample_manifests import reasons_and_fields
 

@@ -16,8 +16,8 @@ import pytest
 from kagent_render import load_revision, load_skills
 from kagent_render.common.errors import InvalidRevisionError
 from kagent_render.compiler.capabilities import CONFORMING_RUNTIME
-from kagent_render.compiler.copies import verify_skills
 from kagent_render.compiler.lock.model import LockedArtifact, LockedPluginManifest, LockedSkill
+from kagent_render.compiler.output.copies import verify_skills
 from kagent_render.manifests.packages.package import Package, PackageFile, SkillFiles, tree_digest
 from kagent_render.manifests.packages.prepared import encode_skill
 from tests.publishing import AGENT, PLUGIN_MANIFEST, Shop, commit_all, skill_text, source

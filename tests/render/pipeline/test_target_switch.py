@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.golden.rendering import NEW, OLD, set_target
 from tests.render.agentplugin.platform import AGENT_FILES
-from tests.render.compiler.ateapi_project import ACCESS_KEYS, write_root
+from tests.render.compiler.ateapi_project import ACCESS_KEYS, write_project
 from tests.render.sources.git_repositories import git
 from tests.render.team import edit, switch_to_june
 from tests.running import JUNE_EXAMPLE, copy_example, run, tree
@@ -35,7 +35,7 @@ def test_switching_back_restores_output(tmp_path: Path) -> None:
 
 
 def test_platform_agent_output_is_independent_of_target(tmp_path: Path) -> None:
-    root = switch_to_june(write_root(tmp_path / "root"))
+    root = switch_to_june(write_project(tmp_path / "root"))
     for name, text in AGENT_FILES.items():
         (root / name).write_text(text)
     edit(root / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
@@ -53,7 +53,7 @@ def test_platform_agent_output_is_independent_of_target(tmp_path: Path) -> None:
 def test_failed_switch_does_not_report_drift(
     tmp_path: Path,
 ) -> None:
-    root = switch_to_june(write_root(tmp_path / "root", inputs=ACCESS_KEYS))
+    root = switch_to_june(write_project(tmp_path / "root", inputs=ACCESS_KEYS))
     render(root, OLD)
     set_target(root, NEW)
     done = run("check", "-o", "json", cwd=root)

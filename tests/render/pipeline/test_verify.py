@@ -64,11 +64,11 @@ def test_offline_requires_artifact_content(incident: Path) -> None:
     assert [error["reason"] for error in result.errors] == ["ArtifactUnavailableOffline"]
 
 
-def test_render_cache_is_not_used(incident: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_build_cache_is_not_used(incident: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     serve(read_package(EXAMPLE_PLUGIN), monkeypatch)
 
     def connect(path: Path) -> None:
-        raise AssertionError("the render cache was opened")
+        raise AssertionError("the build cache was opened")
 
     monkeypatch.setattr(cache, "_connect", connect)
     assert run("verify", cwd=incident).status == 0

@@ -85,7 +85,9 @@ def hostile_review(text: str) -> Review:
     changes.append(
         Change("edit", text, ChangeKind.CHANGED, field=("skills", text), patches=(patch,), detail=text)
     )
-    hostile = replace(subject(None, side(LockState.STALE, (text,)), text), root=text, changes=tuple(changes))
+    hostile = replace(
+        subject(None, side(LockState.STALE, (text,)), text), project=text, changes=tuple(changes)
+    )
     return Review(SideRef(text, "1" * 40), SideRef(text), (hostile,))
 
 

@@ -132,7 +132,7 @@ class PullRequest:
             lambda lock: dataclasses.replace(lock, schema=dataclasses.replace(lock.schema, revision=99))
         )
 
-    def add_root(self, path: str) -> None:
+    def add_project(self, path: str) -> None:
         _write(self.repository / path / "kagent-render.yaml", CONFIG)
 
     def link(self, path: str) -> None:
@@ -188,8 +188,8 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
     "unlist lock": _replace(LOCK.replace("revision.lock", "kustomization"), "- revision.lock.yaml\n", ""),
     "claim newer schema": PullRequest.claim_newer_schema,
     # Roots
-    "add top root": partial(PullRequest.add_root, path="."),
-    "add nested root": partial(PullRequest.add_root, path=f"{ROOT}/inner"),
+    "add top root": partial(PullRequest.add_project, path="."),
+    "add nested root": partial(PullRequest.add_project, path=f"{ROOT}/inner"),
     "delete config": partial(PullRequest.delete, pattern="kagent-render.yaml"),
     "break config": _replace("kagent-render.yaml", "spec:", "spec: ["),
     "move output": _replace("kagent-render.yaml", "spec:\n  target", "spec:\n  output: out\n  target"),

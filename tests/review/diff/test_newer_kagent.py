@@ -9,7 +9,9 @@ import pytest
 import yaml
 
 from kagent_render.manifests import v1
+from kagent_render.manifests.decoding import KIND_VERSIONS, KindVersion
 from kagent_render.manifests.harness import Workload
+from kagent_render.manifests.hub import KAGENT_V1
 from tests.render.compiler.targets.shop import CLAUDE, CODEX, IMAGE, LOCK, Overrides, binding, write_shop
 from tests.render.sources.git_repositories import git
 from tests.render.team import edit
@@ -39,7 +41,8 @@ class NewerHarnessSpec(v1.HarnessSpec):
 def test_field_that_a_maintainer_adds_to_a_schema_widens(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, target: str
 ) -> None:
-    monkeypatch.setattr(v1, "HarnessSpec", NewerHarnessSpec)
+    newer = KindVersion(NewerHarnessSpec, v1.convert_harness)
+    monkeypatch.setitem(KIND_VERSIONS, (KAGENT_V1, "Harness"), newer)
     commit_versions(
         tmp_path, {}, {"runtime": {"workload": {"image": IMAGE, "hostAccess": True}}}, target=target
     )

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from kagent_render.compiler.adapters.base import runtime_name
-from kagent_render.compiler.boundary import compile_boundary
+from kagent_render.compiler.bundles.boundary import compile_boundary
+from kagent_render.compiler.targets.registry import get_target
 from tests.render.compiler.boundaries import POLICY, bundle, record, template
 from tests.runtimes.adk.environment import run_script
 
@@ -20,6 +21,8 @@ def test_name_validation_matches_google_adk(tmp_path: Path) -> None:
     accepted = [
         runtime_name(name)
         for name in NAMES
-        if not compile_boundary(bundle(template(name), name=name), record(), POLICY)[1]
+        if not compile_boundary(
+            bundle(template(name), name=name), record(), POLICY, get_target(POLICY.target)
+        )[1]
     ]
     assert run_script("naming.py", [runtime_name(name) for name in NAMES], tmp_path) == accepted

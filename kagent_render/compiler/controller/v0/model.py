@@ -8,7 +8,7 @@ from typing import Any
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import value_class
-from kagent_render.compiler.approvals import (
+from kagent_render.compiler.resolve.approvals import (
     APPROVAL_AMBIGUOUS,
     APPROVAL_NOT_REQUIRED,
     APPROVAL_REQUIRED,

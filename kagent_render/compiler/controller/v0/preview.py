@@ -12,7 +12,7 @@ from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.controller.stand_ins import create_unknown_server
 from kagent_render.compiler.controller.v0.agents import decode_as
 from kagent_render.compiler.controller.v0.model import Member, Use, V0Agent
-from kagent_render.compiler.origins import SERVICE_SUFFIX
+from kagent_render.compiler.model.origins import SERVICE_SUFFIX
 from kagent_render.manifests import v0
 from kagent_render.manifests.external import CHART_MODEL, STAND_IN_PATH
 from kagent_render.manifests.hub import (
@@ -33,7 +33,7 @@ from kagent_render.manifests.objects import get_list
 _HARNESS: Final = "local"
 
 
-def add_templates(inventory: ObjectIndex, agents: Sequence[V0Agent]) -> tuple[ObjectIndex, list[Diagnostic]]:
+def add_templates(index: ObjectIndex, agents: Sequence[V0Agent]) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Add an AgentTemplate for each kagent 0.x agent of type Declarative. Sub-agents become Dedicated.
 
     Return the updated objects, and a warning for each feature that is unavailable in a local run.
@@ -50,7 +50,7 @@ def add_templates(inventory: ObjectIndex, agents: Sequence[V0Agent]) -> tuple[Ob
             get_list(use.tool, "mcpServer", "requireApproval") for each in agent.members for use in each.uses
         )
     }
-    builder = _Builder(inventory)
+    builder = _Builder(index)
     builder.diagnostics += (error for agent in agents for error in agent.diagnostics if error.is_error)
     for (namespace, _), member in runnable.items():
         assert member.document is not None
@@ -76,15 +76,15 @@ def add_templates(inventory: ObjectIndex, agents: Sequence[V0Agent]) -> tuple[Ob
     tables = {
         table: getattr(builder, table) for table in ("harnesses", "templates", "model_configs", "mcp_servers")
     }
-    return replace(inventory, **tables), builder.diagnostics
+    return replace(index, **tables), builder.diagnostics
 
 
 class _Builder:
     """Collects the objects for a local run. Each agent gets its own copy of its model and servers."""
 
-    def __init__(self, inventory: ObjectIndex) -> None:
-        self.harnesses, self.templates = dict(inventory.harnesses), dict(inventory.templates)
-        self.model_configs, self.mcp_servers = dict(inventory.model_configs), dict(inventory.mcp_servers)
+    def __init__(self, index: ObjectIndex) -> None:
+        self.harnesses, self.templates = dict(index.harnesses), dict(index.templates)
+        self.model_configs, self.mcp_servers = dict(index.model_configs), dict(index.mcp_servers)
         self.diagnostics: list[Diagnostic] = []
 
     def warn(self, agent: Document, field: FieldPath, what: str) -> None:
@@ -145,7 +145,7 @@ class _Builder:
         ref = replace(agent.ref, kind="AgentTemplate")
         self.templates[namespace, member.name] = AgentTemplate(
             ref,
-            {**agent.value["spec"], "bindings": repr(tools)},  # Its digest is the key in the render cache.
+            {**agent.value["spec"], "bindings": repr(tools)},  # The revision must change with them.
             agent,
             labels={},
             description=member.description,

@@ -1,6 +1,5 @@
 """YAML parsing: values, errors, limits, source positions and removal of Secret values."""
 
-import sys
 from typing import Any
 
 import pytest
@@ -192,7 +191,7 @@ def test_enforces_resource_limits(text: str | bytes, snapshot: SnapshotAssertion
 
 
 def test_requires_c_extension(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "yaml._yaml", None)
+    monkeypatch.delattr("yaml.CBaseLoader")
     with pytest.raises(RuntimeError, match="C extension"):
         read_yaml(b"a: 1")
 

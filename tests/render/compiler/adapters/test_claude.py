@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.model.policy import Policy
 from tests.render.compiler.boundaries import JUNE_POLICY, POLICY, agent, template
 from tests.render.compiler.claude import ANTHROPIC, claude
 from tests.sample_manifests import model

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from kagent_render.compiler.adapters.base import CARD_VARIABLE, CONFIG_VARIABLE
-from kagent_render.compiler.boundary import compile_boundary
+from kagent_render.compiler.bundles.boundary import compile_boundary
+from kagent_render.compiler.targets.registry import get_target
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, S3Source, SecretKeyRef
 from tests.render.compiler.boundaries import (
     POLICY,
@@ -293,7 +294,7 @@ def test_rejects_agents_with_different_keys() -> None:
 )
 def test_validates_root_name(name: str, fields: list[str]) -> None:
     found = bundle(template(name), name=name)
-    _, diagnostics = compile_boundary(found, record(), POLICY)
+    _, diagnostics = compile_boundary(found, record(), POLICY, get_target(POLICY.target))
     assert reasons_and_fields(diagnostics) == [("NameInvalid", field) for field in fields]
 
 

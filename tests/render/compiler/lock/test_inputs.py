@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.common.formats.document import Document
-from kagent_render.compiler.lock.inputs import DigestedIndex, digest_specs
+from kagent_render.compiler.validate.digests import digest_specs
 from kagent_render.manifests.decoding import decode_documents
+from kagent_render.manifests.index import ObjectIndex
 from tests.sample_manifests import HARNESS, documents, reasons_and_fields
 
 PLUGIN = """\
@@ -23,7 +24,7 @@ spec: {harness: {clusterName: c, location: l, projectId: p}, limit: %s}
 """
 
 
-def digested(*texts: str) -> tuple[DigestedIndex, list[tuple[str, str | None]]]:
+def digested(*texts: str) -> tuple[ObjectIndex, list[tuple[str, str | None]]]:
     found, diagnostics = digest_specs(decode_documents(documents(*texts))[0])
     return found, reasons_and_fields(diagnostics)
 
@@ -31,7 +32,7 @@ def digested(*texts: str) -> tuple[DigestedIndex, list[tuple[str, str | None]]]:
 def test_every_object_has_a_digest() -> None:
     found, diagnostics = digested(HARNESS, PLUGIN % "a", AGENT % 1)
     assert diagnostics == []
-    assert sorted(str(ref) for ref in found.digests.by_ref) == [
+    assert sorted(str(ref) for ref in found.digests) == [
         "AgentPlugin/stockout",
         "Harness/runtime",
         "PlatformAgent/platform-agent",
@@ -40,7 +41,7 @@ def test_every_object_has_a_digest() -> None:
 
 def test_empty_and_null_profile_have_same_digest() -> None:
     (empty, _), (none, _) = digested(PLUGIN % "''"), digested(PLUGIN % "~")
-    assert empty.digests.by_ref == none.digests.by_ref
+    assert empty.digests == none.digests
 
 
 @pytest.mark.parametrize(("text", "kind"), [(PLUGIN % "a", "AgentPlugin"), (AGENT % 1, "PlatformAgent")])
@@ -48,8 +49,8 @@ def test_undigestable_spec_is_reported_and_marked_broken(text: str, kind: str) -
     (document,) = documents(text)
     field = "config" if kind == "AgentPlugin" else "limit"
     value = {**document.value, "spec": {**document.value["spec"], field: "half a pair: \ud800"}}
-    inventory, diagnostics = decode_documents([Document("a.yaml", value, document.locator)])
+    object_index, diagnostics = decode_documents([Document("a.yaml", value, document.locator)])
     assert diagnostics == []
-    found, diagnostics = digest_specs(inventory)
+    found, diagnostics = digest_specs(object_index)
     assert reasons_and_fields(diagnostics) == [("InvalidSpec", f"spec.{field}")]
-    assert [broken[0] for broken in found.inventory.broken] == [kind]
+    assert [broken[0] for broken in found.broken] == [kind]

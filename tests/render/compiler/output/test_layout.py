@@ -11,7 +11,6 @@ from kagent_render.compiler.output.layout import (
     agent_directory,
     classify_path,
     lock_path,
-    owner_directory,
     pair_directory,
     temporary_path,
     temporary_target,
@@ -120,7 +119,7 @@ def test_unrelated_file_is_not_temporary(path: str) -> None:
 
 
 def test_agent_paths() -> None:
-    assert owner_directory(AGENT) == agent_directory(AGENT) == "team/_agentplugins/ops.agent"
+    assert agent_directory(AGENT) == "team/_agentplugins/ops.agent"
     assert lock_path(AGENT) == "team/_agentplugins/ops.agent/revision.lock.yaml"
 
 

@@ -10,11 +10,12 @@ import pytest
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.formats.json import json_digest
 from kagent_render.common.formats.yaml_reader import read_yaml
-from kagent_render.compiler.env import EnvVar, Provenance
+from kagent_render.compiler.model.env import EnvVar, Provenance
+from kagent_render.compiler.model.target import TargetSetting
 from kagent_render.compiler.output.layout import FileRole, classify_path
-from kagent_render.compiler.revision import _check_manifest
+from kagent_render.compiler.output.revision import _check_manifest
 from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
-from kagent_render.compiler.targets.base import ActorTemplate, TargetSetting
+from kagent_render.compiler.targets.base import ActorTemplate
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.hub import SecretKeyRef
 from tests.render.compiler.lock.locks import boundary, full_lock

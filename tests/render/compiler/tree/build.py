@@ -100,8 +100,8 @@ def rule(key: str, operator: str, *values: str) -> LabelSelector:
     return LabelSelector((LabelRequirement(key, operator, values),))
 
 
-def inventory(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> ObjectIndex:
-    """Build an inventory. `broken` lists the kind and name of invalid objects in namespace `ns`."""
+def object_index(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> ObjectIndex:
+    """Build an object_index. `broken` lists the kind and name of invalid objects in namespace `ns`."""
     return ObjectIndex(
         harnesses={(o.namespace, o.name): o for o in objects if isinstance(o, Harness)},
         templates={(o.namespace, o.name): o for o in objects if isinstance(o, AgentTemplate)},
@@ -114,7 +114,7 @@ def inventory(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) 
 
 
 def namespace_of(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> Namespace:
-    return split_namespaces(inventory(*objects, broken=broken)).get("ns", Namespace())
+    return split_namespaces(object_index(*objects, broken=broken)).get("ns", Namespace())
 
 
 def pair(harness_name: str, template_name: str, namespace: str = "ns") -> PairRef:
@@ -127,7 +127,9 @@ def pairs_of(candidates: Iterable[DeclaredAgent]) -> list[str]:
 
 def graphs(*objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> dict[str, PairGraph]:
     """Resolve all pairs, keyed by `namespace/harness/template`."""
-    return {str(graph.candidate.pair): graph for graph in resolve_pairs(inventory(*objects, broken=broken))}
+    return {
+        str(graph.candidate.pair): graph for graph in resolve_pairs(object_index(*objects, broken=broken))
+    }
 
 
 def graph_of(name: str, *objects: ManifestObject, broken: Iterable[tuple[str, str]] = ()) -> PairGraph:

@@ -26,8 +26,8 @@ from tests.render.compiler.tree.build import (
     graph_of,
     graphs,
     harness,
-    inventory,
     match,
+    object_index,
     pair,
     pairs_of,
     rule,
@@ -106,7 +106,7 @@ Edges = dict[str, list[tuple[str, Isolation]]]
     ],
 )
 def test_finds_candidate_pairs(objects: list, expected: list[str]) -> None:  # type: ignore[type-arg]
-    assert pairs_of(find_candidates(inventory(*objects))) == expected
+    assert pairs_of(find_candidates(object_index(*objects))) == expected
 
 
 @pytest.mark.parametrize(
@@ -130,7 +130,7 @@ def test_finds_candidate_pairs(objects: list, expected: list[str]) -> None:  # t
 def test_selector_alone_decides_without_an_include_list(
     selector: LabelSelector, labels: Mapping[str, str], admitted: bool
 ) -> None:
-    objects = inventory(harness(admission=selector), template("t", include=None, labels=labels))
+    objects = object_index(harness(admission=selector), template("t", include=None, labels=labels))
     assert pairs_of(find_candidates(objects)) == ["ns/h/t"] * admitted
 
 
@@ -151,11 +151,11 @@ def test_selector_index_agrees_with_exhaustive_search(
         for t in templates
         if h.admission is not None and h.admission.matches(t.labels)
     ]
-    assert pairs_of(find_candidates(inventory(*objects))) == expected
+    assert pairs_of(find_candidates(object_index(*objects))) == expected
 
 
 def test_candidate_records_include_index() -> None:
-    found = find_candidates(inventory(harness("b"), template("t", include=("b", "a"))))
+    found = find_candidates(object_index(harness("b"), template("t", include=("b", "a"))))
     assert [(c.pair.harness, c.include, c.harness is None) for c in found] == [
         ("a", 1, True),
         ("b", 0, False),
@@ -163,7 +163,7 @@ def test_candidate_records_include_index() -> None:
 
 
 def test_included_harness_that_is_broken_blocks_the_candidate() -> None:
-    (found,) = find_candidates(inventory(template("t"), broken=[("Harness", "h")]))
+    (found,) = find_candidates(object_index(template("t"), broken=[("Harness", "h")]))
     assert (found.harness, found.blocked) == (None, True)
 
 
@@ -180,14 +180,14 @@ def test_included_harness_that_is_broken_blocks_the_candidate() -> None:
 def test_invalid_harness_still_selects_v1alpha3_templates(
     broken: list[BrokenHarness], expected: list[str]
 ) -> None:
-    objects = inventory(template("t", include=None, labels={"k": "v"}), broken=[("Harness", "h")])
+    objects = object_index(template("t", include=None, labels={"k": "v"}), broken=[("Harness", "h")])
     found = find_candidates(objects, broken_harnesses=broken)
     assert pairs_of(found) == expected
     assert all(candidate.blocked and candidate.harness is None for candidate in found)
 
 
 def test_invalid_duplicate_blocks_pairs() -> None:
-    objects = inventory(harness(), template("t"), template("u"), broken=[("AgentTemplate", "t")])
+    objects = object_index(harness(), template("t"), template("u"), broken=[("AgentTemplate", "t")])
     assert [(c.pair.template, c.blocked) for c in find_candidates(objects)] == [("t", True), ("u", False)]
 
 
@@ -202,7 +202,7 @@ def test_invalid_duplicate_blocks_pairs() -> None:
     ],
 )
 def test_broken_template_lists_its_pairs_as_blocked(broken: BrokenTemplate, expected: list[str]) -> None:
-    found = find_candidates(inventory(harness(admission=match(k="v"))), [broken])
+    found = find_candidates(object_index(harness(admission=match(k="v"))), [broken])
     assert pairs_of(found) == expected
     assert all(candidate.blocked and candidate.template is None for candidate in found)
 
@@ -211,7 +211,7 @@ def test_matching_scales_to_thousands_of_objects() -> None:
     count = 3_000  # an exhaustive search would need nine million comparisons
     harnesses = [harness(f"h{i:04}", match(team=str(i))) for i in range(count)]
     templates = [template(f"t{i:04}", include=None, labels={"team": str(i)}) for i in range(count)]
-    found = find_candidates(inventory(*harnesses, *templates))
+    found = find_candidates(object_index(*harnesses, *templates))
     assert pairs_of(found) == [f"ns/h{i:04}/t{i:04}" for i in range(count)]
 
 
@@ -372,7 +372,7 @@ def test_collects_all_errors_in_source_order() -> None:
 
 def test_pair_of_a_broken_root_is_blocked_without_a_tree() -> None:
     broken = BrokenTemplate("ns", "r", ("h",), {})
-    (graph,) = resolve_pairs(inventory(harness(), broken=[("AgentTemplate", "r")]), [broken])
+    (graph,) = resolve_pairs(object_index(harness(), broken=[("AgentTemplate", "r")]), [broken])
     assert (graph.tree, graph.boundaries, graph.diagnostics) == (None, (), ())
     assert (graph.blocked, graph.is_valid) == (True, False)
 
@@ -463,12 +463,12 @@ def test_order_of_the_inventory_changes_nothing(edges: Edges, rng: random.Random
         template("v3", bind("t0"), include=None),
     ]
     shuffled = rng.sample(objects, len(objects))
-    assert resolve_pairs(inventory(*shuffled)) == resolve_pairs(inventory(*objects))
+    assert resolve_pairs(object_index(*shuffled)) == resolve_pairs(object_index(*objects))
 
 
 def test_suggestions_scale_to_thousands_of_templates() -> None:
     templates = [template(f"t{i:05}", bind(f"t{i:05}x", "next")) for i in range(2_000)]
-    found = resolve_pairs(inventory(harness(), *templates))
+    found = resolve_pairs(object_index(harness(), *templates))
     assert len(found) == len(templates)
     assert found[123].diagnostics[0].hint == "did you mean `t00123`?"
 
@@ -476,7 +476,7 @@ def test_suggestions_scale_to_thousands_of_templates() -> None:
 def test_fully_connected_graph_stops_at_limits() -> None:
     names = [f"t{i}" for i in range(30)]
     templates = [template(name, *(bind(other) for other in names)) for name in names]
-    found = resolve_pairs(inventory(harness(), *templates))
+    found = resolve_pairs(object_index(harness(), *templates))
     assert all(len(graph.tree.nodes) == MAX_NODES for graph in found if graph.tree)
     assert all(
         "TreeTooLarge" in {diagnostic.reason.value for diagnostic in graph.diagnostics} for graph in found

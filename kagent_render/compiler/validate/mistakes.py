@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.adapters import get_adapter
+from kagent_render.compiler.capabilities.loader import RECORD_API_VERSION, RECORD_KIND
+from kagent_render.compiler.capabilities.records import RecordSet
+from kagent_render.compiler.model.policy import Policy, effective_image
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.hub import AgentBinding, ManifestObject
+from kagent_render.manifests.hub import AgentBinding, Harness, ManifestObject
 from kagent_render.manifests.index import ObjectIndex, list_templates
 from kagent_render.manifests.objects import DEDICATED_ANNOTATION, list_dedicated
 
@@ -20,9 +25,9 @@ _TEMPLATE_ACTION: Final = re.compile(
 _LOCAL_URL: Final = re.compile(r"https?://localhost(?![\w.-])", re.IGNORECASE)
 
 
-def find_mistakes(inventory: ObjectIndex, config: RenderConfig, *, is_preview: bool) -> Iterator[Diagnostic]:
+def find_mistakes(index: ObjectIndex, config: RenderConfig, *, is_preview: bool) -> Iterator[Diagnostic]:
     """Report a bad `render.kagent.dev/dedicated` annotation, and likely mistakes in prompts and URLs."""
-    for template in list_templates(inventory):
+    for template in list_templates(index):
         if template.is_v1:
             names = [tool.name for tool in template.tools if isinstance(tool, AgentBinding)]
             yield from _check_dedicated(template, names, config)
@@ -35,11 +40,11 @@ def find_mistakes(inventory: ObjectIndex, config: RenderConfig, *, is_preview: b
                 hint="add `promptTemplate: {}` to expand the prompt as a Go template",
                 severity=Severity.WARNING,
             )
-    yield from _find_unused_templates(inventory)
-    for agent in inventory.agents.values():
+    yield from _find_unused_templates(index)
+    for agent in index.agents.values():
         if isinstance(agent.template, str):
             yield from _check_dedicated(agent, [], config)
-    for server in () if is_preview else inventory.mcp_servers.values():
+    for server in () if is_preview else index.mcp_servers.values():
         if _LOCAL_URL.match(server.url):
             yield server.document.diagnostic(
                 Reason.EGRESS_UNSUPPORTED,
@@ -51,19 +56,19 @@ def find_mistakes(inventory: ObjectIndex, config: RenderConfig, *, is_preview: b
             )
 
 
-def _find_unused_templates(inventory: ObjectIndex) -> Iterator[Diagnostic]:
-    if inventory.broken:  # An invalid object may be the one that uses a template.
+def _find_unused_templates(index: ObjectIndex) -> Iterator[Diagnostic]:
+    if index.broken:  # An invalid object may be the one that uses a template.
         return
     used = {
         (agent.namespace, agent.template)
-        for agent in inventory.agents.values()
+        for agent in index.agents.values()
         if isinstance(agent.template, str)
     }
-    for parent in list_templates(inventory):
+    for parent in list_templates(index):
         used.update(
             (parent.namespace, tool.template) for tool in parent.tools if isinstance(tool, AgentBinding)
         )
-    for key, template in inventory.templates.items():
+    for key, template in index.templates.items():
         if template.is_v1 and key not in used and not is_external(template.document):
             yield template.document.diagnostic(
                 Reason.TEMPLATE_UNUSED,
@@ -87,3 +92,35 @@ def _check_dedicated(
         message = f"{owner.title} has no `subAgent` named `{unknown[0]}`"
         hint = "put the annotation on the parent, and list its `subAgent` names separated by commas"
         yield owner.document.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint)
+
+
+def check_records_used(
+    records: RecordSet, harnesses: Iterable[Harness], documents: Iterable[Document], policy: Policy
+) -> Iterator[Diagnostic]:
+    """Warn about a project's capability files that match no Harness or are not in `spec.capabilities`."""
+    runtimes = {
+        (get_adapter(harness.variant).NAME, effective_image(harness, policy).rpartition("@")[2])
+        for harness in harnesses
+    }
+    for record in records.known:
+        covered = {(record.adapter, image) for image in record.images}
+        if record.name in records.custom and not covered & runtimes:
+            message = (
+                f"no `{record.adapter}` Harness uses an image listed in capability record `{record.name}`"
+            )
+            hint = "correct `spec.images` or `spec.sameAs`, or remove the record"
+            yield _unused_warning(records.custom[record.name], ("spec", "images"), message, hint)
+    read = {document.path for document in records.custom.values()}
+    for document in documents:
+        is_record = (document.ref.api_version, document.ref.kind) == (RECORD_API_VERSION, RECORD_KIND)
+        if is_record and document.path not in read:
+            message = "this capability record is ignored because RenderConfig does not list its file"
+            yield _unused_warning(
+                document, ("kind",), message, f"add `{document.path}` to `spec.capabilities`"
+            )
+
+
+def _unused_warning(document: Document, field: tuple[str, ...], message: str, hint: str) -> Diagnostic:
+    return document.diagnostic(
+        Reason.CAPABILITY_RECORD_UNUSED, field, message, hint=hint, severity=Severity.WARNING
+    )

@@ -11,8 +11,8 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.adapters.base import AdapterOutput, agent_strings
-from kagent_render.compiler.bundle import AgentConfiguration, Bundle
-from kagent_render.compiler.env import Provenance
+from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
+from kagent_render.compiler.model.env import Provenance
 from kagent_render.manifests.hub import SecretKeyRef
 
 _MARKER: Final = "__KAGENT_ENV["

@@ -3,24 +3,31 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_choices
-from kagent_render.compiler.env import Provenance
-from kagent_render.compiler.origins import SERVICE_SUFFIX, append_to_host, parse_destination, url_origin
-from kagent_render.compiler.policy import Policy
+from kagent_render.compiler.model.env import Provenance
+from kagent_render.compiler.model.origins import SERVICE_SUFFIX, append_to_host, parse_destination, url_origin
+from kagent_render.compiler.model.policy import (
+    Policy,
+    effective_image,
+    effective_snapshot_location,
+    effective_worker_pool,
+)
+from kagent_render.compiler.model.target import TargetSetting
 from kagent_render.compiler.targets import ateapi_v1, kagent_v1
-from kagent_render.compiler.targets.base import TargetSetting
 from kagent_render.compiler.targets.registry import get_target
+from kagent_render.compiler.tree.attachment import PairGraph
 from kagent_render.manifests.config import (
     DEFAULT_TOOLS_URL,
     SNAPSHOT_LOCATION_GATE,
     TARGETS,
     RenderConfig,
 )
+from kagent_render.manifests.external import is_stand_in
 from kagent_render.manifests.hub import KAGENT_V1, Harness
 from kagent_render.manifests.index import ObjectIndex
 
@@ -59,14 +66,14 @@ def build_policy(config: RenderConfig) -> Policy:
     )
 
 
-def qualify_service_names(inventory: ObjectIndex, policy: Policy) -> ObjectIndex:
+def qualify_service_names(index: ObjectIndex, policy: Policy) -> ObjectIndex:
     """Expand the short Service names in the generated URLs of MCPServers to full DNS names."""
     servers = {
         key: dataclasses.replace(server, url=append_to_host(server.url, policy.service_suffix))
-        for key, server in inventory.mcp_servers.items()
+        for key, server in index.mcp_servers.items()
         if server.ref.kind == "MCPServer"
     }
-    return dataclasses.replace(inventory, mcp_servers={**inventory.mcp_servers, **servers})
+    return dataclasses.replace(index, mcp_servers={**index.mcp_servers, **servers})
 
 
 def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
@@ -106,7 +113,7 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
 
 def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
     """Report a tools URL in RenderConfig that Substrate's egress gateway cannot allow."""
-    from kagent_render.compiler.egress import (
+    from kagent_render.compiler.bundles.egress import (
         check_full_name,
         check_public_name,
         config_egress_problem,
@@ -181,23 +188,6 @@ def _check_settings(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
             )
 
 
-def effective_image(harness: Harness, policy: Policy) -> str:
-    """Return the runtime image of a Harness, the project's default for its runtime, or an empty string."""
-    return harness.image or policy.images.get(harness.variant, "")
-
-
-def effective_worker_pool(harness: Harness, policy: Policy) -> str:
-    """Return the worker pool of a Harness, the configured default, or an empty string."""
-    return harness.worker_pool or policy.worker_pool or ""
-
-
-def effective_snapshot_location(harness: Harness, policy: Policy) -> str:
-    """Return the snapshot location of a Harness, the configured default, or an empty string."""
-    if policy.omit_snapshot_location:
-        return ""
-    return harness.snapshot_location or policy.snapshot_location or ""
-
-
 def _config_error(config: RenderConfig, name: str, message: str, hint: str) -> Diagnostic:
     field: FieldPath = ("spec", *name.split("."))
     return config.document.diagnostic(Reason.CONFIG_INVALID, field, message, hint=hint)
@@ -210,3 +200,16 @@ def _missing_setting_error(harness: Harness, field: FieldPath, message: str, set
         f"{message}, and RenderConfig has no `spec.{setting}`",
         hint=f"set this field in the Harness, or set `spec.{setting}` in `kagent-render.yaml`",
     )
+
+
+def check_required_settings(
+    graphs: Sequence[PairGraph], index: ObjectIndex, config: RenderConfig, policy: Policy
+) -> list[Diagnostic]:
+    """Report the missing or invalid settings of RenderConfig, and of each Harness that an agent uses."""
+    used = (graph.candidate.harness for graph in graphs)
+    harnesses = {harness.ref: harness for harness in used if harness and not is_stand_in(harness.document)}
+    errors = list(check_config(config)) if index.harnesses else []
+    return [
+        *errors,
+        *(diagnostic for harness in harnesses.values() for diagnostic in check_harness(harness, policy)),
+    ]

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import Final
 
-from kagent_render.compiler.bundle import AgentConfiguration, Bundle, McpTool
+from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle, McpTool
 from kagent_render.manifests.hub import Variant
 from kagent_render.manifests.toolpins import PinnedTool
 

@@ -11,13 +11,14 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.common.values import value_class
-from kagent_render.compiler.bundle import HarnessModel, OutputSchema, ResolvedSkill
-from kagent_render.compiler.env import Provenance
-from kagent_render.compiler.mcp import ResolvedServer, resolve_server
-from kagent_render.compiler.output_schema import read_output_schema
-from kagent_render.compiler.prompts import Prompt, compose_prompt
-from kagent_render.compiler.providers import Provider, resolve_provider
-from kagent_render.compiler.skills import Delivery, Packages, PinnedArtifact, pin_artifacts
+from kagent_render.compiler.model.bundle import HarnessModel, OutputSchema, ResolvedSkill
+from kagent_render.compiler.model.connections import Provider, ResolvedServer
+from kagent_render.compiler.model.env import Provenance
+from kagent_render.compiler.resolve.mcp import resolve_server
+from kagent_render.compiler.resolve.output_schema import read_output_schema
+from kagent_render.compiler.resolve.prompts import Prompt, compose_prompt
+from kagent_render.compiler.resolve.providers import resolve_provider
+from kagent_render.compiler.resolve.skills import Delivery, Packages, PinnedArtifact, pin_artifacts
 from kagent_render.manifests.external import is_external, is_stand_in, report_missing
 from kagent_render.manifests.hub import (
     Agent,
@@ -77,7 +78,7 @@ class Resolution:
 
 def resolve_template(
     template: AgentTemplate,
-    inventory: ObjectIndex,
+    index: ObjectIndex,
     digests: Mapping[ObjectRef, str],
     packages: Packages,
     providers: dict[ObjectRef, Provider] | None = None,
@@ -88,7 +89,7 @@ def resolve_template(
     `digests` contains the spec digest of each model and server. `packages` contains the fetched artifacts.
     Pass the same `providers` dictionary for all templates of a project to resolve each model only once.
     """
-    resolver = _Resolver(template, inventory, digests, {} if providers is None else providers)
+    resolver = _Resolver(template, index, digests, {} if providers is None else providers)
     model_field = Provenance(template.document, ("spec", "modelConfig", "name"))
     provider = resolver.provider(template.model_config, model_field) if template.model_config else None
     output_schema = resolver.output_schema()
@@ -115,12 +116,12 @@ def resolve_root(
     resolution: Resolution,
     template: AgentTemplate,
     agent: Agent,
-    inventory: ObjectIndex,
+    index: ObjectIndex,
     digests: Mapping[ObjectRef, str],
 ) -> Resolution:
     """Look up an Agent's EgressPolicies and its Harness's models, and add them to its resolved template."""
-    resolver = _Resolver(template, inventory, digests, {})
-    harness = inventory.harnesses.get((agent.namespace, agent.harness))
+    resolver = _Resolver(template, index, digests, {})
+    harness = index.harnesses.get((agent.namespace, agent.harness))
     models = tuple(resolver.harness_models(harness)) if harness else ()
     policies = tuple(resolver.egress_policies(agent))
     resolved, diagnostics = resolution.resolved, (*resolution.diagnostics, *resolver.diagnostics)
@@ -139,7 +140,7 @@ class _Resolver:
     def __init__(
         self,
         template: AgentTemplate,
-        inventory: ObjectIndex,
+        index: ObjectIndex,
         digests: Mapping[ObjectRef, str],
         providers: dict[ObjectRef, Provider],
     ) -> None:
@@ -147,7 +148,7 @@ class _Resolver:
         self.inputs: dict[tuple[str, str, str | None], UsedInput] = {}
         self.blocked = False
         self._template = template
-        self._inventory = inventory
+        self._index = index
         self._digests = digests
         self._providers = providers
 
@@ -158,7 +159,7 @@ class _Resolver:
                 yield HarnessModel(purpose, provider, field)
 
     def egress_policies(self, agent: Agent) -> Iterator[EgressPolicy]:
-        policies = self._inventory.egress_policies
+        policies = self._index.egress_policies
         for index, name in enumerate(agent.egress_policies):
             if policy := policies.get((agent.namespace, name)):
                 self._record_object(policy)
@@ -189,7 +190,7 @@ class _Resolver:
         return result
 
     def provider(self, name: str, field: Provenance) -> Provider | None:
-        models = self._inventory.model_configs
+        models = self._index.model_configs
         model = models.get((self._template.namespace, name))
         if model is None:
             self._report_missing(Reason.MODEL_CONFIG_NOT_FOUND, "ModelConfig", name, field, models)
@@ -200,13 +201,11 @@ class _Resolver:
         provider = self._providers.get(model.ref) or self._resolve_provider(model)
         if provider is not None and provider.secret_keys is not None:
             secret, keys = provider.secret_keys
-            self._record(
-                self._inventory.secrets[self._template.namespace, secret], None, json_digest(list(keys))
-            )
+            self._record(self._index.secrets[self._template.namespace, secret], None, json_digest(list(keys)))
         return provider
 
     def _resolve_provider(self, model: ModelConfig) -> Provider | None:
-        provider, diagnostics = resolve_provider(model, self._endpoint, self._inventory_secret)
+        provider, diagnostics = resolve_provider(model, self._endpoint, self._indexed_secret)
         self.diagnostics.extend(
             diagnostic for diagnostic in diagnostics if not self._caused_by_invalid_secret(diagnostic, model)
         )
@@ -224,7 +223,7 @@ class _Resolver:
             )
             return None
         for name, key in composed.used:
-            config_map = self._inventory.config_maps[self._template.namespace, name]
+            config_map = self._index.config_maps[self._template.namespace, name]
             self._record(config_map, key, text_digest(config_map.data[key]))
         return composed
 
@@ -237,10 +236,10 @@ class _Resolver:
 
     def _server(self, index: int, binding: McpBinding) -> ResolvedServer | None:
         namespace, kind, name = self._template.namespace, binding.server_kind, binding.server_name
-        server = self._inventory.mcp_servers.get((kind, namespace, name))
+        server = self._index.mcp_servers.get((kind, namespace, name))
         if server is None:
             field = Provenance(self._template.document, ("spec", "tools", index, "mcp", "server", "name"))
-            known = (key[1:] for key in self._inventory.mcp_servers if key[0] == kind)
+            known = (key[1:] for key in self._index.mcp_servers if key[0] == kind)
             self._report_missing(Reason.MCP_SERVER_NOT_FOUND, kind, name, field, known)
             return None
         self._record_object(server)
@@ -248,10 +247,10 @@ class _Resolver:
         if not is_stand_in(server.document):
             found, diagnostics = resolve_server(server, self._header)
             self.diagnostics.extend(diagnostics)
-        if found is None or server.identity not in self._inventory.tool_pins:
+        if found is None or server.identity not in self._index.tool_pins:
             return found
         # An invalid pin must stop the agent. Without the pin, it would get unreviewed tools.
-        if (pin := self._inventory.tool_pins[server.identity]) is None:
+        if (pin := self._index.tool_pins[server.identity]) is None:
             self.blocked = True
             return None
         names = ("spec", "tools", index, "mcp", "tools")
@@ -261,20 +260,20 @@ class _Resolver:
     def _config_map(self, name: str) -> ConfigMap | None:
         """Look up a ConfigMap, and report the validation errors that were held back until it was used."""
         identity = ("ConfigMap", self._template.namespace, name)
-        if identity in self._inventory.broken:
+        if identity in self._index.broken:
             self.blocked = True
-            self.diagnostics.extend(self._inventory.deferred_errors.get(identity, ()))
-        return self._inventory.config_maps.get((self._template.namespace, name))
+            self.diagnostics.extend(self._index.deferred_errors.get(identity, ()))
+        return self._index.config_maps.get((self._template.namespace, name))
 
     def _caused_by_invalid_config_map(self, diagnostic: Diagnostic) -> bool:
         return self.blocked and diagnostic.reason is Reason.CONFIG_MAP_NOT_FOUND
 
     def _caused_by_invalid_secret(self, diagnostic: Diagnostic, model: ModelConfig) -> bool:
         secret = ("Secret", model.namespace, str(model.spec.get("apiKeySecret")))
-        return diagnostic.reason is Reason.CREDENTIAL_KEYS_UNKNOWN and secret in self._inventory.broken
+        return diagnostic.reason is Reason.CREDENTIAL_KEYS_UNKNOWN and secret in self._index.broken
 
-    def _inventory_secret(self, name: str) -> Secret | None:
-        return self._inventory.secrets.get((self._template.namespace, name))
+    def _indexed_secret(self, name: str) -> Secret | None:
+        return self._index.secrets.get((self._template.namespace, name))
 
     def _endpoint(self, reference: ConfigMapKeyRef, model: ModelConfig) -> str | Diagnostic:
         return self._config_map_value(reference, model, ("spec", "foundry", "endpointFrom"))
@@ -326,7 +325,7 @@ class _Resolver:
     ) -> None:
         namespace = self._template.namespace
         # An invalid object has its own error, and "not found" would mislead.
-        if (kind, namespace, name) in self._inventory.broken:
+        if (kind, namespace, name) in self._index.broken:
             self.blocked = True
             return
         near = suggest_sorted_name(name, sorted(other for scope, other in known if scope == namespace))

@@ -16,8 +16,8 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, format
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.formats.json import CanonicalFormError, canonical_json
-from kagent_render.compiler.bundle import OutputSchema
-from kagent_render.compiler.env import Provenance
+from kagent_render.compiler.model.bundle import OutputSchema
+from kagent_render.compiler.model.env import Provenance
 
 _Problem = tuple[FieldPath, str, str]
 """The path within the schema, a message and a hint."""

@@ -7,25 +7,11 @@ from collections.abc import Callable, Iterator
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.values import value_class
-from kagent_render.compiler.env import EnvVar, Provenance
-from kagent_render.compiler.origins import url_origin
+from kagent_render.compiler.model.connections import ResolvedServer
+from kagent_render.compiler.model.env import EnvVar, Provenance
+from kagent_render.compiler.model.origins import url_origin
 from kagent_render.manifests.credentials import looks_like_credential
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
-from kagent_render.manifests.toolpins import ToolPin
-
-
-@value_class
-class ResolvedServer:
-    """An MCP server with resolved headers.
-
-    `pin` has the reviewed definitions of the agent's tools.
-    """
-
-    server: McpServer
-    headers: tuple[tuple[str, str | SecretKeyRef], ...]
-    origin: str | None
-    pin: ToolPin | None = None
 
 
 def resolve_server(

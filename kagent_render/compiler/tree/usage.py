@@ -7,37 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from kagent_render.common.diagnostics.model import PlatformAgentRef
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.compiler.controller.v0.agents import compile_v0_agents
-from kagent_render.compiler.output.layout import Owner
 from kagent_render.compiler.tree.attachment import (
     BrokenHarness,
     BrokenTemplate,
     PairGraph,
-    find_candidates,
 )
-from kagent_render.manifests.decoding import decode_documents
 from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate, LabelSelector
 from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import get_field, get_list
-
-
-def find_declared_owners(documents: Sequence[Document]) -> set[Owner]:
-    """Find the agents and PlatformAgents that the documents define, including invalid ones."""
-    inventory, _ = decode_documents(documents)
-    candidates = find_candidates(
-        inventory, find_invalid_templates(documents, inventory), find_invalid_harnesses(documents, inventory)
-    )
-    owners: set[Owner] = {candidate.pair for candidate in candidates}
-    owners |= {agent.pair for agent in compile_v0_agents(documents)}
-    owners |= {PlatformAgentRef(*key) for key in inventory.platform_agents}
-    owners |= {
-        PlatformAgentRef(namespace, name)
-        for kind, namespace, name in inventory.broken
-        if kind == "PlatformAgent"
-    }
-    return owners
 
 
 def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], AgentTemplate]:
@@ -50,35 +28,35 @@ def collect_templates(graphs: Iterable[PairGraph]) -> dict[tuple[str, str], Agen
     }
 
 
-def find_invalid_templates(documents: Sequence[Document], inventory: ObjectIndex) -> Iterator[BrokenTemplate]:
+def find_invalid_templates(documents: Sequence[Document], index: ObjectIndex) -> Iterator[BrokenTemplate]:
     """Yield the labels and Harness names of each AgentTemplate and Agent that failed validation.
 
     The caller uses them to find the affected agents, and reports those as failed instead of deleted.
     """
-    for document, namespace, name in _invalid_documents("AgentTemplate", documents, inventory):
+    for document, namespace, name in _invalid_documents("AgentTemplate", documents, index):
         yield BrokenTemplate(namespace, name, _read_includes(document), _read_labels(document))
-    for document, namespace, name in _invalid_documents("Agent", documents, inventory):
+    for document, namespace, name in _invalid_documents("Agent", documents, index):
         harness = get_field(document.value, "spec", "harnessRef", "name")
         if isinstance(harness, str) and harness:
             yield BrokenTemplate(namespace, name, (harness,), {})
 
 
-def find_invalid_harnesses(documents: Sequence[Document], inventory: ObjectIndex) -> Iterator[BrokenHarness]:
+def find_invalid_harnesses(documents: Sequence[Document], index: ObjectIndex) -> Iterator[BrokenHarness]:
     """Yield the label selector of each Harness that failed validation.
 
     The caller uses it to find the affected agents, and reports those as failed instead of deleted.
     """
-    for document, namespace, name in _invalid_documents("Harness", documents, inventory):
+    for document, namespace, name in _invalid_documents("Harness", documents, index):
         yield BrokenHarness(namespace, name, _read_selector(document))
 
 
 def _invalid_documents(
-    kind: str, documents: Sequence[Document], inventory: ObjectIndex
+    kind: str, documents: Sequence[Document], index: ObjectIndex
 ) -> Iterator[tuple[Document, str, str]]:
     for document in documents:
         ref = document.ref
         identity = (ref.kind, ref.namespace or "", ref.name or "")
-        if ref.kind == kind and identity in inventory.broken:
+        if ref.kind == kind and identity in index.broken:
             yield document, identity[1], identity[2]
 
 

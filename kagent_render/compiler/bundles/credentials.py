@@ -17,19 +17,25 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import value_class
 from kagent_render.compiler.adapters.base import Adapter
 from kagent_render.compiler.adapters.checks import is_header_name
-from kagent_render.compiler.bundle import Bundle
-from kagent_render.compiler.egress import EgressUse, describe_object, egress_uses, model_uses, server_uses
-from kagent_render.compiler.env import EnvVar, Provenance
-from kagent_render.compiler.mcp import ResolvedServer, credential_env
-from kagent_render.compiler.origins import (
+from kagent_render.compiler.bundles.egress import (
+    EgressUse,
+    describe_object,
+    egress_uses,
+    model_uses,
+    server_uses,
+)
+from kagent_render.compiler.model.bundle import Bundle
+from kagent_render.compiler.model.connections import Provider, ResolvedServer
+from kagent_render.compiler.model.env import EnvVar, Provenance
+from kagent_render.compiler.model.origins import (
     DEFAULT_PORTS,
     Destination,
     host_problem,
     parse_destination,
     url_origin,
 )
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.providers import Provider
+from kagent_render.compiler.model.policy import Policy
+from kagent_render.compiler.resolve.mcp import credential_env
 from kagent_render.manifests.hub import ActorJwt, McpServer, ModelConfig, SecretKeyRef
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain

@@ -36,7 +36,13 @@ from kagent_render.common.fs import (
     Subdirectory,
 )
 from kagent_render.common.values import value_class
-from kagent_render.manifests.config import RenderConfig, config_path, find_roots, output_path, roots_among
+from kagent_render.manifests.config import (
+    RenderConfig,
+    config_path,
+    find_projects,
+    output_path,
+    projects_among,
+)
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, LOCK
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.pipeline.disk import DiskOutput
@@ -74,7 +80,7 @@ class GivenObjects(Protocol):
 
 
 @value_class
-class Root:
+class OpenedProject:
     """An opened project.
 
     Attributes:
@@ -124,31 +130,31 @@ class Root:
         return Checkout(self.reader, repository, self.repo_path.removeprefix(self.top).lstrip("/"))
 
 
-def open_directory(options: RunOptions, reader: Reader | None = None) -> Root:
+def open_directory(options: RunOptions, reader: Reader | None = None) -> OpenedProject:
     """Open the directory `options.path` as a project, with default settings if it has no configuration."""
     repository, base = _find_repository(options)
-    root = _open_root(
+    project = _open_project(
         options,
         base,
         _relative_path(options.path, base),
         reader or _open_reader(options, base),
         repository,
     )
-    if root.files.exists(CONFIG_FILE):
-        return root
+    if project.files.exists(CONFIG_FILE):
+        return project
     default = f"apiVersion: {CONFIG_API_VERSION}\nkind: {CONFIG_KIND}\n".encode()
-    return replace(root, config=read_config(MemoryFiles({CONFIG_FILE: default}))[0], diagnostics=())
+    return replace(project, config=read_config(MemoryFiles({CONFIG_FILE: default}))[0], diagnostics=())
 
 
-def open_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
+def open_projects(options: RunOptions, *, nested: bool = False) -> list[OpenedProject]:
     """Open the project that contains `options.path`, or else the projects below that path.
 
-    If there are none, return one empty `Root` with a `ConfigInvalid` diagnostic, so that the caller
+    If there are none, return one empty `OpenedProject` with a `ConfigInvalid` diagnostic, so that the caller
     reports the problem like any other configuration error.
     """
-    roots = open_existing_roots(options, nested=nested)
-    if roots:
-        return roots
+    projects = open_existing_projects(options, nested=nested)
+    if projects:
+        return projects
     diagnostic = Diagnostic(
         Reason.CONFIG_INVALID,
         f"no `kagent-render.yaml` found in, above or below `{options.path}`",
@@ -158,15 +164,15 @@ def open_roots(options: RunOptions, *, nested: bool = False) -> list[Root]:
     repository, base = _find_repository(options)
     relative = path.relative_to(base).as_posix()
     empty = MemoryFiles({})
-    return [Root(path, "", empty, empty, empty, empty, repository, relative, None, (diagnostic,))]
+    return [OpenedProject(path, "", empty, empty, empty, empty, repository, relative, None, (diagnostic,))]
 
 
 def missing_project_hint(options: RunOptions) -> str:
     """Return the hint for a path that has no project. It names the repository's other projects, if any."""
-    if options.staged and list_root_paths(options.path):
+    if options.staged and list_project_paths(options.path):
         return f"`{CONFIG_FILE}` is not staged; run `git add` on it and the manifests"
     repository, base = _find_repository(options)
-    found = sorted(roots_among(_open_reader(options, base).files().paths)) if repository else []
+    found = sorted(projects_among(_open_reader(options, base).files().paths)) if repository else []
     if not found:
         return "run `kagent-render init` to create one"
     names = [f"`{printable(os.path.relpath(base / project))}`" for project in found]
@@ -174,34 +180,40 @@ def missing_project_hint(options: RunOptions) -> str:
     return f"run the command at the top of the repository or in one of its projects: {listed}"
 
 
-def open_existing_roots(
+def open_existing_projects(
     options: RunOptions, *, nested: bool = False, reader: Reader | None = None
-) -> list[Root]:
+) -> list[OpenedProject]:
     """Open the project that contains `options.path`, or else the projects below it, sorted by path.
 
     With `nested`, open both the containing project and those below the path. `nested` is ignored if the
-    manifests come from stdin, because they belong to a single project. See `open_roots_at` for `reader`.
+    manifests come from stdin, because they belong to a single project. See `open_projects_at` for `reader`.
     """
     repository, base = _find_repository(options)
     reader = reader or _open_reader(options, base)
     directory = _relative_path(options.path, base)
-    open_root = partial(_open_root, options, base, reader=reader, repository=repository)
-    roots = {repo_path: open_root(repo_path) for repo_path in find_roots(reader, directory)}
+    open_project = partial(_open_project, options, base, reader=reader, repository=repository)
+    projects = {repo_path: open_project(repo_path) for repo_path in find_projects(reader, directory)}
     if nested and options.stdin is None:
-        # Skipping the output saves time. A root inside it is reported as an unmanaged file.
-        outputs = [output_path(root.repo_path, root.config.output) for root in roots.values() if root.config]
-        below = roots_among(reader.files(directory, without=outputs).paths)
-        roots |= {repo_path: open_root(repo_path) for repo_path in below if repo_path not in roots}
-    return [roots[repo_path] for repo_path in sorted(roots)]
+        # Skipping the output saves time. A project inside it is reported as an unmanaged file.
+        outputs = [
+            output_path(project.repo_path, project.config.output)
+            for project in projects.values()
+            if project.config
+        ]
+        below = projects_among(reader.files(directory, without=outputs).paths)
+        projects |= {repo_path: open_project(repo_path) for repo_path in below if repo_path not in projects}
+    return [projects[repo_path] for repo_path in sorted(projects)]
 
 
-def list_nested_roots(options: RunOptions) -> list[str]:
+def list_nested_projects(options: RunOptions) -> list[str]:
     """List the repository paths of all projects below `options.path`, including nested ones."""
     _, base = _find_repository(options)
-    return roots_among(_open_reader(options, base).files(_relative_path(options.path, base)).paths)
+    return projects_among(_open_reader(options, base).files(_relative_path(options.path, base)).paths)
 
 
-def open_roots_at(options: RunOptions, repo_paths: Iterable[str], reader: Reader | None = None) -> list[Root]:
+def open_projects_at(
+    options: RunOptions, repo_paths: Iterable[str], reader: Reader | None = None
+) -> list[OpenedProject]:
     """Open the projects at the given repository paths, skipping paths that are not projects.
 
     To avoid reading Git trees twice, pass the result of `open_repository_files` as `reader`.
@@ -209,7 +221,7 @@ def open_roots_at(options: RunOptions, repo_paths: Iterable[str], reader: Reader
     repository, base = _find_repository(options)
     reader = reader or _open_reader(options, base)
     existing = sorted(repo_path for repo_path in repo_paths if reader.exists(config_path(repo_path)))
-    return [_open_root(options, base, repo_path, reader, repository) for repo_path in existing]
+    return [_open_project(options, base, repo_path, reader, repository) for repo_path in existing]
 
 
 def open_repository_files(options: RunOptions) -> Reader:
@@ -218,17 +230,17 @@ def open_repository_files(options: RunOptions) -> Reader:
     return _open_reader(options, base)
 
 
-def list_root_paths(path: Path) -> list[str]:
+def list_project_paths(path: Path) -> list[str]:
     """List the project directory that contains `path`, or else those below it, relative to `path`."""
     path = path.resolve()
     base = find_work_tree_root(path) or Path(path.anchor)
-    repo_paths = find_roots(WorkTree(base), _relative_path(path, base))
+    repo_paths = find_projects(WorkTree(base), _relative_path(path, base))
     return sorted(Path(os.path.relpath(base / repo_path, path)).as_posix() for repo_path in repo_paths)
 
 
-def require_work_tree(root: Root) -> None:
+def require_work_tree(project: OpenedProject) -> None:
     """Raise `RenderError` if the project is in a bare repository."""
-    if root.repository is not None and not (root.repository / ".git").exists():
+    if project.repository is not None and not (project.repository / ".git").exists():
         raise RenderError(
             "cannot write files in a bare Git repository",
             "use `check`, or run the command in a working tree",
@@ -270,9 +282,9 @@ def _open_reader(options: RunOptions, base: Path) -> Reader:
     return WorkTree(base, options.edits)
 
 
-def _open_root(
+def _open_project(
     options: RunOptions, base: Path, repo_path: str, reader: Reader, repository: Path | None
-) -> Root:
+) -> OpenedProject:
     directory = base / repo_path
     on_disk = isinstance(reader, WorkTree)
     files: Reader = WorkTree(directory, options.edits) if on_disk else Subdirectory(reader, repo_path)
@@ -282,7 +294,7 @@ def _open_root(
         config = replace(config, namespace=options.namespace)
     top = repository or Path(os.path.commonpath([directory, (options.top or options.path).resolve()]))
     prefix = os.path.relpath(directory, options.path.resolve())
-    return Root(
+    return OpenedProject(
         directory,
         "" if prefix == "." else prefix,
         manifests,
@@ -320,12 +332,12 @@ class GitOutputReader:
         yield from (OutputEntry(entry.path[start:], OutputEntryKind.OTHER) for entry in listing.skipped)
 
     def is_known_equal(self, path: str, content: bytes) -> bool:
-        """Return True if a committed file's object ID shows that it contains exactly `content`."""
+        """Return True if a file's object ID shows that it contains exactly `content`."""
         reader, path = self.reader, f"{self.output}/{path}"
         if isinstance(reader, Subdirectory):
             path = posixpath.join(reader.directory, path)
             reader = reader.base
-        return isinstance(reader, GitRevision) and reader.has_content(path, content)
+        return isinstance(reader, GitRevision | GitIndex) and reader.has_content(path, content)
 
     def read(self, path: str, limit: int) -> bytes:
         """Return the first `limit` bytes of a file.
@@ -343,29 +355,29 @@ class GitOutputReader:
 
 
 @contextmanager
-def open_output(root: Root, output: str) -> Iterator[OutputReader]:
+def open_output(project: OpenedProject, output: str) -> Iterator[OutputReader]:
     """Open the existing output directory of a project for reading."""
-    if not isinstance(root.output_files, WorkTree):
-        yield GitOutputReader(root.output_files, output)
+    if not isinstance(project.output_files, WorkTree):
+        yield GitOutputReader(project.output_files, output)
         return
-    with DiskOutput(root.directory, output) as directory:
+    with DiskOutput(project.directory, output) as directory:
         yield directory
 
 
 @contextmanager
-def open_outputs(root: Root, output: str) -> Iterator[list[OutputReader]]:
+def open_outputs(project: OpenedProject, output: str) -> Iterator[list[OutputReader]]:
     """Open the existing output directory and, during a Git merge, its version in each commit being merged."""
-    with open_output(root, output) as directory:
-        yield [directory, *(GitOutputReader(side, output) for side in root.merge_sides)]
+    with open_output(project, output) as directory:
+        yield [directory, *(GitOutputReader(side, output) for side in project.merge_sides)]
 
 
 @contextmanager
-def translate_output_errors(root: Root) -> Iterator[None]:
+def translate_output_errors(project: OpenedProject) -> Iterator[None]:
     """Convert `OutputError` to a `RenderError` whose path is relative to the current directory."""
     try:
         yield
     except OutputError as error:
-        path = printable(os.path.relpath(root.directory / error.path))
+        path = printable(os.path.relpath(project.directory / error.path))
         raise RenderError(f"`{path}` {error.problem}", error.hint) from None
 
 

@@ -10,9 +10,10 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severi
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import value_class
 from kagent_render.compiler.adapters.base import Adapter
-from kagent_render.compiler.bundle import AgentConfiguration, Bundle, DedicatedTool, ResolvedSkill
-from kagent_render.compiler.env import Provenance
-from kagent_render.compiler.origins import (
+from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle, DedicatedTool, ResolvedSkill
+from kagent_render.compiler.model.connections import Provider
+from kagent_render.compiler.model.env import Provenance
+from kagent_render.compiler.model.origins import (
     SERVICE_SUFFIX,
     Destination,
     artifact_origin,
@@ -20,8 +21,8 @@ from kagent_render.compiler.origins import (
     parse_destination,
     url_origin,
 )
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.providers import Provider, endpoint_field
+from kagent_render.compiler.model.policy import Policy
+from kagent_render.compiler.resolve.providers import endpoint_field
 from kagent_render.manifests.hub import GitSource, McpServer, OciSource
 
 MAX_RULES: Final = 256

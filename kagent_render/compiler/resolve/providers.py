@@ -2,88 +2,23 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.values import value_class
-from kagent_render.compiler.env import EnvVar, Provenance
-from kagent_render.compiler.origins import url_origin
+from kagent_render.compiler.model.connections import OLLAMA_CLOUD, Provider, provider_block, uses_ollama_cloud
+from kagent_render.compiler.model.env import EnvVar, Provenance
+from kagent_render.compiler.model.origins import url_origin
 from kagent_render.manifests.hub import ConfigMapKeyRef, ModelConfig, Secret, SecretKeyRef
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.manifests.syntax import has_userinfo, is_dns_label
 
-_OLLAMA_CLOUD = "https://api.ollama.com"
-_OLLAMA_CLOUD_HOST = re.compile(r"(https?://)?(api\.)?ollama\.com([:/?#]|$)", re.IGNORECASE)
 _BEARER = PROVIDERS["Bedrock"].key_variable
 _SIGV4 = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 
 
 _UNSET: tuple[object, ...] = (None, "", 0, False, {}, [])
-
-
-@value_class
-class Provider:
-    """A resolved ModelConfig.
-
-    Attributes:
-        secret_keys: For Bedrock, the name of the credential Secret and the keys that are read from it.
-        endpoint_key: The ConfigMap key that supplied the endpoint, if any.
-    """
-
-    model: ModelConfig
-    endpoint: str | None
-    env: tuple[EnvVar, ...]
-    origins: tuple[str, ...]
-    secret_keys: tuple[str, tuple[str, ...]] | None = None
-    endpoint_key: ConfigMapKeyRef | None = None
-
-    @property
-    def block(self) -> Mapping[str, Any]:
-        """The provider-specific settings, such as `spec.openAI`. Empty if omitted."""
-        return provider_block(self.model)
-
-    @property
-    def public_origin(self) -> str | None:
-        """The `scheme://host:port` of the provider's public API.
-
-        kagent's controller allows egress to this address in addition to the model's configured endpoint. The
-        value is None if the controller adds no address for this provider.
-        """
-        if uses_ollama_cloud(self.model):
-            return url_origin(_OLLAMA_CLOUD)
-        if self.model.provider == "Gemini":
-            return None
-        return url_origin(PROVIDERS[self.model.provider].default_endpoint)
-
-    @property
-    def model_name(self) -> tuple[str, FieldPath]:
-        """The model name to send to the API (on Azure, a deployment name), and the field that sets it."""
-        if self.model.provider == "AzureOpenAI" and (deployment := self.block.get("azureDeployment")):
-            return str(deployment), ("spec", "azureOpenAI", "azureDeployment")
-        return self.model.model, ("spec", "model")
-
-
-def provider_block(model: ModelConfig) -> Mapping[str, Any]:
-    """Return the provider-specific settings, such as `spec.openAI`, or an empty mapping."""
-    block = model.spec.get(PROVIDERS[model.provider].block)
-    return block if isinstance(block, dict) else {}
-
-
-def uses_ollama_cloud(model: ModelConfig) -> bool:
-    """Return whether kagent 1.0 may send a model's requests and key to Ollama's cloud service.
-
-    kagent decides this partly from a list of model names that changes between releases. This function assumes
-    that any model may be on that list, so that a lock never omits the cloud host.
-    """
-    if model.provider != "Ollama" or not model.is_v1:
-        return False
-    has_credential = model.spec.get("apiKeySecret") or model.passthrough_field
-    return bool(
-        has_credential and _OLLAMA_CLOUD_HOST.match(provider_block(model).get("host") or _OLLAMA_CLOUD)
-    )
 
 
 def resolve_provider(
@@ -220,7 +155,7 @@ def _endpoint_url(model: ModelConfig) -> str | None:
         case "AzureOpenAI":
             return str(block["azureEndpoint"])
         case "Ollama" if uses_ollama_cloud(model):
-            host = block.get("host") or _OLLAMA_CLOUD
+            host = block.get("host") or OLLAMA_CLOUD
             return host if "://" in host else f"https://{host}"
         case "Ollama":
             host = block.get("host") or "localhost:11434"

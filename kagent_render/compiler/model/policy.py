@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import field
 
 from kagent_render.common.values import value_class
+from kagent_render.manifests.hub import Harness
 
 
 @value_class
@@ -56,3 +57,20 @@ class Policy:
             if self.stock_runtimes
             else (self.controller_url, f"http://{self.controller_grpc}")
         )
+
+
+def effective_image(harness: Harness, policy: Policy) -> str:
+    """Return the runtime image of a Harness, the project's default for its runtime, or an empty string."""
+    return harness.image or policy.images.get(harness.variant, "")
+
+
+def effective_worker_pool(harness: Harness, policy: Policy) -> str:
+    """Return the worker pool of a Harness, the configured default, or an empty string."""
+    return harness.worker_pool or policy.worker_pool or ""
+
+
+def effective_snapshot_location(harness: Harness, policy: Policy) -> str:
+    """Return the snapshot location of a Harness, the configured default, or an empty string."""
+    if policy.omit_snapshot_location:
+        return ""
+    return harness.snapshot_location or policy.snapshot_location or ""

@@ -7,12 +7,11 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from kagent_render.common.values import value_class
-from kagent_render.compiler.env import Provenance
+from kagent_render.compiler.model.env import Provenance
 from kagent_render.manifests.hub import McpProtocol, OciSource, Variant
 
 if TYPE_CHECKING:
-    from kagent_render.compiler.mcp import ResolvedServer
-    from kagent_render.compiler.providers import Provider
+    from kagent_render.compiler.model.connections import Provider, ResolvedServer
     from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, EgressPolicy, Harness
     from kagent_render.manifests.packages.package import SkillFiles
 

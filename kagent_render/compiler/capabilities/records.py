@@ -2,29 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import field
 from typing import Any
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.json import CanonicalFormError, json_digest
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import Listing, Reader, ReadError
 from kagent_render.common.values import value_class
-from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.capabilities import CapabilityRecord
+from kagent_render.compiler.capabilities import CONFORMING_RUNTIME, CapabilityRecord
 from kagent_render.compiler.capabilities.loader import (
-    RECORD_API_VERSION,
-    RECORD_KIND,
     RecordInvalidError,
     read_custom_record,
 )
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.settings import effective_image
-from kagent_render.manifests.config import RenderConfig, compile_filter, is_in_nested_root, literal_prefix
-from kagent_render.manifests.hub import Harness
+from kagent_render.compiler.model.policy import Policy, effective_image
+from kagent_render.compiler.model.target import STOCK_IMAGE
+from kagent_render.compiler.resolve.skills import Delivery
+from kagent_render.manifests.config import RenderConfig, is_in_nested_project
+from kagent_render.manifests.globs import compile_filter, literal_prefix
+from kagent_render.manifests.hub import Harness, Variant
 
 
 @value_class
@@ -137,7 +136,7 @@ def find_record_files(reader: Reader, config: RenderConfig) -> tuple[list[str], 
         matches = [
             path
             for path in listing.paths
-            if path_filter.matches(path) and _is_root_input(reader, path, config)
+            if path_filter.matches(path) and _is_project_input(reader, path, config)
         ]
         paths.update(dict.fromkeys(matches))
         errors += [_unreadable_directory_error(error) for error in listing.unreadable]
@@ -157,9 +156,9 @@ def _list_candidates(reader: Reader, pattern: str) -> Listing:
     return reader.files(directory, hidden=directory.startswith("."))
 
 
-def _is_root_input(reader: Reader, path: str, config: RenderConfig) -> bool:
+def _is_project_input(reader: Reader, path: str, config: RenderConfig) -> bool:
     """Return True unless the file is in the output directory or in a nested project."""
-    return not path.startswith(f"{config.output}/") and not is_in_nested_root(reader, path)
+    return not path.startswith(f"{config.output}/") and not is_in_nested_project(reader, path)
 
 
 def _no_match_error(config: RenderConfig, entry: FieldPath, message: str) -> Diagnostic:
@@ -184,33 +183,18 @@ def _unreadable_directory_error(error: ReadError) -> Diagnostic:
     )
 
 
-def check_records_used(
-    records: RecordSet, harnesses: Iterable[Harness], documents: Iterable[Document], policy: Policy
-) -> Iterator[Diagnostic]:
-    """Warn about a project's capability files that match no Harness or are not in `spec.capabilities`."""
-    runtimes = {
-        (get_adapter(harness.variant).NAME, effective_image(harness, policy).rpartition("@")[2])
-        for harness in harnesses
-    }
-    for record in records.known:
-        covered = {(record.adapter, image) for image in record.images}
-        if record.name in records.custom and not covered & runtimes:
-            message = (
-                f"no `{record.adapter}` Harness uses an image listed in capability record `{record.name}`"
-            )
-            hint = "correct `spec.images` or `spec.sameAs`, or remove the record"
-            yield _unused_warning(records.custom[record.name], ("spec", "images"), message, hint)
-    read = {document.path for document in records.custom.values()}
-    for document in documents:
-        is_record = (document.ref.api_version, document.ref.kind) == (RECORD_API_VERSION, RECORD_KIND)
-        if is_record and document.path not in read:
-            message = "this capability record is ignored because RenderConfig does not list its file"
-            yield _unused_warning(
-                document, ("kind",), message, f"add `{document.path}` to `spec.capabilities`"
-            )
-
-
-def _unused_warning(document: Document, field: tuple[str, ...], message: str, hint: str) -> Diagnostic:
-    return document.diagnostic(
-        Reason.CAPABILITY_RECORD_UNUSED, field, message, hint=hint, severity=Severity.WARNING
-    )
+def choose_delivery(harness: Harness, record: CapabilityRecord, policy: Policy) -> Delivery:
+    """Return how the runtime of a Harness gets its skills. Copies need a runtime that accepts uploads."""
+    if policy.stock_runtimes:
+        return Delivery.CONTROLLER
+    if record.runtime_name == CONFORMING_RUNTIME:
+        return Delivery.COPY
+    if record.runtime_name != "kagent-runtime":
+        return Delivery.DOWNLOAD
+    if STOCK_IMAGE.search(effective_image(harness, policy)):
+        return Delivery.DOWNLOAD
+    # Before kagent 1.0, the `kagent` variant stood for either runtime. Its default command is ours.
+    if harness.variant is Variant.KAGENT and not harness.is_v1 and harness.command:
+        is_ours = any(word.rpartition("/")[2] == "kagent-runtime" for word in harness.command)
+        return Delivery.COPY if is_ours else Delivery.DOWNLOAD
+    return Delivery.COPY

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Final
 
 from kagent_render.common.diagnostics.model import (
@@ -16,6 +15,7 @@ from kagent_render.common.diagnostics.model import (
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.common.values import value_class
+from kagent_render.compiler.capabilities.records import RecordSet
 from kagent_render.compiler.controller.preview import (
     add_installed_objects,
     replace_stock_runtimes,
@@ -26,17 +26,15 @@ from kagent_render.compiler.controller.stand_ins import add_stand_ins
 from kagent_render.compiler.controller.v0.agents import FindService, compile_v0_agents
 from kagent_render.compiler.controller.v0.model import V0Agent
 from kagent_render.compiler.controller.v0.preview import add_templates
-from kagent_render.compiler.lock.inputs import DigestedIndex, digest_specs
-from kagent_render.compiler.mistakes import find_mistakes
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.records import RecordSet, check_records_used
-from kagent_render.compiler.settings import (
+from kagent_render.compiler.model.policy import Policy
+from kagent_render.compiler.validate.digests import digest_specs
+from kagent_render.compiler.validate.mistakes import check_records_used, find_mistakes
+from kagent_render.compiler.validate.settings import (
     build_policy,
     qualify_service_names,
 )
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.decoding import (
-    DecodedDocument,
     decode_documents,
     decode_for_controller,
 )
@@ -54,7 +52,6 @@ class ProjectInputs:
         records: The features that each runtime supports, to check the agents against.
         pins: The reviewed tool definitions of the project's MCP servers.
         strict: Treat warnings as errors.
-        decode: Validates one document against its schema, and may take the result from a cache.
         find_service: Looks up a Service that a kagent 0.x agent uses.
         use_local_skills: For a run on this machine, replaces the sources of skills with directories.
     """
@@ -64,7 +61,6 @@ class ProjectInputs:
     records: RecordSet
     pins: ToolPins
     strict: bool
-    decode: Callable[[Document], DecodedDocument]
     find_service: FindService
     use_local_skills: Callable[[ObjectIndex], ObjectIndex] | None
 
@@ -74,7 +70,7 @@ class ValidatedProject:
     """A project's valid objects, with the problems of the others. kagent 0.x agents are already compiled."""
 
     inputs: ProjectInputs
-    digested: DigestedIndex
+    index: ObjectIndex
     policy: Policy
     v0_agents: tuple[V0Agent, ...]
     diagnostics: tuple[Diagnostic, ...]
@@ -110,22 +106,21 @@ def validate(inputs: ProjectInputs) -> ValidatedProject:
     for step in mode.steps:
         draft = step(draft)
 
-    digested, errors = digest_specs(replace(draft.objects, tool_pins=pins.by_server))
-    inventory = digested.inventory
+    index, errors = digest_specs(replace(draft.objects, tool_pins=pins.by_server))
     servers = {
-        *(server.identity for server in inventory.mcp_servers.values()),
-        *(key[1:] for key in inventory.broken),
+        *(server.identity for server in index.mcp_servers.values()),
+        *(key[1:] for key in index.broken),
     }
     diagnostics = (
         *draft.diagnostics,
         *errors,
         *records.errors,
         *pins.errors,
-        *find_mistakes(inventory, config, is_preview=inputs.use_local_skills is not None),
+        *find_mistakes(index, config, is_preview=inputs.use_local_skills is not None),
         *pins.check_used(servers.union(*(agent.pinned_servers for agent in draft.v0_agents))),
-        *check_records_used(records, inventory.harnesses.values(), inputs.documents, policy),
+        *check_records_used(records, index.harnesses.values(), inputs.documents, policy),
     )
-    return ValidatedProject(inputs, digested, policy, draft.v0_agents, diagnostics)
+    return ValidatedProject(inputs, index, policy, draft.v0_agents, diagnostics)
 
 
 def _select_mode(config: RenderConfig) -> _Mode:
@@ -137,12 +132,12 @@ def _select_mode(config: RenderConfig) -> _Mode:
 
 
 def _decode(inputs: ProjectInputs, policy: Policy) -> _Draft:
-    return _Draft(inputs, policy, *decode_documents(inputs.documents, inputs.decode))
+    return _Draft(inputs, policy, *decode_documents(inputs.documents))
 
 
 def _decode_as_controller(inputs: ProjectInputs, policy: Policy) -> _Draft:
     """Accept what kagent's controller accepts, including 0.x agents and references across namespaces."""
-    objects, diagnostics = decode_documents(inputs.documents, partial(decode_for_controller, inputs.decode))
+    objects, diagnostics = decode_documents(inputs.documents, decode_for_controller)
     objects, refused = add_shared_objects(objects)
     v0_agents = compile_v0_agents(inputs.documents, inputs.pins, inputs.find_service, strict=inputs.strict)
     relevant = [problem for problem in (*diagnostics, *refused) if not _is_about_v0_support(problem)]

@@ -10,13 +10,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import value_class
-from kagent_render.compiler.bundle import ResolvedSkill
-from kagent_render.compiler.capabilities import CONFORMING_RUNTIME, CapabilityRecord
-from kagent_render.compiler.env import Provenance
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.settings import effective_image
-from kagent_render.compiler.targets.ateapi_v1 import STOCK_IMAGE
-from kagent_render.manifests.hub import AgentTemplate, ArtifactSource, Harness, Variant
+from kagent_render.compiler.model.bundle import ResolvedSkill
+from kagent_render.compiler.model.env import Provenance
+from kagent_render.manifests.hub import AgentTemplate, ArtifactSource
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import (
     PLACEHOLDER,
@@ -65,23 +61,6 @@ class Request(NamedTuple):
 
 
 Requests = Mapping[ArtifactSource, Collection[Request]]
-
-
-def choose_delivery(harness: Harness, record: CapabilityRecord, policy: Policy) -> Delivery:
-    """Return how the runtime of a Harness gets its skills. Copies need a runtime that accepts uploads."""
-    if policy.stock_runtimes:
-        return Delivery.CONTROLLER
-    if record.runtime_name == CONFORMING_RUNTIME:
-        return Delivery.COPY
-    if record.runtime_name != "kagent-runtime":
-        return Delivery.DOWNLOAD
-    if STOCK_IMAGE.search(effective_image(harness, policy)):
-        return Delivery.DOWNLOAD
-    # Before kagent 1.0, the `kagent` variant stood for either runtime. Its default command is ours.
-    if harness.variant is Variant.KAGENT and not harness.is_v1 and harness.command:
-        is_ours = any(word.rpartition("/")[2] == "kagent-runtime" for word in harness.command)
-        return Delivery.COPY if is_ours else Delivery.DOWNLOAD
-    return Delivery.COPY
 
 
 def list_requests(template: AgentTemplate, delivery: Delivery) -> Iterator[tuple[ArtifactSource, Request]]:

@@ -14,14 +14,16 @@ from kagent_render.compiler.adapters.base import (
     Adapter,
     ModelVariable,
 )
-from kagent_render.compiler.bundle import AgentConfiguration, Bundle, DedicatedTool, McpTool
-from kagent_render.compiler.egress import egress_uses
-from kagent_render.compiler.env import EnvVar, Provenance, deduplicate
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.requirements import derive_requirements
-from kagent_render.compiler.resolve import ResolvedTemplate
-from kagent_render.compiler.tree.tree import AgentNode
-from kagent_render.manifests.hub import AgentBinding, Harness, Isolation, Variant
+from kagent_render.compiler.bundles.egress import egress_uses
+from kagent_render.compiler.model.bundle import (
+    AgentConfiguration,
+    Bundle,
+    Requirement,
+)
+from kagent_render.compiler.model.env import EnvVar, Provenance, deduplicate
+from kagent_render.compiler.model.policy import Policy, effective_image
+from kagent_render.compiler.resolve.templates import ResolvedTemplate
+from kagent_render.manifests.hub import Harness, Variant
 
 TOOLS_URL = "KAGENT_TOOLS_URL"
 FIXED_NAMES = (
@@ -40,73 +42,34 @@ RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE})
 
 def assemble_bundle(
     pair: PairRef,
-    head: AgentNode,
+    agent: AgentConfiguration,
+    template: ResolvedTemplate,
+    requirements: tuple[Requirement, ...],
     harness: Harness,
-    image: str,
-    resolved: Mapping[str, ResolvedTemplate],
     policy: Policy,
     runtime: str,
-    binding: Provenance | None = None,
 ) -> Bundle:
-    """Combine the settings of all agents in one sandbox, whose top agent is `head`.
+    """Combine the settings of one sandbox, whose top agent is `agent` and comes from `template`.
 
-    `resolved` is keyed by `AgentTemplate.key`. `binding` is the parent's `spec.tools` entry for `head`, or
-    None if `head` is not a sub-agent. `runtime` is the name of the runtime in the Harness's image.
+    `runtime` is the name of the runtime in the Harness's image.
     """
-    agent = _configure_agent(head, resolved, binding)
     bundle = Bundle(
         namespace=pair.namespace,
         root_template=pair.template,
-        path=head.path,
+        path=agent.path,
         harness=harness,
-        image=image,
+        image=effective_image(harness, policy),
         agent=agent,
         egress=(),
         stock=policy.stock_runtimes,
-        harness_models=resolved[head.template.key].harness_models,
-        egress_policies=resolved[head.template.key].egress_policies,
-        requirements=derive_requirements(agent, harness),
+        harness_models=template.harness_models,
+        egress_policies=template.egress_policies,
+        requirements=requirements,
         # Before kagent 1.0, the `kagent` variant stood for kagent's own image.
         on_kagent_runtime=runtime == "kagent-runtime"
         and (harness.is_v1 or harness.variant is not Variant.KAGENT),
     )
     return replace(bundle, egress=tuple(sorted(set(_egress_origins(bundle, policy)))))
-
-
-def _configure_agent(
-    node: AgentNode, resolved: Mapping[str, ResolvedTemplate], binding: Provenance | None
-) -> AgentConfiguration:
-    template = node.template
-    resolved_template = resolved[template.key]
-    children = {child.tool: child for child in node.children}
-    tools: list[McpTool | DedicatedTool] = []
-    shared: list[AgentConfiguration] = []
-    for index, tool in enumerate(template.tools):
-        if not isinstance(tool, AgentBinding):
-            provenance = Provenance(template.document, ("spec", "tools", index, "mcp"))
-            tools.append(
-                McpTool(resolved_template.servers[index], tool.tools, provenance, tool.require_approval)
-            )
-            continue
-        provenance = Provenance(template.document, ("spec", "tools", index, "agent"))
-        child = children[index]
-        if child.isolation is Isolation.SHARED:
-            shared.append(_configure_agent(child, resolved, provenance))
-        else:
-            tools.append(DedicatedTool(child.path, child.name, provenance))
-    return AgentConfiguration(
-        path=node.path,
-        name=node.name,
-        description=node.description,
-        instruction=resolved_template.prompt.text,
-        optional_provider=resolved_template.provider,
-        tools=tuple(tools),
-        skills=resolved_template.skills,
-        template=template,
-        provenance=binding or Provenance(template.document, ("spec",)),
-        children=tuple(shared),
-        output_schema=None if node.path else resolved_template.output_schema,
-    )
 
 
 def _egress_origins(bundle: Bundle, policy: Policy) -> Iterator[str]:

@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Mapping
+from typing import Protocol
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import join_words
 from kagent_render.common.values import group_by
-from kagent_render.compiler.adapters.base import Adapter
-from kagent_render.compiler.bundle import (
+from kagent_render.compiler.capabilities import CapabilityRecord
+from kagent_render.compiler.model.bundle import (
     AgentConfiguration,
     DedicatedTool,
     McpTool,
     Requirement,
     tool_protocol,
 )
-from kagent_render.compiler.capabilities import CapabilityRecord
-from kagent_render.compiler.env import Provenance
-from kagent_render.compiler.providers import model_options
+from kagent_render.compiler.model.env import Provenance
+from kagent_render.compiler.resolve.providers import model_options
 from kagent_render.manifests.hub import Harness, McpProtocol, McpServer, ModelConfig
 
 _TRANSPORTS = {McpProtocol.STREAMABLE_HTTP: "streamable-http", McpProtocol.SSE: "sse"}
@@ -50,6 +50,17 @@ _HINTS: Mapping[str, str] = {
     "actorJwt": f"use a credential from a Secret, or {_USE_CONTROLLER}",
     "modelOptions": f"remove the option, or {_USE_OTHER_HARNESS}",
 }
+
+
+class ConfigurationFormat(Protocol):
+    """The part of an adapter that says which features a runtime's configuration can ask for."""
+
+    @property
+    def NAME(self) -> str:  # noqa: N802 - a constant of each adapter's module
+        """The adapter's name."""
+
+    def can_express(self, requirement: Requirement) -> bool:
+        """Return whether the configuration has a way to ask for a feature."""
 
 
 def derive_requirements(agent: AgentConfiguration, harness: Harness) -> tuple[Requirement, ...]:
@@ -166,7 +177,7 @@ def _describe_tools(tool: McpTool | DedicatedTool, names: list[str]) -> str:
 
 
 def check_requirements(
-    requirements: tuple[Requirement, ...], record: CapabilityRecord, adapter: Adapter
+    requirements: tuple[Requirement, ...], record: CapabilityRecord, adapter: ConfigurationFormat
 ) -> list[Diagnostic]:
     """Report features that a sandbox needs but that its runtime lacks or has not been tested with.
 
@@ -199,7 +210,7 @@ def _describe_denial(needs: list[Requirement], record: CapabilityRecord) -> str:
     return f"which is not listed for {record.runtime} (capability record `{record.name}`)"
 
 
-def _describe_adapter_limit(record: CapabilityRecord, adapter: Adapter) -> str:
+def _describe_adapter_limit(record: CapabilityRecord, adapter: ConfigurationFormat) -> str:
     return (
         f"which the `{adapter.NAME}` adapter cannot configure, regardless of capability record"
         f" `{record.name}`"

@@ -9,7 +9,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import value_class
 from kagent_render.compiler.adapters import get_adapter
 from kagent_render.compiler.adapters.base import Adapter, AdapterOutput
-from kagent_render.compiler.assemble import (
+from kagent_render.compiler.bundles.assemble import (
     RESERVED_NAMES,
     check_collisions,
     check_harness_env,
@@ -17,22 +17,23 @@ from kagent_render.compiler.assemble import (
     harness_variables,
     order_environment,
 )
-from kagent_render.compiler.bundle import Bundle, ResolvedSkill
+from kagent_render.compiler.bundles.credentials import (
+    CredentialBinding,
+    bind_credentials,
+    check_without_gateway,
+    policy_headers,
+)
+from kagent_render.compiler.bundles.egress import check_certificates, check_egress, check_full_names
+from kagent_render.compiler.bundles.placeholders import check_placeholders
 from kagent_render.compiler.capabilities import CapabilityRecord
-from kagent_render.compiler.credentials import CredentialBinding, bind_credentials, check_without_gateway
-from kagent_render.compiler.egress import check_certificates, check_egress, check_full_names
-from kagent_render.compiler.env import EnvVar
-from kagent_render.compiler.placeholders import check_placeholders
-from kagent_render.compiler.policy import Policy
-from kagent_render.compiler.requirements import check_requirements
-from kagent_render.compiler.targets import ate_v1alpha1, kagent_v1
-from kagent_render.compiler.targets.ateapi_v1 import STOCK_IMAGE
-from kagent_render.compiler.targets.base import base_name
-from kagent_render.compiler.targets.registry import get_target
-from kagent_render.manifests.hub import AgentTemplate, Variant
-
-RUNTIME_PROGRAM = "/opt/kagent-runtime/bin/kagent-runtime"
-"""The path of kagent-runtime in this project's images. It is absolute, because an actor may have no PATH."""
+from kagent_render.compiler.capabilities.requirements import check_requirements
+from kagent_render.compiler.model.bundle import Bundle, ResolvedSkill
+from kagent_render.compiler.model.env import EnvVar
+from kagent_render.compiler.model.policy import Policy
+from kagent_render.compiler.model.target import Target, base_name
+from kagent_render.manifests.credentials import find_key, is_opaque_key
+from kagent_render.manifests.hub import AgentTemplate, SecretKeyRef
+from kagent_render.manifests.index import ObjectIndex
 
 
 @value_class
@@ -49,21 +50,11 @@ class CompiledBoundary:
     bindings: tuple[CredentialBinding, ...] = ()
 
 
-def container_command(bundle: Bundle) -> tuple[str, ...]:
-    """Return the Harness's command. It defaults to kagent-runtime's command, or to () for other images."""
-    harness = bundle.harness
-    if harness.command or STOCK_IMAGE.search(bundle.image):
-        return harness.command
-    # The `kagent` variant before 1.0 is configured for either runtime, so it gets the default too.
-    is_ours = bundle.on_kagent_runtime or (harness.variant is Variant.KAGENT and not harness.is_v1)
-    return (RUNTIME_PROGRAM,) if is_ours else ()
-
-
 def compile_boundary(
-    bundle: Bundle, record: CapabilityRecord, policy: Policy
+    bundle: Bundle, record: CapabilityRecord, policy: Policy, target: Target
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
     """Have the runtime's adapter compile a bundle, and check its capabilities, variables and credentials."""
-    adapter, target = get_adapter(bundle.harness.variant, stock=bundle.stock), get_target(policy.target)
+    adapter = get_adapter(bundle.harness.variant, stock=bundle.stock)
     output = adapter.adapt(bundle, policy)
     harness_env = harness_variables(bundle.harness)
     if bundle.stock:
@@ -93,41 +84,10 @@ def compile_boundary(
         *_check_downloaded_skills(bundle),
         *_check_output_schemas(bundle),
         *_check_approvals(bundle),
-        *(_check_v1alpha1_command(bundle) if policy.target == ate_v1alpha1.TARGET else ()),
-        *(_check_api_versions(bundle) if bundle.stock else ()),
+        *target.check_bundle(bundle),
         *_drop_already_reported(output.diagnostics if bundle.stock else (), gateway_diagnostics),
     ]
     return CompiledBoundary(bundle, output, env, bindings), diagnostics
-
-
-def _check_api_versions(bundle: Bundle) -> Iterator[Diagnostic]:
-    for resource in (
-        *(member.template for member in bundle.agent.members()),
-        *(provider.model for provider in bundle.providers),
-        *(tool.server.server for tool in bundle.mcp_tools),
-    ):
-        yield from kagent_v1.check_api_version(resource)
-
-
-def _check_v1alpha1_command(bundle: Bundle) -> Iterator[Diagnostic]:
-    """Report a missing command, or one with too many arguments for the target `ate.dev/v1alpha1`."""
-    command, harness = container_command(bundle), bundle.harness
-    if not command:
-        yield harness.document.diagnostic(
-            Reason.INVALID_SPEC,
-            ("spec", "workload", "command"),
-            f"this image needs a command, because `{ate_v1alpha1.TARGET}` ignores the image's entrypoint",
-            hint="set `spec.workload.command` to the absolute path of the runtime's program",
-            severity=Severity.WARNING,
-        )
-    elif (count := len(command) + len(harness.args)) > ate_v1alpha1.MAX_COMMAND:
-        yield harness.document.diagnostic(
-            Reason.INVALID_SPEC,
-            ("spec", "workload", "args"),
-            f"the command and its arguments have {count} items, but `{ate_v1alpha1.TARGET}` allows"
-            f" {ate_v1alpha1.MAX_COMMAND}",
-            hint="pass fewer arguments",
-        )
 
 
 def _bind_and_check_egress(
@@ -209,4 +169,25 @@ def _check_approvals(bundle: Bundle) -> Iterator[Diagnostic]:
                 (*tool.provenance.field, "requireApproval"),
                 f"the Dedicated agent `{bundle.path}` cannot ask the user for approval",
                 hint=tool.provenance.sharing_hint,
+            )
+
+
+def check_secrets(compiled: CompiledBoundary, index: ObjectIndex) -> Iterator[Diagnostic]:
+    """Report referenced Secrets that are defined twice in the repository or lack the referenced key."""
+    namespace = compiled.bundle.namespace
+    in_env = ((variable.value, variable.origin) for variable in compiled.env)
+    in_policies = ((header.secret, header.origin) for header in policy_headers(compiled.bundle))
+    for value, origin in (*in_env, *in_policies):
+        if not isinstance(value, SecretKeyRef) or origin is None:
+            continue
+        yield from index.deferred_errors.get(("Secret", namespace, value.name), ())
+        secret = index.secrets.get((namespace, value.name))
+        if secret is not None and secret.keys and value.key not in secret.keys and not value.optional:
+            if find_key(value.key) or is_opaque_key(value.key):
+                continue  # The lock is rejected, with an error that does not show the value.
+            yield origin.diagnostic(
+                Reason.CREDENTIAL_KEYS_UNKNOWN,
+                f"Secret `{value.name}` in the repository has no key `{value.key}`",
+                hint=f"use one of its keys, or add `{value.key}` to its manifest",
+                severity=Severity.WARNING,
             )

@@ -1,0 +1,1 @@
+"""The data types that the steps of `prepare` pass to each other."""

@@ -1,0 +1,95 @@
+"""The models and MCP servers that an agent connects to, with their references resolved."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.common.values import value_class
+from kagent_render.compiler.model.env import EnvVar
+from kagent_render.compiler.model.origins import url_origin
+from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, ModelConfig, SecretKeyRef
+from kagent_render.manifests.providers import PROVIDERS
+from kagent_render.manifests.toolpins import ToolPin
+
+OLLAMA_CLOUD = "https://api.ollama.com"
+
+
+_OLLAMA_CLOUD_HOST = re.compile(r"(https?://)?(api\.)?ollama\.com([:/?#]|$)", re.IGNORECASE)
+
+
+@value_class
+class Provider:
+    """A resolved ModelConfig.
+
+    Attributes:
+        secret_keys: For Bedrock, the name of the credential Secret and the keys that are read from it.
+        endpoint_key: The ConfigMap key that supplied the endpoint, if any.
+    """
+
+    model: ModelConfig
+    endpoint: str | None
+    env: tuple[EnvVar, ...]
+    origins: tuple[str, ...]
+    secret_keys: tuple[str, tuple[str, ...]] | None = None
+    endpoint_key: ConfigMapKeyRef | None = None
+
+    @property
+    def block(self) -> Mapping[str, Any]:
+        """The provider-specific settings, such as `spec.openAI`. Empty if omitted."""
+        return provider_block(self.model)
+
+    @property
+    def public_origin(self) -> str | None:
+        """The `scheme://host:port` of the provider's public API.
+
+        kagent's controller allows egress to this address in addition to the model's configured endpoint. The
+        value is None if the controller adds no address for this provider.
+        """
+        if uses_ollama_cloud(self.model):
+            return url_origin(OLLAMA_CLOUD)
+        if self.model.provider == "Gemini":
+            return None
+        return url_origin(PROVIDERS[self.model.provider].default_endpoint)
+
+    @property
+    def model_name(self) -> tuple[str, FieldPath]:
+        """The model name to send to the API (on Azure, a deployment name), and the field that sets it."""
+        if self.model.provider == "AzureOpenAI" and (deployment := self.block.get("azureDeployment")):
+            return str(deployment), ("spec", "azureOpenAI", "azureDeployment")
+        return self.model.model, ("spec", "model")
+
+
+def provider_block(model: ModelConfig) -> Mapping[str, Any]:
+    """Return the provider-specific settings, such as `spec.openAI`, or an empty mapping."""
+    block = model.spec.get(PROVIDERS[model.provider].block)
+    return block if isinstance(block, dict) else {}
+
+
+def uses_ollama_cloud(model: ModelConfig) -> bool:
+    """Return whether kagent 1.0 may send a model's requests and key to Ollama's cloud service.
+
+    kagent decides this partly from a list of model names that changes between releases. This function assumes
+    that any model may be on that list, so that a lock never omits the cloud host.
+    """
+    if model.provider != "Ollama" or not model.is_v1:
+        return False
+    has_credential = model.spec.get("apiKeySecret") or model.passthrough_field
+    return bool(
+        has_credential and _OLLAMA_CLOUD_HOST.match(provider_block(model).get("host") or OLLAMA_CLOUD)
+    )
+
+
+@value_class
+class ResolvedServer:
+    """An MCP server with resolved headers.
+
+    `pin` has the reviewed definitions of the agent's tools.
+    """
+
+    server: McpServer
+    headers: tuple[tuple[str, str | SecretKeyRef], ...]
+    origin: str | None
+    pin: ToolPin | None = None

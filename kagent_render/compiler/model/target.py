@@ -1,0 +1,81 @@
+"""What the steps need to know about a target, which is the API that the output is written for."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from enum import StrEnum
+from typing import NamedTuple, Protocol
+
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.compiler.model.bundle import Bundle
+from kagent_render.compiler.model.env import EnvVar
+
+STOCK_IMAGE = re.compile(
+    r"(^|/)kagent-dev/kagent/(golang-adk|kagent-adk|claude-harness|codex-harness)(-full)?[:@]"
+    # The digests of kagent 1.0.0's images also identify copies under other names.
+    "|@sha256:f62e9f2820d3325ca147a5d39802dc3e9c914bee97b3e021bd38f6f5df10e3bf"
+    "|@sha256:54629b4e47ad08ab931ae815492d2533f4a3dd6ce007eda06863675afb4f99d2"
+    "|@sha256:7da600c1bc342b31bccb281dd9a48c6bdbf33d80a20f89e69128f052858fe9f3"
+)
+
+
+class TargetSetting(StrEnum):
+    """An ActorTemplate value that comes from a Harness or RenderConfig."""
+
+    PAUSE_IMAGE = "pause image"
+    IMAGE = "image"
+    WORKER_POOL = "worker pool"
+    SNAPSHOT_LOCATION = "snapshot location"
+    COMMAND = "command"
+    ARGS = "argument"
+    RESOURCES = "resource limits"
+
+
+class SettingProblem(NamedTuple):
+    """Why a target rejects a value, and how to correct it."""
+
+    message: str
+    hint: str
+
+
+class Target(Protocol):
+    """The interface of a module that checks the limits of one target, such as `ateapi/v1`."""
+
+    TARGET: str
+    """The value of `spec.target` in RenderConfig."""
+
+    INJECTS_CREDENTIALS: bool
+    """Whether containers get placeholders, which the egress gateway replaces with credentials."""
+
+    SETTINGS: Mapping[TargetSetting, str]
+    """The path in an ActorTemplate of each configurable value, such as the image."""
+
+    RESERVED: Mapping[str, str]
+    """Additional variables that a Harness cannot set, each with an explanation."""
+
+    VARIABLES: tuple[EnvVar, ...]
+    """The environment variables that this target adds to every container."""
+
+    def check_bundle(self, bundle: Bundle) -> Iterator[Diagnostic]:
+        """Report what this target cannot run of a sandbox."""
+        ...
+
+    def check_environment(
+        self, env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]
+    ) -> Iterator[Diagnostic]:
+        """Report environment variables that exceed the target's limits.
+
+        `documents` are the variables that hold the runtime's JSON configuration. They must be last in
+        `env`.
+        """
+        ...
+
+    def setting_problem(self, setting: TargetSetting, text: str) -> SettingProblem | None:
+        """Explain why this target rejects a value for a setting such as the image, or return None."""
+        ...
+
+
+def base_name(template: str, harness: str, path: str) -> str:
+    """Return `<template>-<harness>[-<sub-agent path>]`, from which an ActorTemplate's name is derived."""
+    return "-".join(filter(None, (template, harness, path.replace("/", "-"))))

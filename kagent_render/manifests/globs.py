@@ -1,0 +1,74 @@
+"""Match paths against the glob patterns of RenderConfig, such as `spec.sources`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import lru_cache
+
+from wcmatch import glob
+
+from kagent_render.common.values import value_class
+from kagent_render.manifests.config import DEFAULT_SOURCES
+
+
+@value_class
+class PathFilter:
+    """A set of include and exclude patterns. Exclusions win regardless of order."""
+
+    included: tuple[str, ...]
+    excluded: tuple[str, ...]
+
+    def matches(self, path: str) -> bool:
+        """Return whether the path is included and not excluded."""
+        return _matches(path, self.included) and not self.excludes(path)
+
+    def excludes(self, path: str) -> bool:
+        """Return whether an exclude pattern matches the path or one of its parent directories."""
+        return _matches(path, (*self.excluded, *(f"{pattern}/**" for pattern in self.excluded)))
+
+    def may_match_below(self, directory: str) -> bool:
+        """Return whether a file in the directory or its subdirectories could match."""
+        prefixes = [
+            "/".join(steps[: index + (step == "**")])
+            for steps in map(_split_pattern, self.included)
+            for index, step in enumerate(steps)
+        ]
+        return not self.excludes(directory) and _matches(directory, tuple(prefixes))
+
+
+def compile_filter(patterns: Iterable[str]) -> PathFilter:
+    """Compile glob patterns into a filter. A pattern that starts with `!` excludes paths.
+
+    If there are only exclusions, all other `.yaml`, `.yml` and `.json` files are included.
+    """
+    patterns = list(patterns)
+    included = [pattern for pattern in patterns if not pattern.startswith("!")]
+    excluded = [pattern.removeprefix("!") for pattern in patterns if pattern.startswith("!")]
+    return PathFilter(
+        tuple(
+            "/".join(_split_pattern(pattern)) for pattern in included or (DEFAULT_SOURCES if excluded else ())
+        ),
+        tuple("/".join(_split_pattern(pattern)) for pattern in excluded),
+    )
+
+
+def literal_prefix(pattern: str) -> str:
+    """Return the leading directories of a pattern, up to the first wildcard."""
+    directories = _split_pattern(pattern.removeprefix("!"))[:-1]
+    plain = next(
+        (index for index, step in enumerate(directories) if set(step) & set("*?[")), len(directories)
+    )
+    return "/".join(directories[:plain])
+
+
+def _matches(path: str, patterns: tuple[str, ...]) -> bool:
+    return _compile(patterns).match(f"{path}/")
+
+
+@lru_cache(maxsize=256)
+def _compile(patterns: tuple[str, ...]) -> glob.WcMatcher[str]:
+    return glob.compile(patterns, flags=glob.GLOBSTAR | glob.DOTGLOB | glob.CASE)
+
+
+def _split_pattern(pattern: str) -> list[str]:
+    return [step for step in pattern.split("/") if step not in ("", ".")]
