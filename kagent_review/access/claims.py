@@ -56,9 +56,10 @@ class Claims:
         for name, abilities in self.by_name.items():
             # Deleting `refund: [write]` beside `"*": []` declares it harmless, so that is another claim.
             exceptions = []
-            for other in sorted(self.by_name) if "*" in name else ():
-                if self.by_name[other] - abilities and ("*" in other or fnmatchcase(other, name)):
-                    exceptions.append(other)
+            if "*" in name:
+                for other in sorted(self.by_name):
+                    if self.by_name[other] - abilities and ("*" in other or fnmatchcase(other, name)):
+                        exceptions.append(other)
             tools = f"{name} (except {', '.join(exceptions)})" if exceptions else name
             yield tools, tuple(sorted(abilities)), self.step
 

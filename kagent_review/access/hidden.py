@@ -79,5 +79,7 @@ def _read_bytes(run: str) -> Iterator[bytes]:
         code - _TAG_OFFSET for code in map(ord, run) if _TAG_OFFSET + 0x20 <= code < _TAG_OFFSET + 0x7F
     )
     yield bytes(_SELECTORS[code] for code in map(ord, run) if code in _SELECTORS)
-    for one in sorted(set(run)) if len(set(run)) == 2 and len(run) % 8 == 0 else ():
+    if len(set(run)) != 2 or len(run) % 8 != 0:
+        return
+    for one in sorted(set(run)):
         yield int("".join("01"[char == one] for char in run), 2).to_bytes(len(run) // 8)

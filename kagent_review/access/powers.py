@@ -161,9 +161,8 @@ def list_direct_powers(bound: BoundRole, requests: Permissions, *, escalates: bo
     Set `escalates` if the model chooses the content of the requests, such as the manifest of a Pod.
     """
     via, assumptions = describe_role(bound), bound.assumptions
-    for power in _classify(
-        bound.permissions, requests, escalates, bound.namespace if bound.namespace in _TOTAL else _HERE
-    ):
+    scope = bound.namespace if bound.namespace in _TOTAL else _HERE
+    for power in _classify(bound.permissions, requests, escalates, scope):
         namespace = bound.namespace if power.namespace == _HERE else power.namespace
         yield power._replace(namespace=namespace, via=via + power.via, bound=bound, assumptions=assumptions)
 

@@ -153,7 +153,8 @@ class Rbac:
         namespace, name = account
         roles: list[BoundRole] = []
         for by_name in _select(self._bindings, namespace):
-            for subject in by_name if name == ANY else (name, ANY):
+            subjects = list(by_name) if name == ANY else [name, ANY]
+            for subject in subjects:
                 for binding in by_name.get(subject, ()):
                     roles += self.resolve(binding, namespace)
         return roles
@@ -210,7 +211,9 @@ def _namespace_key(namespace: str | None) -> str:
 
 def _select(by_namespace: Mapping[str, _T], namespace: str | None) -> list[_T]:
     key = _namespace_key(namespace)
-    return [by_namespace[found] for found in ((key, "") if key else by_namespace) if found in by_namespace]
+    if not key:
+        return list(by_namespace.values())
+    return [by_namespace[found] for found in (key, "") if found in by_namespace]
 
 
 @cache

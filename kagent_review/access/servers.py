@@ -215,7 +215,9 @@ class Server:
         pinned, extent = self.pinned.get(tool), named_extent(self.address, tool)
         powers: list[Power] = []
         for effect, program, account in self.find_effects(tool):
-            for power in self._apply(effect, account) if effect else ():
+            if not effect:
+                continue
+            for power in self._apply(effect, account):
                 # No role measures `write`, so each tool is a grant of its own.
                 own = named_extent(self.address + program.scope, tool)
                 powers.append(power._replace(extent=own) if power.ability is Ability.WRITE else power)
@@ -225,8 +227,9 @@ class Server:
             for ability in sorted(claimed):
                 namespace = ANY if ability in _CLUSTER_ABILITIES else ""
                 powers.append(Power(ability, namespace, extent, (self.claims.step,)))
-            for account in self.accounts if Ability.RUN_CODE in claimed else ():
-                powers += self._apply(ToolEffect(EVERYTHING, escalates=True), account)
+            if Ability.RUN_CODE in claimed:
+                for account in self.accounts:
+                    powers += self._apply(ToolEffect(EVERYTHING, escalates=True), account)
             return powers
         if pinned and pinned.takes_url:
             powers.append(Power(Ability.SEND_DATA, "", extent, (Step("takes a URL in its pin"),)))

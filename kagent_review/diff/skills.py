@@ -94,8 +94,12 @@ def _list_claims(project: ProjectSnapshot) -> Iterator[tuple[str, object]]:
 
 
 def _list_artifacts(project: ProjectSnapshot) -> Iterator[PinnedArtifact]:
-    for outcome in project.preparation.pairs if project.preparation else ():
-        for template in outcome.attempted.resolved.values() if outcome.attempted else ():
+    if not project.preparation:
+        return
+    for outcome in project.preparation.pairs:
+        if not outcome.attempted:
+            continue
+        for template in outcome.attempted.resolved.values():
             yield from template.artifacts
 
 
@@ -153,7 +157,9 @@ def _list_contradictions(base: Sequence[ProjectSnapshot], head: Sequence[Project
     known = {key: digest for project in base for key, digest in _list_digests(project)}
     for project in head:
         changed = {key for key, digest in _list_digests(project) if known.get(key, digest) != digest}
-        for source, found in project.preparation.packages.items() if project.preparation else ():
+        if not project.preparation:
+            continue
+        for source, found in project.preparation.packages.items():
             names = sorted(name for key, _, name in changed if key == source_key(source))
             if names and isinstance(found, LockedContent):
                 message = (
@@ -169,7 +175,9 @@ def _list_contradictions(base: Sequence[ProjectSnapshot], head: Sequence[Project
 def _list_digests(project: ProjectSnapshot) -> Iterator[tuple[tuple[str, bool, str], str]]:
     """Yield each skill's digest, keyed by its `source_key`, whether that is a plugin, and its name."""
     for identity, selection in _list_artifacts(project):
-        for name, digest in selection.skills.items() if selection.location != PLACEHOLDER else ():
+        if selection.location == PLACEHOLDER:
+            continue
+        for name, digest in selection.skills.items():
             yield (identity_key(identity), bool(selection.manifest), name), digest
 
 
@@ -200,8 +208,12 @@ def _list_unshown_skills(base: Sequence[ProjectSnapshot], head: Sequence[Project
 
 
 def _list_skills(project: ProjectSnapshot) -> Iterator[tuple[_SkillKey, ResolvedSkill]]:
-    for outcome in project.preparation.pairs if project.preparation else ():
-        for member, skill in outcome.attempted.list_skills() if outcome.attempted else ():
+    if not project.preparation:
+        return
+    for outcome in project.preparation.pairs:
+        if not outcome.attempted:
+            continue
+        for member, skill in outcome.attempted.list_skills():
             yield _SkillKey(project.opened.repo_path, str(outcome.pair), member, skill.name), skill
 
 

@@ -90,7 +90,10 @@ class Diagram:
             if member.path:
                 is_dedicated = member.facts.get("isolation") == Isolation.DEDICATED
                 self.add_arrow(ids[member.facts.get("parent", "")], vertex, bool(own.risks), is_dedicated)
-            for manifest in member.manifests if member.path else (*member.manifests, overview.harness):
+            manifests = list(member.manifests)
+            if not member.path:
+                manifests.append(overview.harness)
+            for manifest in manifests:
                 self._add_uses(vertex, manifest.children.values(), scope, shapes)
             hosts = overview.runtimes.get(member.path, {}).get("egress", ())
             self._add_uses(

@@ -95,7 +95,9 @@ def list_permissions(access: Access, labels: Container[str]) -> defaultdict[tupl
     """Return what the bindings in the sources with these labels allow, by subject and namespace."""
     permissions: defaultdict[tuple[str, str], set[Permission]] = defaultdict(set)
     for binding, source in access.environment.sources.items():
-        for subject in get_list(binding.value, "subjects") if source.label in labels else ():
+        if source.label not in labels:
+            continue
+        for subject in get_list(binding.value, "subjects"):
             home = get_field(subject, "namespace") or binding.ref.namespace or ""
             title = f"{get_field(subject, 'kind')} {home}/{get_field(subject, 'name')}".replace(" /", " ")
             for bound in access.environment.rbac.resolve(binding, home):

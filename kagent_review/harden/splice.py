@@ -42,30 +42,50 @@ def set_field(text: str, line: int, field: FieldPath, value: Any) -> str:
         block = ("" if field else "---\n") + _format_block(text, nest(field, value), 0)
         return text.removesuffix("\n") + f"\n{block}\n" if text else f"{block}\n"
     node = next((root for root in reversed(roots) if root.start_mark.line < line), roots[0])
+    parent, node, rest = _descend(text, node, field)
+    if rest:
+        return _add_field(text, parent, node, rest, value)
+    if isinstance(node, yaml.SequenceNode) and not node.flow_style:
+        return _keep_items(text, node, value)
+    return _replace_value(text, node, value)
+
+
+def _descend(text: str, node: yaml.Node, field: FieldPath) -> tuple[yaml.Node | None, yaml.Node, FieldPath]:
+    """Follow a field as far as it exists. Return the last node's parent, that node and the missing keys."""
     parent = None
     while True:
         children = _list_children(node)
         if text.startswith("&", node.start_mark.index) or ("<<" in children and field[0] not in children):
             raise yaml.YAMLError("an anchor shares this field with another")
         if not field or field[0] not in children:
-            break
+            return parent, node, field
         parent, node, field = node, children[field[0]], field[1:]
 
+
+def _add_field(text: str, parent: yaml.Node | None, node: yaml.Node, field: FieldPath, value: Any) -> str:
+    """Create a `field` below the `node` that lacks it."""
     start, end, new = node.start_mark.index, _find_end(text, node.end_mark.index), nest(field, value)
-    if field and isinstance(node, yaml.ScalarNode) and node.style == "|" and yaml.compose(node.value):
+    # Argo CD keeps Helm values as YAML in a `|` block.
+    if isinstance(node, yaml.ScalarNode) and node.style == "|" and yaml.compose(node.value):
         start = text.index("\n", start) + 1
         return text[:start] + set_field(text[start:end], 1, field, value) + text[end:]
-    if field and children and isinstance(node, yaml.SequenceNode) == isinstance(new, list):
+    if _list_children(node) and isinstance(node, yaml.SequenceNode) == isinstance(new, list):
         return _add_entry(text, node, new)
-    if not field and isinstance(node, yaml.SequenceNode) and not node.flow_style:
-        return _keep_items(text, node, value)
-    if "#" in text[start:end] or (field and node.value and not node.tag.endswith(":null")):
+    if "#" in text[start:end] or (node.value and not node.tag.endswith(":null")):
         raise yaml.YAMLError("the old value would be lost")
-    if field and isinstance(parent, yaml.MappingNode) and not parent.flow_style:
-        # An empty value, such as `values: {}`, becomes a block.
+    # An empty value, such as `values: {}`, becomes a block.
+    if isinstance(parent, yaml.MappingNode) and not parent.flow_style:
         head, block = text[:start].rstrip(), _format_block(text, new, parent.start_mark.column + 2)
         return _insert_below(head + text[end:], len(head), block)
-    return text[:start] + (" " if start == end else "") + _format_flow(text, new) + text[end:]
+    return _replace_value(text, node, new)
+
+
+def _replace_value(text: str, node: yaml.Node, value: Any) -> str:
+    start, end = node.start_mark.index, _find_end(text, node.end_mark.index)
+    if "#" in text[start:end]:
+        raise yaml.YAMLError("the old value would be lost")
+    separator = " " if start == end else ""
+    return text[:start] + separator + _format_flow(text, value) + text[end:]
 
 
 def _list_children(node: Any) -> dict[str | int, Any]:

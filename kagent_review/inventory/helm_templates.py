@@ -127,7 +127,9 @@ class _ContextChecker:
         match value:
             case Command((Function("include"), name, argument)) if _is_context(argument, holders):
                 parts = (name,)
-                for candidate in [name.value] if isinstance(name, Constant) else list(self._unchecked):
+                # A computed name may select any template.
+                candidates = [name.value] if isinstance(name, Constant) else list(self._unchecked)
+                for candidate in candidates:
                     self.check_template(candidate)
             case Command():
                 parts = value.operands

@@ -49,19 +49,24 @@ def format_proposal(
             *({"helm": chart} for chart in charts.values()),
         ]
 
-    listed = {path for chart in charts.values() for path in as_list(chart.get("values"))}
-    unread = []
-    for gap in gaps if may_exclude else ():
-        # A build's gap has a remedy of its own, but an ApplicationSet that installs kagent is like a script.
-        installs_kagent = gap.listing is not None and gap.listing["chart"] == KAGENT_CHART
-        if (gap.source is None or installs_kagent) and gap.path not in listed:
-            unread.append(f"!{gap.path}")
-    if unread:
+    if may_exclude and (unread := _list_exclusions(gaps, charts.values())):
         notes.append("Excluded files are never reviewed. Exclude only what its hint allows.")
         spec["sources"] = [*get_list(spec, "sources"), *unread]
     text = "".join(f"# {note}\n" for note in notes) + format_document({**config.value, "spec": spec})
     # An address may hold a password, and a copy without it would not work.
     return text if notes and format_sentence(text) == text else ""
+
+
+def _list_exclusions(gaps: Sequence[Gap], charts: Iterable[Mapping[str, object]]) -> list[str]:
+    """Return a pattern for each file that is still a gap once the `charts` are listed."""
+    values_files = {path for chart in charts for path in as_list(chart.get("values"))}
+    patterns = []
+    for gap in gaps:
+        # A build's gap has a remedy of its own, but an ApplicationSet that installs kagent is like a script.
+        installs_kagent = gap.listing is not None and gap.listing["chart"] == KAGENT_CHART
+        if (gap.source is None or installs_kagent) and gap.path not in values_files:
+            patterns.append(f"!{gap.path}")
+    return patterns
 
 
 def _merge_listings(listings: Iterable[Mapping[str, object]]) -> dict[object, dict[str, object]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import posixpath
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
 from functools import cached_property
 from itertools import pairwise
@@ -105,7 +105,9 @@ class KustomizeSource(Source):
         is_application = deployer and deployer.kind == "flux" and self.path not in self.candidate.plan.inputs
         may_wait = (self.parent or is_application) and not self._is_foreign
         builds = self.context.finder.descend(self.candidate) if may_wait else []
-        for build in builds if len(builds) > 1 else ():
+        if len(builds) <= 1:
+            return []
+        for build in builds:
             plan = build.plan
             if plan.errors or plan.dropped or not plan.resources or any("${" in path for path in plan.inputs):
                 return []
@@ -276,32 +278,8 @@ class KustomizeSource(Source):
             ]
         else:
             result.objects = list(map(self._place_release, result.objects))
-        others = get_list(self.definition.value, "spec", "sources") if self.definition else []
-        result.settings = self._describe_origin(
-            repoURL=self._options.get("repoURL"),
-            targetRevision=self._options.get("targetRevision"),
-            # If several sources of an Application define an object, the last one wins.
-            sources=[source for source in others if source is not self._options and get_field(source, "path")]
-            or None,
-            # A second copy of the ConfigMap could stand in for the one that is really deployed.
-            substituteFrom=list(entry.variable_files)
-            if self._list_outside_variables(self.candidate)
-            else None,
-        )
-        # A warning about `kind` means that we cannot tell what one of the objects is.
-        problems = [problem for problem in builder.diagnostics if problem.is_error or problem.field == "kind"]
-        if problems:
-            variables = [self.checkout.peek(path) for path in entry.variable_files]
-            content = [[text.data for text in self.texts], variables, self._options]
-            cause = problems[0]
-            # The user's own build has the entries that we must leave out, so it may well succeed.
-            if plan.dropped and cause.reason is Reason.BUILD_FAILED:
-                omission = next(iter(plan.dropped))
-                hint = f"a part was left out, because {omission.message}; {omission.hint or cause.hint}"
-                cause = replace(cause, hint=hint)
-            result.failure = self._make_gap(cause, content, {*result.inputs, *entry.variable_files})
-            result.gaps.append(result.failure)
-            result.may_hide_agent = problems[0].reason is Reason.VARIABLE_UNRESOLVED and result.has_succeeded
+        result.settings = self._describe_settings(entry.variable_files)
+        self._add_failure(result, builder.diagnostics, entry.variable_files)
         # A broken build of the whole repository is usually a test fixture. It must not claim every file.
         if not result.has_succeeded and self.candidate.scans_repository:
             return replace(result, inputs=set(), objects=[])
@@ -309,15 +287,57 @@ class KustomizeSource(Source):
             self._add_dropped(result, error, dropped)
         return result
 
+    def _describe_settings(self, variable_files: Collection[str]) -> list[Document]:
+        """Return the deployer's settings that decide what is applied, but do not show in the build."""
+        if self.definition is None:
+            return []
+        # If several sources of an Application define an object, the last one wins.
+        other_sources = []
+        for source in get_list(self.definition.value, "spec", "sources"):
+            if source is not self._options and get_field(source, "path"):
+                other_sources.append(source)
+        # A second copy of the ConfigMap could stand in for the one that is really deployed.
+        uses_variables = self._list_outside_variables(self.candidate)
+        return self._describe_origin(
+            repoURL=self._options.get("repoURL"),
+            targetRevision=self._options.get("targetRevision"),
+            sources=other_sources or None,
+            substituteFrom=list(variable_files) if uses_variables else None,
+        )
+
+    def _add_failure(
+        self, result: Build, diagnostics: Iterable[Diagnostic], variable_files: Collection[str]
+    ) -> None:
+        """Record a gap for the whole build, if its diagnostics say that objects are missing or unknown."""
+        # A warning about `kind` means that we cannot tell what one of the objects is.
+        problems = [problem for problem in diagnostics if problem.is_error or problem.field == "kind"]
+        if not problems:
+            return
+        cause, dropped = problems[0], self.candidate.plan.dropped
+        # The user's own build has the entries that we must leave out, so it may well succeed.
+        if dropped and cause.reason is Reason.BUILD_FAILED:
+            omission = next(iter(dropped))
+            hint = f"a part was left out, because {omission.message}; {omission.hint or cause.hint}"
+            cause = replace(cause, hint=hint)
+        variables = [self.checkout.peek(path) for path in variable_files]
+        content = [[text.data for text in self.texts], variables, self._options]
+        result.failure = self._make_gap(cause, content, {*result.inputs, *variable_files})
+        result.gaps.append(result.failure)
+        result.may_hide_agent = cause.reason is Reason.VARIABLE_UNRESOLVED and result.has_succeeded
+
     def _find_outer_namespace(self) -> str | None:
         """Return the namespace of the Flux Kustomizations around a kustomization that nothing deploys.
 
         Deleting `NAMESPACE/APP/ks.yaml` often leaves `APP/app` behind, which must not seem to be installed
         anew in `default`.
         """
-        for directory in () if self.parent or self.definition else list(parent_paths(self.path))[1:3]:
+        if self.parent or self.definition:
+            return None
+        for directory in list(parent_paths(self.path))[1:3]:
             path = self.checkout.find_kustomization(directory)
-            for outer in self.context.finder.candidates(path) if path else ():
+            if not path:
+                continue
+            for outer in self.context.finder.candidates(path):
                 namespace = get_field(outer.plan.rewritten, outer.path, 0, "namespace")
                 if namespace and self.context.finder.children(outer):
                     return str(namespace)

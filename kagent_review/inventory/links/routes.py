@@ -239,10 +239,12 @@ class Routes:
         spec = route.value.get("spec")
         hosts = [*get_list(spec, "hostnames"), *(get_field(rule, "host") for rule in get_list(spec, "rules"))]
         # An HTTPRoute without hostnames has those of its Gateway.
-        for gateway in () if any(hosts) else self.list_gateways(route):
-            hosts += (
-                get_field(listener, "hostname") for listener in get_list(gateway.value, "spec", "listeners")
-            )
+        if not any(hosts):
+            for gateway in self.list_gateways(route):
+                hosts += (
+                    get_field(listener, "hostname")
+                    for listener in get_list(gateway.value, "spec", "listeners")
+                )
         return [str(pattern).lower() for pattern in hosts if pattern]
 
     def find_by_host(self, host: str) -> list[Document]:
@@ -267,17 +269,19 @@ class Routes:
         if not mesh_policies:
             return policies
         pod = describe_pods(document)
-        for policy in mesh_policies if pod else ():
-            home, selector = policy.ref.namespace, get_field(policy.value, "spec", "selector")
-            is_in_scope = home == MESH_ROOT or may_be_same(home, namespace)
-            if is_in_scope and matches_selector(selector, pod):
-                policies.append(policy)
+        if pod:
+            for policy in mesh_policies:
+                home, selector = policy.ref.namespace, get_field(policy.value, "spec", "selector")
+                is_in_scope = home == MESH_ROOT or may_be_same(home, namespace)
+                if is_in_scope and matches_selector(selector, pod):
+                    policies.append(policy)
         # The Pods of Istio's own Gateway are rarely in Git, but it names their labels.
         labels = get_field(document.value, "spec", "selector")
-        for policy in mesh_policies if kind == "Gateway" and labels else ():
-            selector = get_field(policy.value, "spec", "selector")
-            if selector and matches_selector(selector, {"metadata": {"labels": labels}}):
-                policies.append(policy)
+        if kind == "Gateway" and labels:
+            for policy in mesh_policies:
+                selector = get_field(policy.value, "spec", "selector")
+                if selector and matches_selector(selector, {"metadata": {"labels": labels}}):
+                    policies.append(policy)
         return policies
 
 
@@ -307,10 +311,16 @@ def _find_index_keys(document: Document) -> Iterator[tuple[str, ...]]:
         yield "Endpoints", str(get_field(document.value, "metadata", "labels", "kubernetes.io/service-name"))
     for label in as_mapping(get_field(pod_template(document), "metadata", "labels")).items():
         yield "pod label", *map(str, label)
-    for label in as_mapping(get_field(spec, "selector")).items() if ref.kind == "Service" else ():
-        yield "selector", *map(str, label)
+    if ref.kind == "Service":
+        for label in as_mapping(get_field(spec, "selector")).items():
+            yield "selector", *map(str, label)
     for parent in get_list(spec, "parentRefs"):
         yield "child of", str(get_field(parent, "kind") or "Gateway"), str(get_field(parent, "name"))
+    yield from _find_policy_keys(document)
+
+
+def _find_policy_keys(document: Document) -> Iterator[tuple[str, ...]]:
+    ref, spec = document.ref, document.value.get("spec")
     if ref.group == "security.istio.io" and not {"targetRef", "targetRefs"} & as_mapping(spec).keys():
         yield ("mesh policy",)
     if ref.kind.endswith("NetworkPolicy"):
@@ -455,7 +465,9 @@ class _Tracer:
             selector = as_mapping(get_field(target, "selector"))
             # kgateway's field names are singular. Labels of namespaces are rarely in Git, so any may match.
             namespace = "" if "namespaces" in selector or "namespace" in selector else request.namespace
-            for service in self._find(namespace, "Service") if selector else ():
+            if not selector:
+                continue
+            for service in self._find(namespace, "Service"):
                 labelled = pod_template(service) or service.value
                 if matches_selector(selector.get("services") or selector.get("service"), labelled):
                     yield service, _Request(namespace)

@@ -106,8 +106,8 @@ def define(kind: str, name: str, **spec: Json) -> Json:
 def generate(kind: str, name: str, **container: object) -> list[Json]:
     """Return what kagent's controller creates for an Agent, or kmcp's for an MCPServer."""
     objects = [
-        manifest(owned, f"ops/{name}")
-        for owned in ("ServiceAccount", "Secret" if kind == "Agent" else "ConfigMap")
+        manifest("ServiceAccount", f"ops/{name}"),
+        manifest("Secret" if kind == "Agent" else "ConfigMap", f"ops/{name}"),
     ]
     objects += workload(f"ops/{name}", name, **container)
     for value in objects:
