@@ -6,10 +6,10 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION
+from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION, MANAGED_CONFIG_KEY
 from kagent_render.agentplugin.lock import AgentLock, dump_agent_lock, pin_agent
 from kagent_render.agentplugin.model import UPSTREAM, CompiledAgent, PluginStatus, PluginVolume
-from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.formats.yaml_writer import ALLOWLIST_COMMENT, dump_yaml
 from kagent_render.compiler.output.plan import HEADER
 from kagent_render.compiler.targets.base import flux_annotations
 from kagent_render.manifests.config import RenderConfig
@@ -58,11 +58,17 @@ def render_platform_agent(
 def component_files(compiled: CompiledAgent) -> dict[str, bytes]:
     """Render the ConfigMap patch, the workload patch and `status.yaml`, keyed by file name."""
     texts = {
-        CONFIG_MAP_FILE: dump_yaml(_config_map_patch(compiled)),
+        CONFIG_MAP_FILE: _allow_placeholder_key(dump_yaml(_config_map_patch(compiled))),
         GATEWAY_FILE: dump_yaml(gateway_patch(compiled)),
         STATUS_FILE: dump_yaml(status_report(compiled, UPSTREAM)),
     }
     return {name: text.encode() for name, text in texts.items()}
+
+
+def _allow_placeholder_key(text: str) -> str:
+    """Tell detect-secrets to skip the operator's own configuration, whose `api_key` is a placeholder."""
+    line = f"\n  {MANAGED_CONFIG_KEY}: |"
+    return text.replace(f"{line}\n", f"{line}{ALLOWLIST_COMMENT}\n")
 
 
 def agent_files(compiled: CompiledAgent, files: Mapping[str, bytes], lock: AgentLock) -> dict[str, bytes]:

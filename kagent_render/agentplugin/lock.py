@@ -23,11 +23,11 @@ from kagent_render.agentplugin.model import (
     PluginStatus,
     PullFailure,
 )
+from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import value_class
-from kagent_render.compiler.lock.inputs import field_digests
 from kagent_render.compiler.lock.io import (
     LockCodec,
     LockHeader,
@@ -46,13 +46,13 @@ from kagent_render.compiler.lock.staleness import (
     LockDifference,
     StaleCause,
     api_version_cause,
-    field_causes,
+    edit_cause,
 )
 from kagent_render.manifests.credentials import NOT_SHOWN, redact_credentials
 from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, PlatformAgent, PluginEnvVar
 from kagent_render.manifests.index import SpecDigests
 
-SCHEMA: Final = LockSchema(version=2, revision=1)
+SCHEMA: Final = LockSchema(version=3, revision=1)
 """The newest PlatformAgent lock schema that this release supports."""
 
 KIND: Final = "PreparedPlatformAgent"
@@ -85,13 +85,12 @@ class PluginSummary:
 
 @dataclass(frozen=True, slots=True)
 class LockedPlatformAgent:
-    """A PlatformAgent's entry in its lock: digests of its spec, and annotations that affect the output."""
+    """A PlatformAgent's entry in its lock: the digest of its spec, and annotations that affect the output."""
 
     api_version: str
     name: str
     spec_digest: str
     annotations: SortedMap = field(default_factory=dict, kw_only=True)
-    fields: SortedMap
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +118,6 @@ class LockedPlugin:
     name: str
     api_version: str
     spec_digest: str
-    fields: SortedMap
     profile: str = field(default="", kw_only=True)
     image: PluginImage | None = field(default=None, kw_only=True)
     pull_failure: PullFailure | None = field(default=None, kw_only=True)
@@ -226,7 +224,6 @@ def _pin_platform_agent(agent: PlatformAgent, digests: SpecDigests) -> LockedPla
         agent.ref.api_version,
         agent.name,
         digests[agent.ref],
-        field_digests(agent.spec),
         annotations=annotations,
     )
 
@@ -244,7 +241,6 @@ def _pin_plugin(status: PluginStatus, compiled: CompiledAgent, digests: SpecDige
         name=plugin.name,
         api_version=plugin.ref.api_version,
         spec_digest=digests[plugin.ref],
-        fields=field_digests(plugin.spec),
         config_digest=text_digest(plugin.config),
         phase=status.phase,
         reason=status.reason,
@@ -368,7 +364,7 @@ def _platform_agent_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCaus
     if previous.api_version != agent.api_version:
         yield api_version_cause(_AGENT, agent.name)
     if previous.spec_digest != agent.spec_digest:
-        yield from field_causes(_AGENT, agent.name, previous.fields, agent.fields)
+        yield edit_cause(_AGENT, agent.name)
     for name in sorted({*previous.annotations, *agent.annotations}):
         if previous.annotations.get(name) != agent.annotations.get(name):
             message = f"the annotation `{name}` of {_AGENT} `{agent.name}` was edited"
@@ -401,15 +397,36 @@ def _plugin_list_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:
                 f"{_PLUGIN} `{name}` was removed from {_AGENT} `{new.agent.name}`", _PLUGIN, name
             )
         else:
-            yield from _plugin_causes(before[name], after[name])
+            changed = _compare_summaries(old, new, name)
+            if before[name].config_digest != after[name].config_digest:
+                changed["config"] = ("config",)
+            yield from _plugin_causes(before[name], after[name], changed)
 
 
-def _plugin_causes(previous: LockedPlugin, plugin: LockedPlugin) -> Iterator[StaleCause]:
+def _compare_summaries(old: AgentLock, new: AgentLock, name: str) -> dict[str, FieldPath]:
+    """Return what two locks' summaries show of an edit to a plugin, in the form that `edit_cause` takes."""
+    before = next((summary for summary in old.summary if summary.name == name), None)
+    after = next((summary for summary in new.summary if summary.name == name), None)
+    changed: dict[str, FieldPath] = {}
+    if before is None or after is None:
+        return changed
+    if before.image != after.image:
+        changed["image"] = ("image",)
+    if before.profile != after.profile:
+        changed["profile"] = ("targetProfile",)
+    if before.variables != after.variables:
+        changed["variables"] = ("env",)
+    return changed
+
+
+def _plugin_causes(
+    previous: LockedPlugin, plugin: LockedPlugin, changed: Mapping[str, FieldPath]
+) -> Iterator[StaleCause]:
     name = plugin.name
     if previous.api_version != plugin.api_version:
         yield api_version_cause(_PLUGIN, name)
     if previous.spec_digest != plugin.spec_digest:
-        yield from field_causes(_PLUGIN, name, previous.fields, plugin.fields)
+        yield edit_cause(_PLUGIN, name, changed)
     old, new = previous.image, plugin.image
     if old and new and old.reference == new.reference and old.digest != new.digest:
         message = f"the image `{new.reference}` of {_PLUGIN} `{name}` now resolves to a different digest"
@@ -432,10 +449,10 @@ def _external_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:
         elif (previous.image, previous.pull_failure) != (plugin.image, plugin.pull_failure):
             yield StaleCause(f"the image details of {_PLUGIN} `{plugin.name}` changed", *location)
     status = "status.yaml"
-    if old.plugins == new.plugins and old.files.get(status) != new.files.get(status):
-        yield StaleCause(f"the plugin statuses in `{status}` of {_AGENT} `{new.agent.name}` changed")
     if old.schema != new.schema:
         yield FORMAT_CHANGED
+    elif old.plugins == new.plugins and old.files.get(status) != new.files.get(status):
+        yield StaleCause(f"the plugin statuses in `{status}` of {_AGENT} `{new.agent.name}` changed")
 
 
 def compare_agent_locks(new: AgentLock, old_lock: bytes, path: str) -> LockDifference:
@@ -449,6 +466,6 @@ def compare_agent_locks(new: AgentLock, old_lock: bytes, path: str) -> LockDiffe
     causes = []
     for cause in find_agent_causes(old, new):
         # A deleted AgentPlugin has no manifest, so point at its entry in the lock.
-        entry = old_lock.find(f"\n  - name: {cause.name}\n".encode())
+        entry = old_lock.find(f"  - name: {cause.name}\n".encode())
         causes.append(replace(cause, line=old_lock.count(b"\n", 0, entry + 1) + 1))
     return LockDifference(causes)

@@ -178,7 +178,7 @@ class ToolPin:
     def to_yaml(self) -> str:
         """Return the content of this server's file in `.kagent/tools/`."""
         items = "".join(self.tools[name].to_yaml() for name in sorted(self.tools))
-        return _HEADER + re.sub(r"(?m)^(?=.)", "  ", items)
+        return _HEADER + re.sub(r"(?m)^(?=.)", "    ", items)
 
 
 def digest_definitions(lines: Iterable[str]) -> str:

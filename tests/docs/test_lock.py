@@ -112,7 +112,6 @@ def test_spec_digests(lock_path: Path) -> None:
     for kind, entry in locked:
         own = specs[kind, entry["name"]]
         assert entry["specDigest"] == _digest(own)
-        assert entry["fields"] == {name: _digest(own[name])[7:19] for name in own}
 
 
 def test_boundary_digests_and_names(lock_path: Path) -> None:
@@ -163,7 +162,9 @@ def test_artifact_digests() -> None:
 
 
 def test_every_pair_lock_field_is_documented() -> None:
-    lock = dataclasses.replace(full_lock(), agent=LockedAgent("api.kagent.dev/v1alpha3", "planner", {}))
+    lock = dataclasses.replace(
+        full_lock(), agent=LockedAgent("api.kagent.dev/v1alpha3", "planner", "sha256:1")
+    )
     lock = dataclasses.replace(lock, pins=(LockedPin("search", "", tools=()),))
     listed = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)["Agent lock"], re.MULTILINE)
     assert list(dict.fromkeys(listed)) == list(to_document(lock)["spec"])

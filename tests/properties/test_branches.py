@@ -80,24 +80,6 @@ def _reworded_additions() -> list[tuple[str, bytes]]:
     ]
 
 
-@pytest.mark.parametrize(
-    ("first", "second"), [("alpha", "beta"), ("alpha", "zeta"), ("incident-a", "incident-r")]
-)
-def test_added_pairs_merge_and_differ_at_most_in_list_order(
-    repository: Path, first: str, second: str
-) -> None:
-    on_branch(repository, "left", new_template(first))
-    on_branch(repository, "right", new_template(second))
-    assert merge(repository, "left", "right") == []
-    merged = tree(repository / "rendered")
-    assert kustomize(repository / "rendered") == template_names(merged)
-    rendered = render(repository)
-    changed = [path for path in rendered if merged.get(path) != rendered[path]]
-    assert merged.keys() == rendered.keys()
-    assert set(changed) <= {"agent-team/kustomization.yaml"}
-    assert all(sorted(merged[path].splitlines()) == sorted(rendered[path].splitlines()) for path in changed)
-
-
 def test_checkout_with_autocrlf_is_up_to_date(repository: Path, tmp_path: Path) -> None:
     clone = tmp_path / "clone"
     git(tmp_path, "clone", "--quiet", "--config", "core.autocrlf=true", str(repository), str(clone))

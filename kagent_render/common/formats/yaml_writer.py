@@ -1,8 +1,9 @@
 """Write deterministic YAML that means the same to YAML 1.1 and 1.2 parsers.
 
-Keys keep their order, indentation is two spaces, and lines are never folded. Strings are unquoted if that is
-unambiguous, and multi-line strings use `|` blocks. Strings with quotes or backslashes are single-quoted when
-possible, which keeps embedded JSON readable. All other strings are double-quoted.
+Keys keep their order, and indentation is two spaces, also for lists. This is prettier's default style.
+Strings are unquoted if that is unambiguous. Those with quotes or backslashes are single-quoted when possible,
+which keeps embedded JSON readable, and all others are double-quoted. One line of a string is always one line
+of YAML, in a `|` block if that can hold it.
 """
 
 from __future__ import annotations
@@ -49,6 +50,16 @@ _INVISIBLE: Final = re.compile(
     "\U000e0000-\U000e0fff]"
 )
 _TO_REVEAL: Final = re.compile(f"{_TO_ESCAPE.pattern}|{_INVISIBLE.pattern}")
+_LINE: Final = re.compile(r".*\n|.+")
+
+ALLOWLIST_COMMENT: Final = " # pragma: allowlist secret"
+"""The comment that makes detect-secrets skip a value."""
+
+# Other programs define these fields as bare hexadecimal digests, which detect-secrets takes for keys.
+_DIGEST_KEYS: Final = frozenset(
+    {"commit", "configHash", "kagent.dev/revision", "kubeagents.x-k8s.io/config-hash"}
+)
+_DIGEST: Final = re.compile(r"(?!0+$)[0-9a-f]{12,64}")
 
 
 class _Revealed(str):
@@ -73,15 +84,15 @@ def dump_yaml(value: Any) -> str:
 
 
 def split_text(text: str, max_length: int) -> list[str]:
-    """Split text into pieces that `dump_yaml` writes with a line of YAML for each line of text.
+    """Split text into pieces, so that `dump_yaml` quotes only the lines that need it.
 
-    A trailing space or a carriage return would otherwise put the whole text on one quoted line. Such a line
+    A trailing space or a carriage return would otherwise make it quote and escape the whole text. Such a line
     becomes a piece of its own, and the lines between them become `|` blocks. No piece has more than
     `max_length` characters.
     """
     groups: list[list[str]] = []
     is_in_block = False
-    for line in re.findall(r".*\n|.+", text):
+    for line in _LINE.findall(text):
         fits_block = _LITERAL.match(f"x{line}") and not (
             _TRAILING_BLANK.search(line) or _INVISIBLE.search(line)
         )
@@ -118,7 +129,7 @@ def _write(value: Any, head: str, inner: str, inline: bool, out: list[str]) -> N
             _write_sequence(value, head, inner, out)
         else:
             out.append(head[:-1] + "\n")
-            _write_sequence(value, inner[2:], inner[2:], out)
+            _write_sequence(value, inner, inner, out)
     else:
         out.append(f"{head}{_format_non_string(value)}\n")
 
@@ -131,7 +142,8 @@ def _write_mapping(value: dict[Any, Any], lead: str, indent: str, out: list[str]
             text = f"? {text}\n{indent}"
         # Fast path for short strings, the most common values.
         if type(item) is str and len(item) <= _MAX_CACHED_LENGTH and "\n" not in item:
-            out.append(f"{lead}{text}: {_format_short_string(item)}\n")
+            comment = ALLOWLIST_COMMENT if key in _DIGEST_KEYS and _DIGEST.fullmatch(item) else ""
+            out.append(f"{lead}{text}: {_format_short_string(item)}{comment}\n")
         else:
             _write(item, f"{lead}{text}: ", inner, False, out)
         lead = indent
@@ -145,15 +157,38 @@ def _write_sequence(value: list[Any] | tuple[Any, ...], lead: str, indent: str, 
 
 
 def _write_string(text: str, head: str, inner: str, out: list[str]) -> None:
-    if "\n" not in text or not _LITERAL.match(text) or _TRAILING_BLANK.search(text):
-        out.append(f"{head}{_format_string(text)}\n")
-        return
-    ended = text.endswith("\n")
-    style = "|-" if not ended else "|+" if text.endswith("\n\n") else "|"
-    out.append(f"{head}{style}\n")
     indent = inner or "  "
-    lines = text.removesuffix("\n").split("\n")
-    out.extend(f"{indent}{line}\n" if line else "\n" for line in lines)
+    if "\n" in text and _LITERAL.match(text) and not _TRAILING_BLANK.search(text):
+        _write_block(text, head, indent, out)
+    elif "\n" in text.removesuffix("\n"):
+        _write_quoted_lines(text, head, indent, out)
+    else:
+        out.append(f"{head}{_format_string(text)}\n")
+
+
+def _write_block(text: str, head: str, indent: str, out: list[str]) -> None:
+    if text.endswith("\n\n"):
+        style = "|+"
+    elif text.endswith("\n"):
+        style = "|"
+    else:
+        style = "|-"
+    out.append(f"{head}{style}\n")
+    for line in text.removesuffix("\n").split("\n"):
+        out.append(f"{indent}{line}\n" if line else "\n")
+
+
+def _write_quoted_lines(text: str, head: str, indent: str, out: list[str]) -> None:
+    """Write a double-quoted string that continues, after a backslash, wherever the text has a new line."""
+    lines = [""]  # The text starts on a line of its own, or prettier would move a long first line there.
+    for line in _LINE.findall(text):
+        # A parser would take a leading space for indentation.
+        lines.append(re.sub(r"^\s", _escape_blank, _double_quote(line)[1:-1]))
+    out.append(head + '"' + f"\\\n{indent}".join(lines) + '"\n')
+
+
+def _escape_blank(found: re.Match[str]) -> str:
+    return "\\ " if found[0] == " " else _escape(found)
 
 
 def _format_string(text: str) -> str:
@@ -166,6 +201,10 @@ def _format_inline_string(text: str) -> str:
         return text
     if _SINGLE_QUOTED.match(text):
         return "'" + text.replace("'", "''") + "'"
+    return _double_quote(text)
+
+
+def _double_quote(text: str) -> str:
     quoted = encode_basestring(text)
     if text.isascii() and "\x7f" not in text:
         return quoted

@@ -319,10 +319,11 @@ def _check_content(
             field=("spec", "revision"),
             ref=ref,
         )
-    if text != canonical.encode():
+    # Older versions were formatted differently. `check` reports them as stale in any case.
+    if lock.schema.version >= codec.schema.version and text != canonical.encode():
         line = find_first_differing_line(canonical.encode(), text)
         message = f"line {line} of the lock is not formatted as kagent-render writes it"
-        hint = f"exclude the output directory from formatters such as prettier, then {_RENDER_AGAIN}"
+        hint = f"exclude the output directory from your formatter, then {_RENDER_AGAIN}"
         return _make_problem(LockProblemKind.NOT_CANONICAL, path, message, hint, line=line, ref=ref)
     return None
 

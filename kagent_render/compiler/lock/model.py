@@ -19,10 +19,11 @@ from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.values import value_class
 from kagent_render.manifests.packages.package import PinnedSelection, PluginServer
 
-SCHEMA_VERSION: Final = 3
+SCHEMA_VERSION: Final = 4
 """Increased for incompatible format changes. Readers reject newer versions.
 
 Earlier versions are still read, because such a lock may pin digests, be served or be the base of a review.
+Version 3 had `fields`, and did not indent lists.
 Version 2 had no copies of skills, and named each manifest's file after its ActorTemplate. Version 1 also had
 no `agents`, and listed the `settings` among the `inputs`.
 """
@@ -34,6 +35,9 @@ SortedMap = Annotated[Mapping[str, str], PlainSerializer(lambda entries: dict(so
 # Without the lambda, pydantic would parse the signature of the built-in function, which is slow.
 SortedStrings = Annotated[tuple[str, ...], PlainSerializer(lambda items: sorted(items))]  # noqa: PLW0108
 JsonObject = Annotated[Mapping[str, Any], PlainSerializer(lambda entries: {**entries})]
+
+FieldDigests = SortedMap | None
+"""A digest of each field of a spec, in locks before version 4. It is only read to verify their revisions."""
 
 
 def sorted_by(*keys: str) -> WrapSerializer:
@@ -95,10 +99,7 @@ class LockedMember:
 
 @value_class
 class LockedHarness:
-    """The agent's Harness, as recorded in its lock.
-
-    `fields` holds a short digest of each top-level spec field, so that `check` can name an edited field.
-    """
+    """The agent's Harness, as recorded in its lock."""
 
     api_version: str
     name: str
@@ -106,21 +107,21 @@ class LockedHarness:
     image: str
     external: StrictBool = field(default=False, kw_only=True)
     spec_digest: str
-    fields: SortedMap
+    fields: FieldDigests = field(default=None, kw_only=True)
 
 
 @value_class
 class LockedAgent:
     """The lock's entry for a kagent 1.0 Agent object. `labels` do not affect the revision digest.
 
-    `fields` holds a short digest of each top-level spec field. An inline template is left out of these
-    digests, because it has its own entry in the lock's list of templates.
+    `spec_digest` leaves out an inline template, which has its own entry in `templates`.
     """
 
     api_version: str
     name: str
     external: StrictBool = field(default=False, kw_only=True)
-    fields: SortedMap
+    spec_digest: str = ""
+    fields: FieldDigests = field(default=None, kw_only=True)
     labels: SortedMap = field(default_factory=dict)
 
 
@@ -136,7 +137,7 @@ class LockedTemplate:
     api_version: str
     external: StrictBool = field(default=False, kw_only=True)
     spec_digest: str
-    fields: SortedMap
+    fields: FieldDigests = field(default=None, kw_only=True)
     labels: SortedMap = field(default_factory=dict)
     description: str = ""
     inline: StrictBool = False

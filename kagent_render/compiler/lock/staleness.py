@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, format_field
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.formats.json import compact_json, json_digest
 from kagent_render.common.values import value_class
 from kagent_render.compiler.lock.model import (
@@ -27,7 +27,7 @@ class StaleCause:
     """One reason that a lock is stale.
 
     `kind`, `name` and `field` locate the change. They are empty if no object in the repository caused it.
-    If that object was deleted, `line` is where the old lock lists it.
+    If that object was deleted, `line` is where the old lock lists it. An inferred `field` may not exist.
     """
 
     message: str
@@ -35,12 +35,23 @@ class StaleCause:
     name: str = ""
     field: FieldPath = ()
     line: int = 1
+    is_field_inferred: bool = False
 
 
 RENDERER_CHANGED: Final = StaleCause("this version of kagent-render renders the same inputs differently")
 """The explanation given for a stale lock when none of its inputs has changed."""
 
 FORMAT_CHANGED: Final = StaleCause("the lock was written in a different version of the lock format")
+
+_TEMPLATE_FIELDS: Final = {
+    "prompt": "systemPrompt",
+    "model": "modelConfig",
+    "tools": "tools",
+    "sub-agents": "tools",
+    "skills": "skills",
+    "plugins": "plugins",
+    "description": "description",
+}
 
 
 def find_causes(old: Lock, new: Lock) -> list[StaleCause]:
@@ -72,7 +83,7 @@ def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     if old.agent and new.agent:
         yield from _agent_causes(old.agent, new.agent)
     yield from _harness_causes(old.harness, new.harness)
-    yield from _template_causes(old.templates, new.templates)
+    yield from _template_causes(old, new)
     yield from _input_causes(old, new)
     yield from _setting_causes(old, new)
     yield from _pin_causes(old, new)
@@ -80,8 +91,9 @@ def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
         if (source := parse_safe_identity(dict(change.artifact.source))) and source.is_in_tree:
             yield StaleCause(f"the files in `{source.path}` were edited")
     isolations = {binding.path: binding.isolation for binding in old.bindings}
-    for binding in new.bindings if new.agent else ():  # An annotation sets this, so no digest covers it.
-        if isolations.get(binding.path, binding.isolation) != binding.isolation:
+    for binding in new.bindings:
+        # For an Agent, an annotation sets this, so no digest covers it.
+        if new.agent and isolations.get(binding.path, binding.isolation) != binding.isolation:
             yield StaleCause(f"the sub-agent `{binding.path}` is now {binding.isolation}")
     before = external_flags(old)
     for (kind, name), external in external_flags(new).items():
@@ -91,40 +103,91 @@ def _source_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
 
 
 def _agent_causes(old: LockedAgent, new: LockedAgent) -> Iterator[StaleCause]:
-    if dict(old.fields) != dict(new.fields):
-        yield from field_causes("Agent", new.name, old.fields, new.fields)
+    if old.spec_digest and old.spec_digest != new.spec_digest:  # Locks before version 4 have no digest.
+        yield edit_cause("Agent", new.name)
     if dict(old.labels) != dict(new.labels):
         message = f"the labels of Agent `{new.name}` were edited"
         yield StaleCause(message, "Agent", new.name, ("metadata", "labels"))
 
 
 def _harness_causes(old: LockedHarness, new: LockedHarness) -> Iterator[StaleCause]:
-    version_changed = old.name == new.name and old.api_version != new.api_version
-    if version_changed:
+    if old.name == new.name and old.api_version != new.api_version:
         yield api_version_cause("Harness", new.name)
-    if old.spec_digest != new.spec_digest:
-        yield from _spec_causes("Harness", new.name, old.fields, new.fields, version_changed=version_changed)
+    elif old.spec_digest != new.spec_digest:
+        changed: dict[str, FieldPath] = {}
+        if old.image != new.image:
+            changed["image"] = ("workload", "image")
+        if old.variant != new.variant:
+            changed["runtime"] = (new.variant,)
+        yield edit_cause("Harness", new.name, changed)
 
 
-def _template_causes(old: Iterable[LockedTemplate], new: Iterable[LockedTemplate]) -> Iterator[StaleCause]:
+def _template_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
     """Yield the AgentTemplate edits between two locks. A template that is used twice is reported once."""
-    before = {(template.name, template.inline): template for template in old}
-    after = {(template.name, template.inline): template for template in new}
+    before = {(template.name, template.inline): template for template in _sort_templates(old)}
+    after = {(template.name, template.inline): template for template in _sort_templates(new)}
     for name, inline in sorted(before.keys() & after.keys()):
         previous, current = before[name, inline], after[name, inline]
-        version_changed = previous.api_version != current.api_version
-        if version_changed:
+        if previous.api_version != current.api_version:
             yield api_version_cause("AgentTemplate", name)
-        if previous.spec_digest != current.spec_digest and inline:
-            parent = ("spec", "template", "inline") if current.api_version == KAGENT_V1 else ("spec",)
-            yield from field_causes("Agent", name, previous.fields, current.fields, parent)
         elif previous.spec_digest != current.spec_digest:
-            yield from _spec_causes(
-                "AgentTemplate", name, previous.fields, current.fields, version_changed=version_changed
-            )
+            old_parts, new_parts = _describe_template(old, previous), _describe_template(new, current)
+            changed = {}
+            for part, value in new_parts.items():
+                if value != old_parts[part]:
+                    changed[part] = _locate_part(part, current)
+            yield edit_cause(current.kind, name, changed)
         if dict(previous.labels) != dict(current.labels):
             message = f"the labels of AgentTemplate `{name}` were edited"
             yield StaleCause(message, "AgentTemplate", name, ("metadata", "labels"))
+
+
+def _sort_templates(lock: Lock) -> list[LockedTemplate]:
+    # A lock that was just built is not sorted yet, and both sides must pick the same use of a template.
+    return sorted(lock.templates, key=lambda template: template.path)
+
+
+def _describe_template(lock: Lock, template: LockedTemplate) -> dict[str, object]:
+    """Return what a lock shows of one template, keyed as `_TEMPLATE_FIELDS` is."""
+    path = template.path
+    models, servers = set[str](), {}
+    for member in lock.agents:
+        if member.path == path:
+            models.update(model.config for model in member.models)
+            servers = {server.name: (server.all_tools, dict(server.tools)) for server in member.servers}
+    skills, plugins = set[tuple[str, str]](), set[tuple[str, str]]()
+    for artifact in lock.artifacts:
+        selected = plugins if artifact.manifest else skills
+        for skill in artifact.skills:
+            if skill.path == path:
+                selected.add((skill.name, json_digest(dict(artifact.source))))
+    sub_agents = set()
+    for binding in lock.bindings:
+        parent, _, name = binding.path.rpartition("/")
+        if parent == path:
+            sub_agents.add((name, binding.isolation, binding.description))
+    return {
+        "prompt": [prompt.digest for prompt in lock.prompts if prompt.path == path],
+        "model": models,
+        "tools": servers,
+        "sub-agents": sub_agents,
+        "skills": skills,
+        "plugins": plugins,
+        "description": template.description,
+    }
+
+
+def _locate_part(part: str, template: LockedTemplate) -> FieldPath:
+    """Return the field, below `spec`, that usually sets a part of a template."""
+    field = _TEMPLATE_FIELDS[part]
+    if not template.inline:
+        return (field,)
+    if template.api_version == KAGENT_V1:
+        return ("template", "inline", field)
+    # The rest are Agents of kagent 0.x.
+    if part in ("skills", "description"):
+        return (field,)
+    return ("declarative", "systemMessage" if part == "prompt" else field)
 
 
 def api_version_cause(kind: str, name: str) -> StaleCause:
@@ -132,39 +195,18 @@ def api_version_cause(kind: str, name: str) -> StaleCause:
     return StaleCause(f"the `apiVersion` of {kind} `{name}` changed", kind, name, ("apiVersion",))
 
 
-def _spec_causes(
-    kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str], *, version_changed: bool
-) -> Iterator[StaleCause]:
-    """Describe each edited spec field of an object, given the field digests from two locks.
+def edit_cause(kind: str, name: str, changed: Mapping[str, FieldPath] | None = None) -> StaleCause:
+    """Describe an edit of an object's spec.
 
-    If the object's `apiVersion` changed, fields that only one lock has are skipped, because the two API
-    versions may define different fields.
+    `changed` names what the rest of the lock shows of the edit, each with its field below `spec`.
     """
-    if not version_changed:
-        yield from field_causes(kind, name, old, new)
-    elif in_both := {field for field in old.keys() & new.keys() if old[field] != new[field]}:
-        yield from field_causes(
-            kind, name, {field: old[field] for field in in_both}, {field: new[field] for field in in_both}
-        )
-
-
-def field_causes(
-    kind: str, name: str, old: Mapping[str, str], new: Mapping[str, str], parent: FieldPath = ("spec",)
-) -> Iterator[StaleCause]:
-    """Describe each added, removed or edited spec field, given the field digests from two locks.
-
-    Call this for an object whose spec is known to have changed. If no field digest differs, it yields a
-    general "was edited" message.
-    """
-    edited = [field for field in sorted({*old, *new}) if old.get(field) != new.get(field)]
-    for field in edited:
-        verb = (
-            "edited in" if field in old and field in new else "added to" if field in new else "removed from"
-        )
-        path = (*parent, *field.split("."))
-        yield StaleCause(f"`{format_field(path)}` was {verb} {kind} `{name}`", kind, name, path)
-    if not edited:
-        yield StaleCause(f"{kind} `{name}` was edited", kind, name, ("spec",))
+    message = f"{kind} `{name}` was edited"
+    if not changed:
+        return StaleCause(message, kind, name, ("spec",))
+    field = next(iter(changed.values()))
+    return StaleCause(
+        f"{message}; changed: {', '.join(changed)}", kind, name, ("spec", *field), is_field_inferred=True
+    )
 
 
 def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
@@ -190,7 +232,7 @@ def _input_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:
             if previous.api_version != entry.api_version and previous.digest and entry.digest:
                 yield api_version_cause(entry.kind, entry.name)
             if previous.digest != entry.digest:
-                yield StaleCause(f"{entry.kind} `{entry.name}` was edited", entry.kind, entry.name, ("spec",))
+                yield edit_cause(entry.kind, entry.name)
 
 
 def _setting_causes(old: Lock, new: Lock) -> Iterator[StaleCause]:

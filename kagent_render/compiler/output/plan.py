@@ -23,13 +23,11 @@ HEADER: Final = "# Written by kagent-render: edits are replaced.\n"
 The line marks a file as generated, so that a user's own file of the same name is never deleted.
 """
 
-# Reviewers read locks and skills, so only manifests count as generated. Union merges keep the namespaces and
-# agents that both branches added.
+# Reviewers read locks and skills, so only manifests count as generated.
+# Do not add `merge=union`: it lists a deleted agent again, and kustomize then cannot build the output.
 ATTRIBUTES_TEXT: Final = f"""{HEADER}.gitattributes text eol=lf
 *.yaml text eol=lf
 **/actortemplates/*.yaml linguist-generated
-/{KUSTOMIZATION} merge=union
-/*/{KUSTOMIZATION} merge=union
 {LOCK} -linguist-generated
 """
 

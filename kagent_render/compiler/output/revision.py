@@ -16,7 +16,7 @@ from kagent_render.common.formats.json import CanonicalFormError, canonical_json
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.lock.io import LockProblem, read_lock
-from kagent_render.compiler.lock.model import Lock, LockedBoundary
+from kagent_render.compiler.lock.model import SCHEMA_VERSION, Lock, LockedBoundary
 from kagent_render.compiler.targets.base import identity_hash
 from kagent_render.compiler.targets.committed import MalformedError, check_spec, read_rules
 from kagent_render.compiler.targets.registry import get_substrate_target
@@ -128,9 +128,11 @@ def _check_integrity(
     identity = lock.pair.namespace, lock.pair.harness, lock.pair.template, boundary.path
     if not name.endswith(f"-{identity_hash(*identity, encoded)}"):
         return "has a name that does not match its content hash"
-    # Require canonical bytes, because other YAML parsers could read any other form differently.
     expected = (target.build_object(name, identity, spec, protect) for protect in (True, False))
-    if value not in expected or dump_yaml(value).encode() != content:
+    # Require canonical bytes, because other YAML parsers could read any other form differently.
+    # Older output was formatted differently, and a rollback to it must still work.
+    is_canonical = lock.schema.version < SCHEMA_VERSION or dump_yaml(value).encode() == content
+    if value not in expected or not is_canonical:
         return "was modified after rendering"
     return None
 

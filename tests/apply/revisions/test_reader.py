@@ -135,7 +135,7 @@ BROKEN: dict[str, tuple[Edit, frozenset[str]]] = {
     "conflict markers": (put_file(LOCK, b"<<<<<<< ours\nspec: {}\n"), ONE),
     "hand edit": (replace_text(LOCK, b"name: incident", b"name: accident"), ONE),
     "edited prompt": (replace_text(LOCK, b"    text: Inv", b"    text: Dev"), ONE),
-    "newer schema": (replace_text(LOCK, b"version: 3", b"version: 4"), ONE),
+    "newer schema": (replace_text(LOCK, b"version: 4", b"version: 5"), ONE),
     "not YAML": (put_file(LOCK, b"\0{"), ONE),
     "deep YAML": (put_file(LOCK, b"[" * 100_000), ONE),
     "huge lock": (put_file(LOCK, b" " * (9 << 20)), ONE),

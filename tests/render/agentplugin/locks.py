@@ -12,7 +12,6 @@ from kagent_render.agentplugin.lock import (
 )
 from kagent_render.agentplugin.model import UPSTREAM, HermesManifest, PluginImage
 from kagent_render.common.formats.json import json_digest, text_digest
-from kagent_render.compiler.lock.inputs import field_digests
 from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, KUBEAGENTS_GROUP
 
 AGENT_SPEC = {"harness": {"clusterName": "c"}, "deployment": {"replicas": 1}}
@@ -31,7 +30,6 @@ def full_lock() -> AgentLock:
                 api_version=f"{KUBEAGENTS_GROUP}/v1alpha1",
                 name="platform-agent",
                 spec_digest=json_digest(AGENT_SPEC),
-                fields=field_digests(AGENT_SPEC),
                 annotations={IMAGE_VOLUMES_ANNOTATION: "true"},
             ),
             image_volumes=LockedImageVolumes(True, "kubeVersion", "1.35"),
@@ -64,7 +62,6 @@ def plugin(
         name=name,
         api_version=f"{KUBEAGENTS_GROUP}/v1alpha1",
         spec_digest=json_digest(PLUGIN_SPEC),
-        fields=field_digests(PLUGIN_SPEC),
         config_digest=text_digest("a: 1\n"),
         phase=phase,
         reason=reason,

@@ -40,19 +40,19 @@ KUSTOMIZATION = r"""# Written by kagent-render: edits are replaced.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
-- path: configmap.yaml
-  target:
-    version: v1
-    kind: ConfigMap
-    name: platform-agent-config
-    namespace: kubeagents-system|default
-- path: gateway.yaml
-  target:
-    group: apps
-    version: v1
-    kind: Deployment|StatefulSet
-    name: platform-agent-gateway
-    namespace: kubeagents-system|default
+  - path: configmap.yaml
+    target:
+      version: v1
+      kind: ConfigMap
+      name: platform-agent-config
+      namespace: kubeagents-system|default
+  - path: gateway.yaml
+    target:
+      group: apps
+      version: v1
+      kind: Deployment|StatefulSet
+      name: platform-agent-gateway
+      namespace: kubeagents-system|default
 """
 
 CONFIG_MAP = """apiVersion: v1
@@ -60,13 +60,13 @@ kind: ConfigMap
 metadata:
   name: platform-agent-config
 data:
-  managed-config.yaml: |
+  managed-config.yaml: | # pragma: allowlist secret
     approvals:
       cron_mode: approve
   managed.env: ""
 """
 
-GATEWAY_START = """apiVersion: apps/v1
+GATEWAY_START = f"""apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: platform-agent-gateway
@@ -74,37 +74,37 @@ spec:
   template:
     metadata:
       annotations:
-        kubeagents.x-k8s.io/config-hash: 0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e0e
+        kubeagents.x-k8s.io/config-hash: {"0e" * 32} # pragma: allowlist secret
 """
 
 GATEWAY_POD = f"""    spec:
       containers:
-      - name: platform-agent
-        env:
-        - name: SLACK_API_TOKEN
-          value: null
-          valueFrom:
-            $patch: replace
-            secretKeyRef:
-              name: slack
-              key: token
-        - name: HOME
-          value: /opt/home
-          valueFrom: null
-        - name: EMPTY
-          value: null
-          valueFrom: null
-        - name: "off"
-          value: ""
-          valueFrom: null
-        volumeMounts:
-        - name: plugin-stockout
-          mountPath: /opt/agent-plugins/platform/stockout
+        - name: platform-agent
+          env:
+            - name: SLACK_API_TOKEN
+              value: null
+              valueFrom:
+                $patch: replace
+                secretKeyRef:
+                  name: slack
+                  key: token
+            - name: HOME
+              value: /opt/home
+              valueFrom: null
+            - name: EMPTY
+              value: null
+              valueFrom: null
+            - name: "off"
+              value: ""
+              valueFrom: null
+          volumeMounts:
+            - name: plugin-stockout
+              mountPath: /opt/agent-plugins/platform/stockout
       volumes:
-      - name: plugin-stockout
-        image:
-          reference: registry.example.com/plugins/stockout:v1@{plugin_image(PLUGIN).digest}
-          pullPolicy: Always
+        - name: plugin-stockout
+          image:
+            reference: registry.example.com/plugins/stockout:v1@{plugin_image(PLUGIN).digest}
+            pullPolicy: Always
 """
 
 STATUS = """apiVersion: render.kagent.dev/v1alpha1
@@ -114,15 +114,15 @@ metadata:
   name: platform-agent
 upstream: gke-labs/kube-agents@f4e8b934
 plugins:
-- name: stockout
-  phase: Ready
-  targetAgents:
-  - platform-agent
-  conditions:
-  - type: Ready
-    status: "True"
-    reason: Applied
-    message: Plugin successfully applied to agent platform-agent.
+  - name: stockout
+    phase: Ready
+    targetAgents:
+      - platform-agent
+    conditions:
+      - type: Ready
+        status: "True"
+        reason: Applied
+        message: Plugin successfully applied to agent platform-agent.
 """
 
 EMPTY_GATEWAY_PATCH = """apiVersion: apps/v1

@@ -30,7 +30,6 @@ from kagent_render.agentplugin.model import UPSTREAM, ImageVolumes
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
-from kagent_render.compiler.lock.inputs import field_digests
 from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
 from kagent_render.compiler.lock.io import dump_lock as dump_pair_lock
 from kagent_render.compiler.lock.model import LockSchema
@@ -104,17 +103,16 @@ Location = tuple[str, str, tuple[str, ...]]
             ],
         ),
         (("spec", "schema"), ["version", "revision"]),
-        (("spec", "agent"), ["apiVersion", "name", "specDigest", "annotations", "fields"]),
-        (("spec", "agent", "fields"), ["deployment", "harness"]),
+        (("spec", "agent"), ["apiVersion", "name", "specDigest", "annotations"]),
         (("spec", "imageVolumes"), ["supported", "decidedBy", "kubeVersion"]),
         (
             ("spec", "plugins", 0),
-            ["name", "apiVersion", "specDigest", "fields", "configDigest", "status"],
+            ["name", "apiVersion", "specDigest", "configDigest", "status"],
         ),
         (
             ("spec", "plugins", 2),
             [
-                *("name", "apiVersion", "specDigest", "fields", "profile", "image", "configDigest"),
+                *("name", "apiVersion", "specDigest", "profile", "image", "configDigest"),
                 "status",
             ],
         ),
@@ -183,7 +181,7 @@ def test_every_input_changes_revision(lock: AgentLock) -> None:
 
 
 def test_schema_revision_does_not_change_revision() -> None:
-    assert seal_agent_lock(changed(schema=LockSchema(2, 2))).revision == LOCK.revision
+    assert seal_agent_lock(changed(schema=LockSchema(3, 2))).revision == LOCK.revision
 
 
 @st.composite
@@ -193,7 +191,6 @@ def locks(draw: st.DrawFn) -> AgentLock:
             plugin(name),
             reason=draw(texts),
             profile=draw(texts),
-            fields=draw(st.dictionaries(texts, texts, max_size=3)),
             image=draw(
                 st.none()
                 | st.builds(lambda reference, note: image(reference, note=note), names, texts)
@@ -233,10 +230,7 @@ def test_input_order_does_not_affect_text(lock: AgentLock, rng: random.Random) -
 
     other = dataclasses.replace(
         lock,
-        plugins=tuple(
-            dataclasses.replace(entry, fields=dict(shuffled(entry.fields.items())))
-            for entry in shuffled(lock.plugins)
-        ),
+        plugins=tuple(shuffled(lock.plugins)),
         config=dict(shuffled(lock.config.items())),
     )
     assert dump_agent_lock(seal_agent_lock(other)) == dump_agent_lock(lock)
@@ -258,7 +252,6 @@ def pinned(kube_version: str | None = "1.35", **changes: Any) -> AgentLock:
 def test_pin_records_plugin_digests() -> None:
     (found,) = pinned().plugins
     assert found.spec_digest == json_digest(PLUGIN.spec)
-    assert found.fields == field_digests(PLUGIN.spec)
     assert found.config_digest == text_digest("approvals: {}\n")
     assert (found.name, found.profile, found.image) == ("stockout", "platform", plugin_image(PLUGIN))
     assert (found.phase, found.reason) == ("Ready", "Applied")
@@ -274,7 +267,6 @@ def test_pin_includes_omitted_plugins() -> None:
 def test_pin_records_agent_and_config() -> None:
     lock = pinned(data={"managed.env": "a"})
     assert (lock.namespace, lock.agent.name) == ("kubeagents-system", "platform-agent")
-    assert lock.agent.fields == field_digests(platform_agent().spec)
     assert lock.config == {"managed.env": text_digest("a")}
     assert (lock.config_hash, lock.upstream) == ("0e" * 32, UPSTREAM)
     assert lock == seal_agent_lock(lock)
@@ -340,9 +332,9 @@ INVALID_FILES: dict[str, tuple[str, LockProblemKind, int]] = {
     "duplicate key": (TEXT + "kind: x\n", LockProblemKind.NOT_YAML, len(LINES) + 1),
     "the lock of a pair": (dump_pair_lock(pair_lock()), LockProblemKind.MALFORMED, 2),
     "a newer version": (
-        TEXT.replace("    version: 2\n", "    version: 3\n", 1),
+        TEXT.replace("    version: 3\n", "    version: 4\n", 1),
         LockProblemKind.NEWER_SCHEMA,
-        LINES.index("    version: 2\n") + 1,
+        LINES.index("    version: 3\n") + 1,
     ),
     "a digest": (
         TEXT.replace("configHash: 0e", "configHash: 1e"),
@@ -397,7 +389,6 @@ def put(value: Any, *path: Any) -> Any:
         (put(0, SPEC, "schema", "version"), "spec.schema.version"),
         (put(1, SPEC, "upstream"), "spec.upstream"),
         (put("../x", SPEC, "agent", "name"), "spec.agent.name"),
-        (put([], SPEC, "agent", "fields"), "spec.agent.fields"),
         (put({"a": 1}, SPEC, "agent", "annotations"), "spec.agent.annotations.a"),
         (put("yes", SPEC, "imageVolumes", "supported"), "spec.imageVolumes.supported"),
         (put(1.35, SPEC, "imageVolumes", "kubeVersion"), "spec.imageVolumes.kubeVersion"),
@@ -491,7 +482,7 @@ def replace(**changes: Any) -> Change:
 
 
 def spec(content: dict[str, Any]) -> dict[str, Any]:
-    return {"spec_digest": json_digest(content), "fields": field_digests(content)}
+    return {"spec_digest": json_digest(content)}
 
 
 def edit_agent(**changes: Any) -> Change:
@@ -526,7 +517,7 @@ PULL_FAILED = edit_plugin("pubsub", phase="Degraded", reason="ImagePullFailed", 
 CAUSES: dict[str, tuple[Change, list[Location]]] = {
     "agent field": (
         combine(edit_agent(**spec({**AGENT_SPEC, "deployment": {}})), DATA),
-        [(*AGENT, ("spec", "deployment"))],
+        [(*AGENT, ("spec",))],
     ),
     "agent apiVersion": (edit_agent(api_version="kubeagents.x-k8s.io/v1"), [(*AGENT, ("apiVersion",))]),
     "annotation edited": (
@@ -551,10 +542,9 @@ CAUSES: dict[str, tuple[Change, list[Location]]] = {
     ),
     "plugin removed": (combine(replace(plugins=START.plugins[:2]), DATA), [("AgentPlugin", "my-plugin", ())]),
     "plugin renamed": (edit_plugin("pubsub", name="topics"), [(*PUBSUB, ()), ("AgentPlugin", "topics", ())]),
-    "image edited": (edit_plugin("pubsub", **spec(EDITED), image=image("other")), [(*PUBSUB, IMAGE_FIELD)]),
     "plugin field added": (
         edit_plugin("pubsub", **spec({**PLUGIN_SPEC, "env": []})),
-        [(*PUBSUB, ("spec", "env"))],
+        [(*PUBSUB, ("spec",))],
     ),
     "plugin apiVersion": (
         edit_plugin("pubsub", api_version="kubeagents.x-k8s.io/v1"),
@@ -572,7 +562,7 @@ CAUSES: dict[str, tuple[Change, list[Location]]] = {
     ),
     "status changed by edit": (
         combine(PULL_FAILED, edit_plugin("pubsub", **spec(EDITED))),
-        [(*PUBSUB, IMAGE_FIELD)],
+        [(*PUBSUB, ("spec",))],
     ),
     "operator version": (combine(replace(upstream="o/r@2"), DATA), [NO_OBJECT]),
     "edit and operator version": (
@@ -581,7 +571,7 @@ CAUSES: dict[str, tuple[Change, list[Location]]] = {
     ),
     "status report": (replace(files={**START.files, "status.yaml": text_digest("other")}), [NO_OBJECT]),
     "other file": (replace(files={**START.files, "gateway.yaml": text_digest("other")}), [NO_OBJECT]),
-    "schema revision": (replace(schema=LockSchema(2, 99)), [NO_OBJECT]),
+    "schema revision": (replace(schema=LockSchema(3, 99)), [NO_OBJECT]),
     "output only": (DATA, [NO_OBJECT]),
     "list order only": (replace(plugins=START.plugins[::-1]), [NO_OBJECT]),
 }

@@ -40,7 +40,7 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str], list[str]]] = {
         "investigator.yaml",
         "Always",
         "Never",
-        ("AgentPlugin/investigator", "spec.imagePullPolicy"),
+        ("AgentPlugin/investigator", "spec"),
         [AGENT],
     ),
     "a plugin's profile": (
@@ -54,7 +54,7 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str], list[str]]] = {
         "investigator.yaml",
         "  targetProfile: platform\n",
         "",
-        ("AgentPlugin/investigator", "spec.targetProfile"),
+        ("AgentPlugin/investigator", "spec"),
         [AGENT],
     ),
     "a plugin's config": (
@@ -82,14 +82,14 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str], list[str]]] = {
         "agent.yaml",
         "maxTurns: 3",
         "maxTurns: 4",
-        ("PlatformAgent/platform-agent", "spec.harness"),
+        ("PlatformAgent/platform-agent", "spec"),
         [AGENT],
     ),
     "agent field added": (
         "agent.yaml",
         "spec:\n",
         "spec:\n  deployment: {replicas: 2}\n",
-        ("PlatformAgent/platform-agent", "spec.deployment"),
+        ("PlatformAgent/platform-agent", "spec"),
         [AGENT],
     ),
     "the version of the cluster": (
@@ -185,7 +185,7 @@ def test_removed_plugins_are_located_in_the_lock(platform: Path) -> None:
         (platform / f"{name}.yaml").unlink()
     found = {diagnostic["source"]["line"]: diagnostic["message"] for diagnostic in check(platform).errors}
     for name in ("stockout", "investigator"):
-        assert f"AgentPlugin `{name}` was removed" in found[lock.index(f"  - name: {name}") + 1]
+        assert f"AgentPlugin `{name}` was removed" in found[lock.index(f"    - name: {name}") + 1]
 
 
 @pytest.mark.parametrize(("file", "old", "new"), IRRELEVANT_EDITS.values(), ids=IRRELEVANT_EDITS)
@@ -270,7 +270,7 @@ def test_damaged_lock_is_reported_and_repaired_by_render(platform: Path, damage:
 
 
 def bump_schema_version(directory: Path) -> None:
-    edit(directory / LOCK, "    version: 2\n", "    version: 3\n")
+    edit(directory / LOCK, "    version: 3\n", "    version: 4\n")
 
 
 def test_newer_lock_is_never_overwritten(platform: Path) -> None:
@@ -294,7 +294,7 @@ def test_newer_lock_is_never_overwritten(platform: Path) -> None:
 
 
 def test_newer_lock_with_unpinned_tag_suggests_upgrade(platform: Path) -> None:
-    edit(platform / LOCK, "version: 2\n    revision: 1", "version: 3\n    revision: 1")
+    edit(platform / LOCK, "version: 3\n    revision: 1", "version: 4\n    revision: 1")
     (platform / "tagged.yaml").write_text(plugin("tagged", image="registry.example.com/plugins/tagged:v1"))
     newer = next(diagnostic for diagnostic in check(platform).errors if diagnostic["reason"] == "LockInvalid")
     assert newer["hint"] == "update kagent-render"
@@ -304,7 +304,7 @@ def test_two_edits_are_reported_separately(platform: Path) -> None:
     edit(platform / "stockout.yaml", "- stockout", "- stock")
     edit(platform / "agent.yaml", "maxTurns: 3", "maxTurns: 4")
     assert summarize_errors(check(platform)) == [
-        ("LockStale", "PlatformAgent/platform-agent", "spec.harness"),
+        ("LockStale", "PlatformAgent/platform-agent", "spec"),
         ("LockStale", "AgentPlugin/stockout", "spec.config"),
     ]
 

@@ -32,7 +32,7 @@ def test_output_of_version_2_is_read_and_then_replaced(tmp_path: Path) -> None:
     for name, path in re.findall(r"actorTemplate: (\S+)\n.*\n *manifest: (\S+)", lock.read_text()):
         (directory / path).rename(directory / f"actortemplates/{name}.yaml")
         edit(lock, path, f"actortemplates/{name}.yaml")
-    edit(lock, "    version: 3\n", "    version: 2\n")
+    edit(lock, "    version: 4\n", "    version: 2\n")
 
     assert len(load_revision(tree(root / "rendered").get, COORDINATOR).manifests) == 2
     assert [error["reason"] for error in run("check", "--offline", "-o", "json", cwd=root).errors] == [

@@ -85,22 +85,22 @@ def test_names_model_and_tools_in_a_short_diff(tmp_path: Path, target: str) -> N
     assert count_changed_lines(before, after) <= 12
     assert after.partition("\nspec:\n")[2].startswith("""\
   agents:
-  - path: ""
-    name: clerk
-    models:
-    - provider: OpenAI
-      model: gpt
-      config: model
-      options:
-        temperature: "0.2"
-    servers:
-    - kind: RemoteMCPServer
-      name: orders
-      url: https://orders.example.com/mcp
-      tools:
-        orders/cancel: allowed
-        orders/refund: needs approval
-        orders/track: allowed
+    - path: ""
+      name: clerk
+      models:
+        - provider: OpenAI
+          model: gpt
+          config: model
+          options:
+            temperature: "0.2"
+      servers:
+        - kind: RemoteMCPServer
+          name: orders
+          url: https://orders.example.com/mcp
+          tools:
+            orders/cancel: allowed
+            orders/refund: needs approval
+            orders/track: allowed
   bindings: []
 """)
 

@@ -192,7 +192,7 @@ def test_strict_turns_warnings_into_errors(team: Path) -> None:
     assert tree(team) == before
 
 
-NEWER = ("    version: 3\n", "    version: 4\n")
+NEWER = ("    version: 4\n", "    version: 5\n")
 
 
 def test_does_not_overwrite_lock_from_newer_release(team: Path) -> None:

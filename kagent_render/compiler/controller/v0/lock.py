@@ -46,7 +46,7 @@ def pin_agent(agent: V0Agent) -> Lock:
     return Lock(
         agent.pair,
         V0_TARGET,
-        LockedHarness(agent.document.ref.api_version, agent.pair.harness, variant, top.image, "", {}),
+        LockedHarness(agent.document.ref.api_version, agent.pair.harness, variant, top.image, ""),
         tuple(map(_pin_member, members)),
         LockedCapabilities("kagent", "0.x", ""),
         agents=tuple(map(_describe_member, members)),
@@ -109,15 +109,12 @@ def _describe(document: Document) -> list[Any]:
 
 def _pin_member(member: Member) -> LockedTemplate:
     if (document := member.document) is None:
-        return LockedTemplate(member.path, member.name, "", "", {}, inline=True)
-    fields = {**member.get("spec")}
-    fields |= {f"declarative.{key}": value for key, value in (fields.pop("declarative", None) or {}).items()}
+        return LockedTemplate(member.path, member.name, "", "", inline=True)
     return LockedTemplate(
         member.path,
         member.name,
         document.ref.api_version,
         _digest(_describe(document)),
-        {name: _digest(value)[-12:] for name, value in fields.items()},
         as_mapping(member.get("metadata", "labels")),
         member.description,
         inline=True,

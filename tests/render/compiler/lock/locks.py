@@ -8,7 +8,6 @@ from typing import Any
 from kagent_render.agentplugin.lock import document_revision as platform_revision
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.formats.json import json_digest
-from kagent_render.compiler.lock.inputs import field_digests
 from kagent_render.compiler.lock.io import document_revision, seal_with_document
 from kagent_render.compiler.lock.model import (
     Lock,
@@ -80,7 +79,6 @@ def full_lock() -> Lock:
                 variant="python",
                 image="r.example/py@sha256:" + "a" * 64,
                 spec_digest=json_digest(HARNESS_SPEC),
-                fields=field_digests(HARNESS_SPEC),
             ),
             templates=(
                 template("critic", "critic"),
@@ -138,7 +136,6 @@ def template(
         name=name,
         api_version="kagent.dev/v1alpha2",
         spec_digest=json_digest(TEMPLATE_SPEC),
-        fields=field_digests(TEMPLATE_SPEC),
         labels=labels or {},
         description=description,
     )

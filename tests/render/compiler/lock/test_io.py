@@ -15,7 +15,6 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import json_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
-from kagent_render.compiler.lock.inputs import field_digests
 from kagent_render.compiler.lock.io import (
     LockProblem,
     LockProblemKind,
@@ -61,7 +60,7 @@ def test_top_level_key_order() -> None:
 @pytest.mark.parametrize(
     ("field", "keys"),
     [
-        ("templates", ["path", "name", "apiVersion", "specDigest", "fields", "labels", "description"]),
+        ("templates", ["path", "name", "apiVersion", "specDigest", "labels", "description"]),
         ("bindings", ["path", "isolation", "boundary", "description"]),
         ("prompts", ["path", "template", "digest", "text"]),
         ("inputs", ["apiVersion", "kind", "name", "key", "digest"]),
@@ -118,7 +117,7 @@ def test_input_order_does_not_affect_text() -> None:
 def test_text_parses_to_document() -> None:
     lock = full_lock()
     assert yaml.safe_load(dump_lock(lock)) == to_document(lock)
-    assert "    text: |\n      You plan.\n\n        Well\n" in dump_lock(lock)
+    assert "    text: |\n        You plan.\n\n          Well\n" in dump_lock(lock)
     assert '      app.example/tier: "on"\n' in dump_lock(lock)
 
 
@@ -174,14 +173,6 @@ def test_runtime_inputs_change_revision(changes: dict[str, Any]) -> None:
 
 def test_document_revision_matches_lock() -> None:
     assert document_revision(yaml.safe_load(dump_lock(LOCK))["spec"]) == LOCK.revision
-
-
-def test_field_digests_name_the_edited_field() -> None:
-    before = field_digests({"systemPrompt": "a", "modelConfig": {"name": "m"}})
-    after = field_digests({"systemPrompt": "b", "modelConfig": {"name": "m"}})
-    assert {name for name in before if before[name] != after[name]} == {"systemPrompt"}
-    assert list(before) == ["modelConfig", "systemPrompt"]
-    assert before["systemPrompt"] == json_digest("a").removeprefix("sha256:")[:12]
 
 
 def test_prompt_whitespace_is_preserved() -> None:
@@ -299,7 +290,6 @@ def put(value: Any, *path: Any) -> Any:
         (drop("spec", "egress"), "spec.egress"),
         (put("x", "spec", "templates", 0, "path"), "spec.templates"),
         (put(1, "spec", "templates", 1, "labels"), "spec.templates[1].labels"),
-        (put(1, "spec", "harness", "fields", "env"), "spec.harness.fields.env"),
         (put("no", "spec", "prompts", 0, "template"), "spec.prompts[0].template"),
         (put([1], "spec", "egress", 0, "origins"), "spec.egress[0].origins[0]"),
         (put("x", "spec", "inputs", 0), "spec.inputs[0]"),
@@ -333,7 +323,7 @@ def test_schema_violation_has_line_number() -> None:
 
 
 def test_newer_schema_version_is_detected_before_validation() -> None:
-    found = read_problem(dump_yaml({"spec": {"schema": {"version": 4, "revision": 1}, "other": []}}))
+    found = read_problem(dump_yaml({"spec": {"schema": {"version": 5, "revision": 1}, "other": []}}))
     assert (found.kind, found.diagnostic.reason) == (LockProblemKind.NEWER_SCHEMA, Reason.LOCK_INVALID)
     assert "newer kagent-render" in found.diagnostic.message
 
@@ -346,7 +336,7 @@ def test_newer_schema_revision_may_add_fields() -> None:
 
     lock = read_lock(edit_and_reseal(extend).encode(), PATH)
     assert isinstance(lock, Lock)
-    assert lock.schema == LockSchema(3, 7)
+    assert lock.schema == LockSchema(4, 7)
 
 
 def test_unknown_field_in_current_schema_is_rejected() -> None:
@@ -362,7 +352,7 @@ def test_unknown_field_in_current_schema_is_rejected() -> None:
     [
         ("    variant: python\n", "    variant: 'python'\n"),
         ("  target: ate.dev/v1alpha1\n", "  target: ate.dev/v1alpha1 # ours\n"),
-        ("  - path: coder\n    name: coder\n", "  - name: coder\n    path: coder\n"),
+        ("  - path: coder\n      name: coder\n", "  - name: coder\n      path: coder\n"),
         ("apiVersion:", "\n\napiVersion:"),
         ("apiVersion:", "---\napiVersion:"),
         ("  egress:\n", "  egress: \n"),

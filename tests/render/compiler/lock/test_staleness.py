@@ -10,7 +10,6 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.common.formats.json import json_digest
-from kagent_render.compiler.lock.inputs import field_digests
 from kagent_render.compiler.lock.model import (
     Lock,
     LockedAdapter,
@@ -30,7 +29,7 @@ def harness(spec: dict[str, Any] | None = None, **changes: Any) -> Change:
     def change(lock: Lock) -> Lock:
         wanted = dict(changes)
         if spec is not None:
-            wanted |= {"spec_digest": json_digest(spec), "fields": field_digests(spec)}
+            wanted |= {"spec_digest": json_digest(spec)}
         return dataclasses.replace(lock, harness=dataclasses.replace(lock.harness, **wanted))
 
     return change
@@ -40,7 +39,7 @@ def template(name: str, spec: dict[str, Any] | None = None, **changes: Any) -> C
     def change(lock: Lock) -> Lock:
         wanted = dict(changes)
         if spec is not None:
-            wanted |= {"spec_digest": json_digest(spec), "fields": field_digests(spec)}
+            wanted |= {"spec_digest": json_digest(spec)}
         return dataclasses.replace(
             lock,
             templates=tuple(
@@ -91,18 +90,11 @@ START = full_lock()
 
 CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
     # (change, the expected (kind, name, field) of each cause)
-    "a template's field": (
-        template("coder", {**TEMPLATE_SPEC, "systemPrompt": "Other."}),
-        [("AgentTemplate", "coder", ("spec", "systemPrompt"))],
+    "a template's description": (
+        template("coder", {**TEMPLATE_SPEC, "description": "Other."}, description="Other."),
+        [("AgentTemplate", "coder", ("spec", "description"))],
     ),
-    "field added and field removed": (
-        template("coder", {"modelConfig": {"name": "gpt"}, "tools": []}),
-        [
-            ("AgentTemplate", "coder", ("spec", "systemPrompt")),
-            ("AgentTemplate", "coder", ("spec", "tools")),
-        ],
-    ),
-    "a template whose lock has no fields": (
+    "an edit that the rest of the lock does not show": (
         template("coder", spec_digest=json_digest("other")),
         [("AgentTemplate", "coder", ("spec",))],
     ),
@@ -114,9 +106,9 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
         template("coder", api_version="kagent.dev/v1alpha3"),
         [("AgentTemplate", "coder", ("apiVersion",))],
     ),
-    "the Harness's field": (
-        harness({**HARNESS_SPEC, "env": []}),
-        [("Harness", "py", ("spec", "env"))],
+    "the Harness's image": (
+        harness({**HARNESS_SPEC, "workload": {}}, image="other"),
+        [("Harness", "py", ("spec", "workload", "image"))],
     ),
     "the Harness's version": (
         harness(api_version="kagent.dev/v1alpha3"),
@@ -125,10 +117,6 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
     "fields that follow from the Harness's version": (
         harness({"kagent": {}, "workload": {}}, api_version="kagent.dev/v1alpha3"),
         [("Harness", "py", ("apiVersion",))],
-    ),
-    "a template's version, the fields that follow from it, and an edit": (
-        template("coder", {"modelConfig": {"name": "other"}, "tools": []}, api_version="kagent.dev/v1alpha3"),
-        [("AgentTemplate", "coder", ("apiVersion",)), ("AgentTemplate", "coder", ("spec", "modelConfig"))],
     ),
     "a ModelConfig": (entry("ModelConfig", "gpt"), [("ModelConfig", "gpt", ("spec",))]),
     "a ModelConfig's version": (
@@ -146,7 +134,7 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
         lambda lock: add_inputs(LockedInput("v1", "Secret", "new", json_digest("n"), ("",)))(
             template("coder", {**TEMPLATE_SPEC, "modelConfig": {"name": "b"}})(lock)
         ),
-        [("AgentTemplate", "coder", ("spec", "modelConfig"))],
+        [("AgentTemplate", "coder", ("spec",))],
     ),
     "ExternalSecret manifest added": (
         add_inputs(LockedInput("external-secrets.io/v1", "ExternalSecret", "z", json_digest("k"), ("",))),
@@ -161,7 +149,7 @@ CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
         lambda lock: add_inputs(LockedInput("v1", "ConfigMap", "new", json_digest("n"), ("",), key="k"))(
             template("coder", {**TEMPLATE_SPEC, "systemPrompt": "Other."})(lock)
         ),
-        [("AgentTemplate", "coder", ("spec", "systemPrompt"))],
+        [("AgentTemplate", "coder", ("spec",))],
     ),
     "the adapter's format": (boundaries(LockedAdapter("python", "adk/2")), [("", "", ())]),
     "the capability record": (
@@ -192,7 +180,7 @@ def test_template_bound_twice_is_reported_once() -> None:
     )
     name = START.templates[0].name
     causes = find_causes(twice, template(name, {"systemPrompt": "Other."})(twice))
-    assert len(causes) == len(set(causes)) == 2
+    assert len(causes) == 1
 
 
 def test_renderer_change_is_reported_with_source_edit() -> None:

@@ -64,9 +64,9 @@ def test_autocrlf_does_not_change_output(repository: Path, tmp_path: Path) -> No
             "a/py/one/revision.lock.yaml",
             {"linguist-generated": "unset", "merge": "unspecified", "eol": "lf"},
         ),
-        ("kustomization.yaml", {"merge": "union"}),
+        ("kustomization.yaml", {"merge": "unspecified"}),
         ("a/py/one/kustomization.yaml", {"merge": "unspecified", "eol": "lf"}),
-        ("a/kustomization.yaml", {"linguist-generated": "unspecified", "merge": "union", "eol": "lf"}),
+        ("a/kustomization.yaml", {"linguist-generated": "unspecified", "merge": "unspecified", "eol": "lf"}),
     ],
 )
 def test_git_attributes(repository: Path, path: str, attributes: dict[str, str]) -> None:

@@ -48,7 +48,7 @@ def test_kustomizations_list_directories_down_to_the_manifests() -> None:
 def test_kustomization_text() -> None:
     assert BEFORE.files["a/kustomization.yaml"].decode() == (
         f"{HEADER}apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n"
-        "resources:\n- py/one\n- py/two\n"
+        "resources:\n  - py/one\n  - py/two\n"
     )
 
 

@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/_top.yaml
-- actortemplates/reviewer.yaml
-- revision.lock.yaml
-- skills/code-review.yaml
+  - actortemplates/_top.yaml
+  - actortemplates/reviewer.yaml
+  - revision.lock.yaml
+  - skills/code-review.yaml

@@ -5,78 +5,78 @@ metadata:
   name: incident-coordinator-python-runtime
 spec:
   agents:
-  - path: ""
-    name: incident-coordinator
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
-  - path: researcher
-    name: incident-researcher
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
-  - path: reviewer
-    name: incident-reviewer
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
+    - path: ""
+      name: incident-coordinator
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
+    - path: researcher
+      name: incident-researcher
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
+    - path: reviewer
+      name: incident-reviewer
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
   bindings:
-  - path: researcher
-    isolation: Shared
-    boundary: ""
-    description: Research the available evidence before conclusions are drawn.
-  - path: reviewer
-    isolation: Dedicated
-    boundary: reviewer
-    description: Review a proposed conclusion for unsupported claims.
+    - path: researcher
+      isolation: Shared
+      boundary: ""
+      description: Research the available evidence before conclusions are drawn.
+    - path: reviewer
+      isolation: Dedicated
+      boundary: reviewer
+      description: Review a proposed conclusion for unsupported claims.
   artifacts:
-  - source:
-      s3:
-        bucket: agent-content
-        key: plugins/repository-practices.zip
-        versionId: 3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY
-    treeDigest: sha256:c3ce78add943399ba267745b05464261a2926b6f0878202b8737234c54556ff7
-    manifest:
-      name: repository-practices
-      version: "1.2.0"
-    skills:
-    - name: code-review
-      path: ""
-      digest: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
-      file: skills/code-review.yaml
+    - source:
+        s3:
+          bucket: agent-content
+          key: plugins/repository-practices.zip
+          versionId: 3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY
+      treeDigest: sha256:c3ce78add943399ba267745b05464261a2926b6f0878202b8737234c54556ff7
+      manifest:
+        name: repository-practices
+        version: "1.2.0"
+      skills:
+        - name: code-review
+          path: ""
+          digest: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
+          file: skills/code-review.yaml
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: model-credentials
-    key: token
-  - boundary: reviewer
-    env: OPENAI_API_KEY
-    name: model-credentials
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: model-credentials
+      key: token
+    - boundary: reviewer
+      env: OPENAI_API_KEY
+      name: model-credentials
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - http://kagent-apply.kagent:8085
-    - https://api.openai.com:443
-  - boundary: reviewer
-    origins:
-    - https://api.openai.com:443
+    - boundary: ""
+      origins:
+        - http://kagent-apply.kagent:8085
+        - https://api.openai.com:443
+    - boundary: reviewer
+      origins:
+        - https://api.openai.com:443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:2adffee873bb92e28e41f560ad8b878421bd7b75dd9d1176480394c803e86a39
-    text: Coordinate the incident investigation.
-  - path: researcher
-    template: false
-    digest: sha256:476a6d3495c415b553208e55f7a57256e900885bf9edfa5003e8be8b5a2c8ab5
-    text: Investigate the available evidence.
-  - path: reviewer
-    template: false
-    digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
-    text: Review the investigation for unsupported conclusions.
+    - path: ""
+      template: false
+      digest: sha256:2adffee873bb92e28e41f560ad8b878421bd7b75dd9d1176480394c803e86a39
+      text: Coordinate the incident investigation.
+    - path: researcher
+      template: false
+      digest: sha256:476a6d3495c415b553208e55f7a57256e900885bf9edfa5003e8be8b5a2c8ab5
+      text: Investigate the available evidence.
+    - path: reviewer
+      template: false
+      digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
+      text: Review the investigation for unsupported conclusions.
   target: ate.dev/v1alpha1
   settings:
     spec.artifacts.s3.endpoint: ""
@@ -93,89 +93,71 @@ spec:
     variant: python
     image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
-    fields:
-      allowedAgentTemplates: 3bbdbf116380
-      python: 44136fa355b3
-      workload: bae8bb4be6d9
   templates:
-  - path: ""
-    name: incident-coordinator
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:2f2478bdcdba5c7e6a079ecf7849cc1b2796d9183de783c2698a34f7bb79f6ed
-    fields:
-      harnesses: cd3c1913872e
-      modelConfig: fd154e22b179
-      plugins: 4fca4bd3f016
-      systemPrompt: d5245f62ed1e
-      tools: cecdbc4fdd2d
-    labels:
-      example.com/context: operations
-      example.com/purpose: incident
-      example.com/runtime: python
-  - path: researcher
-    name: incident-researcher
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:b430ab57b0c10dadfa2278811e53a6409e1a22cca682aebc492f143fc46a8053
-    fields:
-      harnesses: cd3c1913872e
-      modelConfig: fd154e22b179
-      systemPrompt: 98be1d4d6f2f
-    labels:
-      example.com/runtime: python
-  - path: reviewer
-    name: incident-reviewer
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:3e9e81ef2af0ac35a7656642c8916e5297852ef87098c68284382a1daaf7f373
-    fields:
-      harnesses: cd3c1913872e
-      modelConfig: fd154e22b179
-      systemPrompt: d94349f02c62
-    labels:
-      example.com/runtime: python
+    - path: ""
+      name: incident-coordinator
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:2f2478bdcdba5c7e6a079ecf7849cc1b2796d9183de783c2698a34f7bb79f6ed
+      labels:
+        example.com/context: operations
+        example.com/purpose: incident
+        example.com/runtime: python
+    - path: researcher
+      name: incident-researcher
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:b430ab57b0c10dadfa2278811e53a6409e1a22cca682aebc492f143fc46a8053
+      labels:
+        example.com/runtime: python
+    - path: reviewer
+      name: incident-reviewer
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:3e9e81ef2af0ac35a7656642c8916e5297852ef87098c68284382a1daaf7f373
+      labels:
+        example.com/runtime: python
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: default-model
-    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
-    usedBy:
-    - ""
-    - researcher
-    - reviewer
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: default-model
+      digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
+      usedBy:
+        - ""
+        - researcher
+        - reviewer
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - dedicatedAgentTools
-    - inputModalities=text
-    - maxNativeAgentDepth>=1
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - nativeAgentTools
-    - outputModalities=text
-    - privateDedicatedTools
-    - skills
-    actorTemplate: incident-coordinator-python-runtime-efb3ac366d57
-    specDigest: sha256:5ab29d4edc9fecea02d9aaa290741ceec2d591472c52cebdf333f47055ff060a
-    manifest: actortemplates/_top.yaml
-  - path: reviewer
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: incident-coordinator-python-runtime-reviewer-65c7f058e1dc
-    specDigest: sha256:11e03dd530d326e964cd1967705bb31877af873ca8c1cbccb0723db5e729953a
-    manifest: actortemplates/reviewer.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - dedicatedAgentTools
+        - inputModalities=text
+        - maxNativeAgentDepth>=1
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - nativeAgentTools
+        - outputModalities=text
+        - privateDedicatedTools
+        - skills
+      actorTemplate: incident-coordinator-python-runtime-efb3ac366d57
+      specDigest: sha256:5ab29d4edc9fecea02d9aaa290741ceec2d591472c52cebdf333f47055ff060a
+      manifest: actortemplates/_top.yaml
+    - path: reviewer
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: incident-coordinator-python-runtime-reviewer-65c7f058e1dc
+      specDigest: sha256:11e03dd530d326e964cd1967705bb31877af873ca8c1cbccb0723db5e729953a
+      manifest: actortemplates/reviewer.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:baa949da37a0da0717ee478b509b4b6921adb950d94cb7836c37215c62ba6fac
+  revision: sha256:484cae90d2df6cc9cda2ccc5060156f0ba3228ce9f4c21b1efcf06f663a7af4c

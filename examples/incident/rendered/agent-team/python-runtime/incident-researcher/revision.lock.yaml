@@ -5,28 +5,28 @@ metadata:
   name: incident-researcher-python-runtime
 spec:
   agents:
-  - path: ""
-    name: incident-researcher
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
+    - path: ""
+      name: incident-researcher
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: model-credentials
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: model-credentials
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:476a6d3495c415b553208e55f7a57256e900885bf9edfa5003e8be8b5a2c8ab5
-    text: Investigate the available evidence.
+    - path: ""
+      template: false
+      digest: sha256:476a6d3495c415b553208e55f7a57256e900885bf9edfa5003e8be8b5a2c8ab5
+      text: Investigate the available evidence.
   target: ate.dev/v1alpha1
   settings:
     spec.controller.name: kagent-controller
@@ -40,43 +40,35 @@ spec:
     variant: python
     image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
-    fields:
-      allowedAgentTemplates: 3bbdbf116380
-      python: 44136fa355b3
-      workload: bae8bb4be6d9
   templates:
-  - path: ""
-    name: incident-researcher
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:b430ab57b0c10dadfa2278811e53a6409e1a22cca682aebc492f143fc46a8053
-    fields:
-      harnesses: cd3c1913872e
-      modelConfig: fd154e22b179
-      systemPrompt: 98be1d4d6f2f
-    labels:
-      example.com/runtime: python
+    - path: ""
+      name: incident-researcher
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:b430ab57b0c10dadfa2278811e53a6409e1a22cca682aebc492f143fc46a8053
+      labels:
+        example.com/runtime: python
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: default-model
-    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: default-model
+      digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: incident-researcher-python-runtime-8c711879a018
-    specDigest: sha256:19d9fa0eace09f7889aace3b7a7c860b4b3678644fb57445f8271c1fcf07f014
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: incident-researcher-python-runtime-8c711879a018
+      specDigest: sha256:19d9fa0eace09f7889aace3b7a7c860b4b3678644fb57445f8271c1fcf07f014
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:50ea814ba029cfd823b4883a0ec279eae3c4205cdb0518e65dc95a9bb36f1f19
+  revision: sha256:b291044ed1e3d5355708ee0452691c2113f25c5ec97851c590de02b14e37ecc1

@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/_top.yaml
-- actortemplates/writer.yaml
-- revision.lock.yaml
-- skills/triage.yaml
+  - actortemplates/_top.yaml
+  - actortemplates/writer.yaml
+  - revision.lock.yaml
+  - skills/triage.yaml

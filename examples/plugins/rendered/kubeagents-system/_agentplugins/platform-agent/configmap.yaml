@@ -3,7 +3,7 @@ kind: ConfigMap
 metadata:
   name: platform-agent-config
 data:
-  managed-config.yaml: |
+  managed-config.yaml: | # pragma: allowlist secret
     approvals:
       cron_mode: approve
     display:

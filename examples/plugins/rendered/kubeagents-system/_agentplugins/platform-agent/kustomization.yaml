@@ -5,16 +5,16 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
-- path: configmap.yaml
-  target:
-    version: v1
-    kind: ConfigMap
-    name: platform-agent-config
-    namespace: kubeagents-system|default
-- path: gateway.yaml
-  target:
-    group: apps
-    version: v1
-    kind: Deployment|StatefulSet
-    name: platform-agent-gateway
-    namespace: kubeagents-system|default
+  - path: configmap.yaml
+    target:
+      version: v1
+      kind: ConfigMap
+      name: platform-agent-config
+      namespace: kubeagents-system|default
+  - path: gateway.yaml
+    target:
+      group: apps
+      version: v1
+      kind: Deployment|StatefulSet
+      name: platform-agent-gateway
+      namespace: kubeagents-system|default

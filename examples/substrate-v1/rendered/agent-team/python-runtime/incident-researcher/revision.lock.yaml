@@ -5,44 +5,44 @@ metadata:
   name: incident-researcher-python-runtime
 spec:
   agents:
-  - path: ""
-    name: incident-researcher
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
+    - path: ""
+      name: incident-researcher
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: model-credentials
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: model-credentials
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:476a6d3495c415b553208e55f7a57256e900885bf9edfa5003e8be8b5a2c8ab5
-    text: Investigate the available evidence.
+    - path: ""
+      template: false
+      digest: sha256:476a6d3495c415b553208e55f7a57256e900885bf9edfa5003e8be8b5a2c8ab5
+      text: Investigate the available evidence.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -58,43 +58,35 @@ spec:
     variant: python
     image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
-    fields:
-      allowedAgentTemplates: 3bbdbf116380
-      python: 44136fa355b3
-      workload: bae8bb4be6d9
   templates:
-  - path: ""
-    name: incident-researcher
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:b430ab57b0c10dadfa2278811e53a6409e1a22cca682aebc492f143fc46a8053
-    fields:
-      harnesses: cd3c1913872e
-      modelConfig: fd154e22b179
-      systemPrompt: 98be1d4d6f2f
-    labels:
-      example.com/runtime: python
+    - path: ""
+      name: incident-researcher
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:b430ab57b0c10dadfa2278811e53a6409e1a22cca682aebc492f143fc46a8053
+      labels:
+        example.com/runtime: python
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: default-model
-    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: default-model
+      digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: incident-researcher-python-runtime-3b9d5220a0e0
-    specDigest: sha256:38b90e4015a772e1dc370a87bb73a56b8134840b005d0fcfe7bcd52f8fea4348
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: incident-researcher-python-runtime-3b9d5220a0e0
+      specDigest: sha256:38b90e4015a772e1dc370a87bb73a56b8134840b005d0fcfe7bcd52f8fea4348
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:3cef599a6d01ffdd41011b065791b5b8ec871284c949e4b1b777b76625a36aee
+  revision: sha256:beea868f5a23082b9cb454dd74e8dfd72813931669f458eac84200c2345d80b4

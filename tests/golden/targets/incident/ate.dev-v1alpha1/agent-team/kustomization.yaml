@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- python-runtime/incident-coordinator
-- python-runtime/incident-researcher
-- python-runtime/incident-reviewer
+  - python-runtime/incident-coordinator
+  - python-runtime/incident-researcher
+  - python-runtime/incident-reviewer

@@ -5,44 +5,44 @@ metadata:
   name: assistant-runtime
 spec:
   agents:
-  - path: ""
-    name: assistant
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
+    - path: ""
+      name: assistant
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: model-credentials
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: model-credentials
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:41eb7bfd355948b462f81b153f26cd71cb3784ef34bbaef492221bd57aa0fb4c
-    text: You answer questions about the team's services.
+    - path: ""
+      template: false
+      digest: sha256:41eb7bfd355948b462f81b153f26cd71cb3784ef34bbaef492221bd57aa0fb4c
+      text: You answer questions about the team's services.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -56,50 +56,39 @@ spec:
     variant: kagent
     image: registry.example.com/kagent-runtime:v0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:fb921f8799f3cd67accfbeec4f5f6b5c41c1a48f8249430c19396c797380d8a1
-    fields:
-      kagent: 44136fa355b3
-      substrate: ed3007a4a829
-      workload: 9c49752f9acc
   agent:
     apiVersion: api.kagent.dev/v1alpha3
     name: assistant
-    fields:
-      harnessRef: d2089846d1d9
-      template: 4d8c6647700a
+    specDigest: sha256:1250097721dbe307abdd021e7cacabf052687ddb87bb3d24d3b9a6a3ed9fac67
   templates:
-  - path: ""
-    name: assistant
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:53f1fdf5727d382d4240d5781053129212e4e99fa2cc09bafac2cb76d7bcc9c8
-    fields:
-      description: 5454293821b7
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: f4f019746444
-    description: Answers questions about the team's services.
-    inline: true
+    - path: ""
+      name: assistant
+      apiVersion: api.kagent.dev/v1alpha3
+      specDigest: sha256:53f1fdf5727d382d4240d5781053129212e4e99fa2cc09bafac2cb76d7bcc9c8
+      description: Answers questions about the team's services.
+      inline: true
   inputs:
-  - apiVersion: api.kagent.dev/v1alpha3
-    kind: ModelConfig
-    name: default-model
-    digest: sha256:0ced1647b2c37a430fc614b04a844fc074569ad8827f7221359bd79c890e4eb6
+    - apiVersion: api.kagent.dev/v1alpha3
+      kind: ModelConfig
+      name: default-model
+      digest: sha256:0ced1647b2c37a430fc614b04a844fc074569ad8827f7221359bd79c890e4eb6
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: assistant-runtime-813bda2acbad
-    specDigest: sha256:6786b87a66b7d69a4c6658a40dc7218956b75bef3c0e78ce66a50c906892fea2
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: assistant-runtime-813bda2acbad
+      specDigest: sha256:6786b87a66b7d69a4c6658a40dc7218956b75bef3c0e78ce66a50c906892fea2
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:a2f13ec252048aad7828895bddab5a1c0412fbb281e29343e6d5414d68192950
+  revision: sha256:2cf743fdebecfea9ea526c472dba6d68d0d135df484b723d3ae0b4716c81e4cd

@@ -5,45 +5,45 @@ metadata:
   name: clerk-runtime
 spec:
   agents:
-  - path: ""
-    name: clerk
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: model
+    - path: ""
+      name: clerk
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: model
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: openai
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: openai
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/shop-staging/openai/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/shop-staging/openai/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:d6d3910deb82ad974ec2965a019a2f59033626d14352bb1dbdeafee6dcf60d12
-    text: |
-      Help with orders.
+    - path: ""
+      template: false
+      digest: sha256:d6d3910deb82ad974ec2965a019a2f59033626d14352bb1dbdeafee6dcf60d12
+      text: |
+        Help with orders.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -57,53 +57,43 @@ spec:
     variant: kagent
     image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     specDigest: sha256:a5b49ded69b8fef821cba938c0e075875c65b6919b70c2dad6b9990c4a527d9c
-    fields:
-      kagent: 44136fa355b3
-      substrate: f47fd5ce881f
-      workload: 9207af4521ce
   agent:
     apiVersion: api.kagent.dev/v1alpha3
     name: clerk
-    fields:
-      harnessRef: d2089846d1d9
-      template: 4d8c6647700a
+    specDigest: sha256:1250097721dbe307abdd021e7cacabf052687ddb87bb3d24d3b9a6a3ed9fac67
   templates:
-  - path: ""
-    name: clerk
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:a8aacdf3ab815b5932fd126b9abbc28e7dc0f5bc5621fc505e440d46cdbb5153
-    fields:
-      modelConfig: 891c14c67933
-      outputSchemaStrict: fcbcf165908d
-      systemPromptFrom: 725e75c4f23e
-    inline: true
+    - path: ""
+      name: clerk
+      apiVersion: api.kagent.dev/v1alpha3
+      specDigest: sha256:a8aacdf3ab815b5932fd126b9abbc28e7dc0f5bc5621fc505e440d46cdbb5153
+      inline: true
   inputs:
-  - apiVersion: v1
-    kind: ConfigMap
-    name: prompts
-    key: prompt.md
-    digest: sha256:d6d3910deb82ad974ec2965a019a2f59033626d14352bb1dbdeafee6dcf60d12
-  - apiVersion: api.kagent.dev/v1alpha3
-    kind: ModelConfig
-    name: model
-    digest: sha256:02a2ef92bd68b74a891abc67ff1ff4bfe51252cf61c3acbc77b644c35f5768d4
+    - apiVersion: v1
+      kind: ConfigMap
+      name: prompts
+      key: prompt.md
+      digest: sha256:d6d3910deb82ad974ec2965a019a2f59033626d14352bb1dbdeafee6dcf60d12
+    - apiVersion: api.kagent.dev/v1alpha3
+      kind: ModelConfig
+      name: model
+      digest: sha256:02a2ef92bd68b74a891abc67ff1ff4bfe51252cf61c3acbc77b644c35f5768d4
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: clerk-runtime-2f059f2adf1d
-    specDigest: sha256:bef5a2186097e29e0ed14414038a83c04497375c58b6b6120004cd7bd0bdc3ad
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: clerk-runtime-2f059f2adf1d
+      specDigest: sha256:bef5a2186097e29e0ed14414038a83c04497375c58b6b6120004cd7bd0bdc3ad
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:ff2c34eaa27775dffb978988349f73de3e284b41e518f6e3ac7f4e0c92c413f4
+  revision: sha256:dcb789094387a2c35908ef5a000291c388a33b82108444faf35ec3a7160b714f

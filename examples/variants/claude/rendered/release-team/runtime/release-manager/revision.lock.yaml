@@ -5,153 +5,153 @@ metadata:
   name: release-manager-runtime
 spec:
   agents:
-  - path: ""
-    name: release-manager
-    models:
-    - provider: Anthropic
-      model: claude-sonnet-5-5
-      config: default-model
-    servers:
-    - kind: RemoteMCPServer
-      name: repository
-      url: https://repository-tools.example.com/mcp
-      tools:
-        repository/list_commits: allowed
-        repository/read_file: allowed
-  - path: assessor
-    name: risk-assessor
-    models:
-    - provider: Anthropic
-      model: claude-sonnet-5-5
-      config: default-model
-    servers:
-    - kind: RemoteMCPServer
-      name: repository
-      url: https://repository-tools.example.com/mcp
-      tools:
-        repository/list_commits: allowed
-        repository/read_file: allowed
-  - path: reviewer
-    name: conclusion-reviewer
-    models:
-    - provider: Anthropic
-      model: claude-sonnet-5-5
-      config: default-model
-  - path: summarizer
-    name: change-summarizer
-    models:
-    - provider: Anthropic
-      model: claude-sonnet-5-5
-      config: default-model
-    servers:
-    - kind: RemoteMCPServer
-      name: repository
-      url: https://repository-tools.example.com/mcp
-      tools:
-        repository/list_commits: allowed
-        repository/read_file: allowed
+    - path: ""
+      name: release-manager
+      models:
+        - provider: Anthropic
+          model: claude-sonnet-5-5
+          config: default-model
+      servers:
+        - kind: RemoteMCPServer
+          name: repository
+          url: https://repository-tools.example.com/mcp
+          tools:
+            repository/list_commits: allowed
+            repository/read_file: allowed
+    - path: assessor
+      name: risk-assessor
+      models:
+        - provider: Anthropic
+          model: claude-sonnet-5-5
+          config: default-model
+      servers:
+        - kind: RemoteMCPServer
+          name: repository
+          url: https://repository-tools.example.com/mcp
+          tools:
+            repository/list_commits: allowed
+            repository/read_file: allowed
+    - path: reviewer
+      name: conclusion-reviewer
+      models:
+        - provider: Anthropic
+          model: claude-sonnet-5-5
+          config: default-model
+    - path: summarizer
+      name: change-summarizer
+      models:
+        - provider: Anthropic
+          model: claude-sonnet-5-5
+          config: default-model
+      servers:
+        - kind: RemoteMCPServer
+          name: repository
+          url: https://repository-tools.example.com/mcp
+          tools:
+            repository/list_commits: allowed
+            repository/read_file: allowed
   bindings:
-  - path: assessor
-    isolation: Shared
-    boundary: ""
-    description: Assess what a set of changes may break.
-  - path: reviewer
-    isolation: Dedicated
-    boundary: reviewer
-    description: Review a conclusion for claims that the evidence does not support.
-  - path: summarizer
-    isolation: Shared
-    boundary: ""
-    description: Summarize what changed since the last release.
+    - path: assessor
+      isolation: Shared
+      boundary: ""
+      description: Assess what a set of changes may break.
+    - path: reviewer
+      isolation: Dedicated
+      boundary: reviewer
+      description: Review a conclusion for claims that the evidence does not support.
+    - path: summarizer
+      isolation: Shared
+      boundary: ""
+      description: Summarize what changed since the last release.
   artifacts: []
   credentials:
-  - boundary: ""
-    env: ANTHROPIC_API_KEY
-    name: model-credentials
-    key: token
-    bindings:
-    - hostname: api.anthropic.com
-      header: x-api-key
-  - boundary: ""
-    env: KAGENT_CREDENTIAL_74079E65FEE32ADD
-    name: repository-tools
-    key: authorization
-    bindings:
-    - hostname: repository-tools.example.com
-      header: authorization
-  - boundary: reviewer
-    env: ANTHROPIC_API_KEY
-    name: model-credentials
-    key: token
-    bindings:
-    - hostname: api.anthropic.com
-      header: x-api-key
+    - boundary: ""
+      env: ANTHROPIC_API_KEY
+      name: model-credentials
+      key: token
+      bindings:
+        - hostname: api.anthropic.com
+          header: x-api-key
+    - boundary: ""
+      env: KAGENT_CREDENTIAL_74079E65FEE32ADD
+      name: repository-tools
+      key: authorization
+      bindings:
+        - hostname: repository-tools.example.com
+          header: authorization
+    - boundary: reviewer
+      env: ANTHROPIC_API_KEY
+      name: model-credentials
+      key: token
+      bindings:
+        - hostname: api.anthropic.com
+          header: x-api-key
   egress:
-  - boundary: ""
-    origins:
-    - http://kagent-apply.kagent.svc.cluster.local:8085
-    - https://api.anthropic.com:443
-    - https://repository-tools.example.com:443
-    rules:
-    - http:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
-    - https:
-        hostnames:
-        - api.anthropic.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: x-api-key
-            credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
-    - https:
-        hostnames:
-        - repository-tools.example.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            credentialUri: ate-secret://k8s.io/default/release-team/repository-tools/authorization
-  - boundary: reviewer
-    origins:
-    - https://api.anthropic.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.anthropic.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: x-api-key
-            credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
+    - boundary: ""
+      origins:
+        - http://kagent-apply.kagent.svc.cluster.local:8085
+        - https://api.anthropic.com:443
+        - https://repository-tools.example.com:443
+      rules:
+        - http:
+            hostnames:
+              - kagent-apply.kagent.svc.cluster.local
+            ports:
+              numbers:
+                - 8085
+        - https:
+            hostnames:
+              - api.anthropic.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: x-api-key
+                  credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
+        - https:
+            hostnames:
+              - repository-tools.example.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  credentialUri: ate-secret://k8s.io/default/release-team/repository-tools/authorization
+    - boundary: reviewer
+      origins:
+        - https://api.anthropic.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.anthropic.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: x-api-key
+                  credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:d5c374c5ab4dc108a444b87e63acebaa087c5b051acef569ad935a0973ef2cd4
-    text: |
-      You decide whether a release may go out. Have the changes summarized and the risks assessed,
-      then let the conclusion be reviewed before you answer.
-  - path: assessor
-    template: false
-    digest: sha256:da68cafbec3627d2eb1d3b1c6709142524f5323fac1490a45b3cd0636b70bada
-    text: Say what the changes may break, and how one would notice.
-  - path: reviewer
-    template: false
-    digest: sha256:14e0bee5d0d6b6577db5ad188cc9fbf9afdd34faad89a0a804aeee678f8e07eb
-    text: Name every claim that the evidence does not support.
-  - path: summarizer
-    template: false
-    digest: sha256:c33b60930838efaed84af54bccd644616ac54bc272117efd5512bbdb9b4f340c
-    text: Summarize changes for somebody who did not write them.
+    - path: ""
+      template: false
+      digest: sha256:d5c374c5ab4dc108a444b87e63acebaa087c5b051acef569ad935a0973ef2cd4
+      text: |
+        You decide whether a release may go out. Have the changes summarized and the risks assessed,
+        then let the conclusion be reviewed before you answer.
+    - path: assessor
+      template: false
+      digest: sha256:da68cafbec3627d2eb1d3b1c6709142524f5323fac1490a45b3cd0636b70bada
+      text: Say what the changes may break, and how one would notice.
+    - path: reviewer
+      template: false
+      digest: sha256:14e0bee5d0d6b6577db5ad188cc9fbf9afdd34faad89a0a804aeee678f8e07eb
+      text: Name every claim that the evidence does not support.
+    - path: summarizer
+      template: false
+      digest: sha256:c33b60930838efaed84af54bccd644616ac54bc272117efd5512bbdb9b4f340c
+      text: Summarize changes for somebody who did not write them.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -166,107 +166,81 @@ spec:
     variant: claude
     image: registry.example.com/claude-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     specDigest: sha256:4b0d0954199b57b6aac7a66b0e0deaff15a454eb2eb74d74f838c3b375d9a0bd
-    fields:
-      claude: 44136fa355b3
-      substrate: 8651a3fdd6ef
-      workload: 46c8bba68678
   agent:
     apiVersion: api.kagent.dev/v1alpha3
     name: release-manager
-    fields:
-      harnessRef: d2089846d1d9
-      template: 652d03e50b48
+    specDigest: sha256:a7738b79c6602143b161cd5e02d0594c01f8713862f9ff194b57e3edea9b590d
   templates:
-  - path: ""
-    name: release-manager
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:e9fcefc0e3a979dbfd5c7eed2cf081c7a0e61955c56021eb91cb0a323e902cdd
-    fields:
-      description: 553db0adca1f
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: 5191f921bd8f
-      tools: 7615ae19815d
-    description: Decides whether a release may go out.
-  - path: assessor
-    name: risk-assessor
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:ec2c5aa5f94c3291414a53f0674b471c3d034cc7fe0eee1664d9d3ee1f97b663
-    fields:
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: 1e174951a3ae
-      tools: 92dbf2d9c72e
-  - path: reviewer
-    name: conclusion-reviewer
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:3d3157ee5a85f7964c8cc8c0b073f80b4a67443142833f0185d7bd5eaf2159f9
-    fields:
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: f03818126131
-  - path: summarizer
-    name: change-summarizer
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:278c48af3a33243c1e5787e28f0d0dd8980b2b59618ad78d83f7db9f2ef7b366
-    fields:
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: cb663682fae2
-      tools: 92dbf2d9c72e
+    - path: ""
+      name: release-manager
+      apiVersion: api.kagent.dev/v1alpha3
+      specDigest: sha256:e9fcefc0e3a979dbfd5c7eed2cf081c7a0e61955c56021eb91cb0a323e902cdd
+      description: Decides whether a release may go out.
+    - path: assessor
+      name: risk-assessor
+      apiVersion: api.kagent.dev/v1alpha3
+      specDigest: sha256:ec2c5aa5f94c3291414a53f0674b471c3d034cc7fe0eee1664d9d3ee1f97b663
+    - path: reviewer
+      name: conclusion-reviewer
+      apiVersion: api.kagent.dev/v1alpha3
+      specDigest: sha256:3d3157ee5a85f7964c8cc8c0b073f80b4a67443142833f0185d7bd5eaf2159f9
+    - path: summarizer
+      name: change-summarizer
+      apiVersion: api.kagent.dev/v1alpha3
+      specDigest: sha256:278c48af3a33243c1e5787e28f0d0dd8980b2b59618ad78d83f7db9f2ef7b366
   inputs:
-  - apiVersion: api.kagent.dev/v1alpha3
-    kind: ModelConfig
-    name: default-model
-    digest: sha256:01bb75ba33ccc1b6518ab36735777bd907f78427a465e61380ac9c85d37e3c0b
-    usedBy:
-    - ""
-    - assessor
-    - reviewer
-    - summarizer
-  - apiVersion: api.kagent.dev/v1alpha3
-    kind: RemoteMCPServer
-    name: repository
-    digest: sha256:144e59fca207d921b26653cb15878be7de0313f5df20da838697956cc6ad3dc2
-    usedBy:
-    - ""
-    - assessor
-    - summarizer
+    - apiVersion: api.kagent.dev/v1alpha3
+      kind: ModelConfig
+      name: default-model
+      digest: sha256:01bb75ba33ccc1b6518ab36735777bd907f78427a465e61380ac9c85d37e3c0b
+      usedBy:
+        - ""
+        - assessor
+        - reviewer
+        - summarizer
+    - apiVersion: api.kagent.dev/v1alpha3
+      kind: RemoteMCPServer
+      name: repository
+      digest: sha256:144e59fca207d921b26653cb15878be7de0313f5df20da838697956cc6ad3dc2
+      usedBy:
+        - ""
+        - assessor
+        - summarizer
   capabilities:
     record: kagent-runtime-claude
     version: "1"
     digest: sha256:dcb58a624c207eec071e1a6291278fce3b9d8840937261424e32a4c635162072
   boundaries:
-  - path: ""
-    adapter:
-      name: claude
-      format: "2"
-    requirements:
-    - dedicatedAgentTools
-    - inputModalities=text
-    - maxNativeAgentDepth>=1
-    - mcpCredentials
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=Anthropic
-    - nativeAgentTools
-    - outputModalities=text
-    - privateDedicatedTools
-    actorTemplate: release-manager-runtime-ffa662e88778
-    specDigest: sha256:4a93ec6001a5ed7e473c14f6cd4987be688cbfbd84b5b34be2d275f2919d6ab3
-    manifest: actortemplates/_top.yaml
-  - path: reviewer
-    adapter:
-      name: claude
-      format: "2"
-    requirements:
-    - inputModalities=text
-    - modelProviders=Anthropic
-    - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-bf3103d694fb
-    specDigest: sha256:cf87b2df509987602d2167b326b8f1002ddf8357cb733604f473d2fd03df2c0a
-    manifest: actortemplates/reviewer.yaml
+    - path: ""
+      adapter:
+        name: claude
+        format: "2"
+      requirements:
+        - dedicatedAgentTools
+        - inputModalities=text
+        - maxNativeAgentDepth>=1
+        - mcpCredentials
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=Anthropic
+        - nativeAgentTools
+        - outputModalities=text
+        - privateDedicatedTools
+      actorTemplate: release-manager-runtime-ffa662e88778
+      specDigest: sha256:4a93ec6001a5ed7e473c14f6cd4987be688cbfbd84b5b34be2d275f2919d6ab3
+      manifest: actortemplates/_top.yaml
+    - path: reviewer
+      adapter:
+        name: claude
+        format: "2"
+      requirements:
+        - inputModalities=text
+        - modelProviders=Anthropic
+        - outputModalities=text
+      actorTemplate: release-manager-runtime-reviewer-bf3103d694fb
+      specDigest: sha256:cf87b2df509987602d2167b326b8f1002ddf8357cb733604f473d2fd03df2c0a
+      manifest: actortemplates/reviewer.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:56e482a9e7f3fa82e2f9792d506f954d7be00ec35eed33ebe7dd04b35267b86e
+  revision: sha256:dd2b4a2d5c4dadba5587aef698d230a89913e86a61390c48984931ad78541604

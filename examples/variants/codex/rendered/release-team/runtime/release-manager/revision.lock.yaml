@@ -5,157 +5,157 @@ metadata:
   name: release-manager-runtime
 spec:
   agents:
-  - path: ""
-    name: release-manager
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
-    servers:
-    - kind: RemoteMCPServer
-      name: repository
-      url: https://repository-tools.example.com/mcp
-      tools:
-        repository/list_commits: allowed
-        repository/read_file: allowed
-  - path: assessor
-    name: risk-assessor
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
-    servers:
-    - kind: RemoteMCPServer
-      name: repository
-      url: https://repository-tools.example.com/mcp
-      tools:
-        repository/list_commits: allowed
-        repository/read_file: allowed
-  - path: reviewer
-    name: conclusion-reviewer
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
-  - path: summarizer
-    name: change-summarizer
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
-    servers:
-    - kind: RemoteMCPServer
-      name: repository
-      url: https://repository-tools.example.com/mcp
-      tools:
-        repository/list_commits: allowed
-        repository/read_file: allowed
+    - path: ""
+      name: release-manager
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
+      servers:
+        - kind: RemoteMCPServer
+          name: repository
+          url: https://repository-tools.example.com/mcp
+          tools:
+            repository/list_commits: allowed
+            repository/read_file: allowed
+    - path: assessor
+      name: risk-assessor
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
+      servers:
+        - kind: RemoteMCPServer
+          name: repository
+          url: https://repository-tools.example.com/mcp
+          tools:
+            repository/list_commits: allowed
+            repository/read_file: allowed
+    - path: reviewer
+      name: conclusion-reviewer
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
+    - path: summarizer
+      name: change-summarizer
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
+      servers:
+        - kind: RemoteMCPServer
+          name: repository
+          url: https://repository-tools.example.com/mcp
+          tools:
+            repository/list_commits: allowed
+            repository/read_file: allowed
   bindings:
-  - path: assessor
-    isolation: Shared
-    boundary: ""
-    description: Assess what a set of changes may break.
-  - path: reviewer
-    isolation: Dedicated
-    boundary: reviewer
-    description: Review a conclusion for claims that the evidence does not support.
-  - path: summarizer
-    isolation: Shared
-    boundary: ""
-    description: Summarize what changed since the last release.
+    - path: assessor
+      isolation: Shared
+      boundary: ""
+      description: Assess what a set of changes may break.
+    - path: reviewer
+      isolation: Dedicated
+      boundary: reviewer
+      description: Review a conclusion for claims that the evidence does not support.
+    - path: summarizer
+      isolation: Shared
+      boundary: ""
+      description: Summarize what changed since the last release.
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: model-credentials
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
-  - boundary: ""
-    env: KAGENT_CREDENTIAL_74079E65FEE32ADD
-    name: repository-tools
-    key: authorization
-    bindings:
-    - hostname: repository-tools.example.com
-      header: authorization
-  - boundary: reviewer
-    env: OPENAI_API_KEY
-    name: model-credentials
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: model-credentials
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
+    - boundary: ""
+      env: KAGENT_CREDENTIAL_74079E65FEE32ADD
+      name: repository-tools
+      key: authorization
+      bindings:
+        - hostname: repository-tools.example.com
+          header: authorization
+    - boundary: reviewer
+      env: OPENAI_API_KEY
+      name: model-credentials
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - http://kagent-apply.kagent.svc.cluster.local:8085
-    - https://api.openai.com:443
-    - https://repository-tools.example.com:443
-    rules:
-    - http:
-        hostnames:
-        - kagent-apply.kagent.svc.cluster.local
-        ports:
-          numbers:
-          - 8085
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
-    - https:
-        hostnames:
-        - repository-tools.example.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            credentialUri: ate-secret://k8s.io/default/release-team/repository-tools/authorization
-  - boundary: reviewer
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
+    - boundary: ""
+      origins:
+        - http://kagent-apply.kagent.svc.cluster.local:8085
+        - https://api.openai.com:443
+        - https://repository-tools.example.com:443
+      rules:
+        - http:
+            hostnames:
+              - kagent-apply.kagent.svc.cluster.local
+            ports:
+              numbers:
+                - 8085
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
+        - https:
+            hostnames:
+              - repository-tools.example.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  credentialUri: ate-secret://k8s.io/default/release-team/repository-tools/authorization
+    - boundary: reviewer
+      origins:
+        - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:d5c374c5ab4dc108a444b87e63acebaa087c5b051acef569ad935a0973ef2cd4
-    text: |
-      You decide whether a release may go out. Have the changes summarized and the risks assessed,
-      then let the conclusion be reviewed before you answer.
-  - path: assessor
-    template: false
-    digest: sha256:da68cafbec3627d2eb1d3b1c6709142524f5323fac1490a45b3cd0636b70bada
-    text: Say what the changes may break, and how one would notice.
-  - path: reviewer
-    template: false
-    digest: sha256:14e0bee5d0d6b6577db5ad188cc9fbf9afdd34faad89a0a804aeee678f8e07eb
-    text: Name every claim that the evidence does not support.
-  - path: summarizer
-    template: false
-    digest: sha256:c33b60930838efaed84af54bccd644616ac54bc272117efd5512bbdb9b4f340c
-    text: Summarize changes for somebody who did not write them.
+    - path: ""
+      template: false
+      digest: sha256:d5c374c5ab4dc108a444b87e63acebaa087c5b051acef569ad935a0973ef2cd4
+      text: |
+        You decide whether a release may go out. Have the changes summarized and the risks assessed,
+        then let the conclusion be reviewed before you answer.
+    - path: assessor
+      template: false
+      digest: sha256:da68cafbec3627d2eb1d3b1c6709142524f5323fac1490a45b3cd0636b70bada
+      text: Say what the changes may break, and how one would notice.
+    - path: reviewer
+      template: false
+      digest: sha256:14e0bee5d0d6b6577db5ad188cc9fbf9afdd34faad89a0a804aeee678f8e07eb
+      text: Name every claim that the evidence does not support.
+    - path: summarizer
+      template: false
+      digest: sha256:c33b60930838efaed84af54bccd644616ac54bc272117efd5512bbdb9b4f340c
+      text: Summarize changes for somebody who did not write them.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -170,107 +170,81 @@ spec:
     variant: codex
     image: registry.example.com/codex-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     specDigest: sha256:a7c087d0ed8d31f67364fce7d619e7b99ab265b3a3e4cbaef95ef487d73314e1
-    fields:
-      codex: 44136fa355b3
-      substrate: 8651a3fdd6ef
-      workload: 79c662a8a25e
   agent:
     apiVersion: api.kagent.dev/v1alpha3
     name: release-manager
-    fields:
-      harnessRef: d2089846d1d9
-      template: 652d03e50b48
+    specDigest: sha256:a7738b79c6602143b161cd5e02d0594c01f8713862f9ff194b57e3edea9b590d
   templates:
-  - path: ""
-    name: release-manager
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:e9fcefc0e3a979dbfd5c7eed2cf081c7a0e61955c56021eb91cb0a323e902cdd
-    fields:
-      description: 553db0adca1f
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: 5191f921bd8f
-      tools: 7615ae19815d
-    description: Decides whether a release may go out.
-  - path: assessor
-    name: risk-assessor
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:ec2c5aa5f94c3291414a53f0674b471c3d034cc7fe0eee1664d9d3ee1f97b663
-    fields:
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: 1e174951a3ae
-      tools: 92dbf2d9c72e
-  - path: reviewer
-    name: conclusion-reviewer
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:3d3157ee5a85f7964c8cc8c0b073f80b4a67443142833f0185d7bd5eaf2159f9
-    fields:
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: f03818126131
-  - path: summarizer
-    name: change-summarizer
-    apiVersion: api.kagent.dev/v1alpha3
-    specDigest: sha256:278c48af3a33243c1e5787e28f0d0dd8980b2b59618ad78d83f7db9f2ef7b366
-    fields:
-      modelConfig: fd154e22b179
-      outputSchemaStrict: fcbcf165908d
-      systemPrompt: cb663682fae2
-      tools: 92dbf2d9c72e
+    - path: ""
+      name: release-manager
+      apiVersion: api.kagent.dev/v1alpha3
+      specDigest: sha256:e9fcefc0e3a979dbfd5c7eed2cf081c7a0e61955c56021eb91cb0a323e902cdd
+      description: Decides whether a release may go out.
+    - path: assessor
+      name: risk-assessor
+      apiVersion: api.kagent.dev/v1alpha3
+      specDigest: sha256:ec2c5aa5f94c3291414a53f0674b471c3d034cc7fe0eee1664d9d3ee1f97b663
+    - path: reviewer
+      name: conclusion-reviewer
+      apiVersion: api.kagent.dev/v1alpha3
+      specDigest: sha256:3d3157ee5a85f7964c8cc8c0b073f80b4a67443142833f0185d7bd5eaf2159f9
+    - path: summarizer
+      name: change-summarizer
+      apiVersion: api.kagent.dev/v1alpha3
+      specDigest: sha256:278c48af3a33243c1e5787e28f0d0dd8980b2b59618ad78d83f7db9f2ef7b366
   inputs:
-  - apiVersion: api.kagent.dev/v1alpha3
-    kind: ModelConfig
-    name: default-model
-    digest: sha256:456f600cf4b80b51b8ea6e1e004d3573ef6f1bb589e7e5c8ad6d29201aa12430
-    usedBy:
-    - ""
-    - assessor
-    - reviewer
-    - summarizer
-  - apiVersion: api.kagent.dev/v1alpha3
-    kind: RemoteMCPServer
-    name: repository
-    digest: sha256:144e59fca207d921b26653cb15878be7de0313f5df20da838697956cc6ad3dc2
-    usedBy:
-    - ""
-    - assessor
-    - summarizer
+    - apiVersion: api.kagent.dev/v1alpha3
+      kind: ModelConfig
+      name: default-model
+      digest: sha256:456f600cf4b80b51b8ea6e1e004d3573ef6f1bb589e7e5c8ad6d29201aa12430
+      usedBy:
+        - ""
+        - assessor
+        - reviewer
+        - summarizer
+    - apiVersion: api.kagent.dev/v1alpha3
+      kind: RemoteMCPServer
+      name: repository
+      digest: sha256:144e59fca207d921b26653cb15878be7de0313f5df20da838697956cc6ad3dc2
+      usedBy:
+        - ""
+        - assessor
+        - summarizer
   capabilities:
     record: kagent-runtime-codex
     version: "1"
     digest: sha256:01306d257d04edb959042feb0bf58e15435552413f7c083e22a2c3b88ce0adeb
   boundaries:
-  - path: ""
-    adapter:
-      name: codex
-      format: "2"
-    requirements:
-    - dedicatedAgentTools
-    - inputModalities=text
-    - maxNativeAgentDepth>=1
-    - mcpCredentials
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - nativeAgentTools
-    - outputModalities=text
-    - privateDedicatedTools
-    actorTemplate: release-manager-runtime-daad3a092c49
-    specDigest: sha256:d4d12f7891fece4b9d1670611916a8f8a36acaa7072c076871dd7a2257aafe93
-    manifest: actortemplates/_top.yaml
-  - path: reviewer
-    adapter:
-      name: codex
-      format: "2"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: release-manager-runtime-reviewer-a86268c0d466
-    specDigest: sha256:a7032ddd240754358256afb3eff7c096bd26a4804471bfdc73a67c495b417426
-    manifest: actortemplates/reviewer.yaml
+    - path: ""
+      adapter:
+        name: codex
+        format: "2"
+      requirements:
+        - dedicatedAgentTools
+        - inputModalities=text
+        - maxNativeAgentDepth>=1
+        - mcpCredentials
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - nativeAgentTools
+        - outputModalities=text
+        - privateDedicatedTools
+      actorTemplate: release-manager-runtime-daad3a092c49
+      specDigest: sha256:d4d12f7891fece4b9d1670611916a8f8a36acaa7072c076871dd7a2257aafe93
+      manifest: actortemplates/_top.yaml
+    - path: reviewer
+      adapter:
+        name: codex
+        format: "2"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: release-manager-runtime-reviewer-a86268c0d466
+      specDigest: sha256:a7032ddd240754358256afb3eff7c096bd26a4804471bfdc73a67c495b417426
+      manifest: actortemplates/reviewer.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:4da0bf2543ef96696457f38ab31e1e378fa750ab9342d84aaae74377bc6c5c40
+  revision: sha256:e0b05258c09a859a834a1e14a4d5d2f0d76e77887087ae6eb25ba95729bd4d77

@@ -5,44 +5,44 @@ metadata:
   name: incident-reviewer-python-runtime
 spec:
   agents:
-  - path: ""
-    name: incident-reviewer
-    models:
-    - provider: OpenAI
-      model: gpt-6.1-terra
-      config: default-model
+    - path: ""
+      name: incident-reviewer
+      models:
+        - provider: OpenAI
+          model: gpt-6.1-terra
+          config: default-model
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: model-credentials
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: model-credentials
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
-    text: Review the investigation for unsupported conclusions.
+    - path: ""
+      template: false
+      digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
+      text: Review the investigation for unsupported conclusions.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -58,43 +58,35 @@ spec:
     variant: python
     image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
-    fields:
-      allowedAgentTemplates: 3bbdbf116380
-      python: 44136fa355b3
-      workload: bae8bb4be6d9
   templates:
-  - path: ""
-    name: incident-reviewer
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:3e9e81ef2af0ac35a7656642c8916e5297852ef87098c68284382a1daaf7f373
-    fields:
-      harnesses: cd3c1913872e
-      modelConfig: fd154e22b179
-      systemPrompt: d94349f02c62
-    labels:
-      example.com/runtime: python
+    - path: ""
+      name: incident-reviewer
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:3e9e81ef2af0ac35a7656642c8916e5297852ef87098c68284382a1daaf7f373
+      labels:
+        example.com/runtime: python
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: default-model
-    digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: default-model
+      digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: incident-reviewer-python-runtime-c52006515134
-    specDigest: sha256:6dae78f6795f3723fb54e36f9d5af455fee7b533572b553711efbefb019b5fa5
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: incident-reviewer-python-runtime-c52006515134
+      specDigest: sha256:6dae78f6795f3723fb54e36f9d5af455fee7b533572b553711efbefb019b5fa5
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:84f371ee51a8694f759fb46b83eb609ccd52b9e0474d9bc19d8d2b1c2e7711b5
+  revision: sha256:dddb74c770088aa57f046663c3fa8f1b46686c34120b5af90a3969dff1cd1017

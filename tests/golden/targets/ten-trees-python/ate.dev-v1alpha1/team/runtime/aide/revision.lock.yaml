@@ -5,57 +5,57 @@ metadata:
   name: aide-runtime
 spec:
   agents:
-  - path: ""
-    name: aide
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-  - path: judge
-    name: judge
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: search
-      url: https://search.example.com/mcp
-      tools:
-        search/find: allowed
+    - path: ""
+      name: aide
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+    - path: judge
+      name: judge
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: search
+          url: https://search.example.com/mcp
+          tools:
+            search/find: allowed
   bindings:
-  - path: judge
-    isolation: Dedicated
-    boundary: judge
-    description: Judges.
+    - path: judge
+      isolation: Dedicated
+      boundary: judge
+      description: Judges.
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: judge
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+    - boundary: judge
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - http://kagent-apply.kagent:8085
-    - https://api.openai.com:443
-  - boundary: judge
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
+    - boundary: ""
+      origins:
+        - http://kagent-apply.kagent:8085
+        - https://api.openai.com:443
+    - boundary: judge
+      origins:
+        - https://api.openai.com:443
+        - https://search.example.com:443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
-    text: You are aide.
-  - path: judge
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
+    - path: ""
+      template: false
+      digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
+      text: You are aide.
+    - path: judge
+      template: false
+      digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+      text: You are judge.
   target: ate.dev/v1alpha1
   settings:
     spec.controller.name: kagent-controller
@@ -70,77 +70,62 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: aide
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:90e3797ac29b77d3d2b94f58c75106f8b0568f8cedb213a7c945695868c2d326
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 7e418a9ebd64
-      tools: ba2faeb90f3a
-  - path: judge
-    name: judge
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 5d9a6bc96ef7
-      tools: 3dd1d4c5b3aa
+    - path: ""
+      name: aide
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:90e3797ac29b77d3d2b94f58c75106f8b0568f8cedb213a7c945695868c2d326
+    - path: judge
+      name: judge
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - judge
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+      usedBy:
+        - ""
+        - judge
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: search
+      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+      usedBy:
+        - judge
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - dedicatedAgentTools
-    - inputModalities=text
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: aide-runtime-49ac99143540
-    specDigest: sha256:d9b13ef1b3e5f2871143a429701b7e24cd041227a148ff60df61f7f87858da2f
-    manifest: actortemplates/_top.yaml
-  - path: judge
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: aide-runtime-judge-f8086331043c
-    specDigest: sha256:da4151587e1843f1d920bc9d2858fb828b3a53be0a2c21953712a574122e4869
-    manifest: actortemplates/judge.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - dedicatedAgentTools
+        - inputModalities=text
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: aide-runtime-49ac99143540
+      specDigest: sha256:d9b13ef1b3e5f2871143a429701b7e24cd041227a148ff60df61f7f87858da2f
+      manifest: actortemplates/_top.yaml
+    - path: judge
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: aide-runtime-judge-f8086331043c
+      specDigest: sha256:da4151587e1843f1d920bc9d2858fb828b3a53be0a2c21953712a574122e4869
+      manifest: actortemplates/judge.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:473a38e1cebb819950df3708a44c3fb0c6b1707db78e769bfebc376d0fc540a8
+  revision: sha256:6fcd79893db9f8bfb0dd13e4174b90d605385d1392fa842c8dba99d18d3ea5bf

@@ -5,57 +5,57 @@ metadata:
   name: caller-runtime
 spec:
   agents:
-  - path: ""
-    name: caller
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-  - path: judge
-    name: judge
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: search
-      url: https://search.example.com/mcp
-      tools:
-        search/find: allowed
+    - path: ""
+      name: caller
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+    - path: judge
+      name: judge
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: search
+          url: https://search.example.com/mcp
+          tools:
+            search/find: allowed
   bindings:
-  - path: judge
-    isolation: Dedicated
-    boundary: judge
-    description: Judges.
+    - path: judge
+      isolation: Dedicated
+      boundary: judge
+      description: Judges.
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: judge
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+    - boundary: judge
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - http://kagent-apply.kagent:8085
-    - https://api.openai.com:443
-  - boundary: judge
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
+    - boundary: ""
+      origins:
+        - http://kagent-apply.kagent:8085
+        - https://api.openai.com:443
+    - boundary: judge
+      origins:
+        - https://api.openai.com:443
+        - https://search.example.com:443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:4e6496ba3d43fe39c8bf03361b577350768ebb4572c21a917d9025951d60e63a
-    text: You are caller.
-  - path: judge
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
+    - path: ""
+      template: false
+      digest: sha256:4e6496ba3d43fe39c8bf03361b577350768ebb4572c21a917d9025951d60e63a
+      text: You are caller.
+    - path: judge
+      template: false
+      digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+      text: You are judge.
   target: ate.dev/v1alpha1
   settings:
     spec.controller.name: kagent-controller
@@ -70,77 +70,62 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: caller
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:c43f5f211b57dba6bb5acae48db34553f021417f9725c6b4abf953e1fb8c34c0
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 61fb53899103
-      tools: ba2faeb90f3a
-  - path: judge
-    name: judge
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 5d9a6bc96ef7
-      tools: 3dd1d4c5b3aa
+    - path: ""
+      name: caller
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:c43f5f211b57dba6bb5acae48db34553f021417f9725c6b4abf953e1fb8c34c0
+    - path: judge
+      name: judge
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - judge
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - judge
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+      usedBy:
+        - ""
+        - judge
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: search
+      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+      usedBy:
+        - judge
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - dedicatedAgentTools
-    - inputModalities=text
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: caller-runtime-94d629bc70d2
-    specDigest: sha256:72b4bf5c12b227b7fd36736bcca3187305efd9a6cb8fd477db5caac3a0f60b59
-    manifest: actortemplates/_top.yaml
-  - path: judge
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: caller-runtime-judge-5f7bbab0f38b
-    specDigest: sha256:5bd2fdd4f3c0f0673f9b323a4b7bfd70165e5c4384a590b758a942c74ca76969
-    manifest: actortemplates/judge.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - dedicatedAgentTools
+        - inputModalities=text
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: caller-runtime-94d629bc70d2
+      specDigest: sha256:72b4bf5c12b227b7fd36736bcca3187305efd9a6cb8fd477db5caac3a0f60b59
+      manifest: actortemplates/_top.yaml
+    - path: judge
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: caller-runtime-judge-5f7bbab0f38b
+      specDigest: sha256:5bd2fdd4f3c0f0673f9b323a4b7bfd70165e5c4384a590b758a942c74ca76969
+      manifest: actortemplates/judge.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:3a4a7b5147708c889f5af5b942b37d94a5d5fc221a51b16a0198afc29d7b9079
+  revision: sha256:20e790571ac08fd9331405631a5251a39ae9c4fc7dd88164e1f7b71e47531e95

@@ -5,113 +5,113 @@ metadata:
   name: chief-runtime
 spec:
   agents:
-  - path: ""
-    name: chief
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-  - path: aide
-    name: aide
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-  - path: aide/judge
-    name: judge
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: search
-      url: https://search.example.com/mcp
-      tools:
-        search/find: allowed
-  - path: team
-    name: crew
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: search
-      url: https://search.example.com/mcp
-      tools:
-        search/find: allowed
-  - path: team/hand
-    name: helper
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
+    - path: ""
+      name: chief
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+    - path: aide
+      name: aide
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+    - path: aide/judge
+      name: judge
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: search
+          url: https://search.example.com/mcp
+          tools:
+            search/find: allowed
+    - path: team
+      name: crew
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: search
+          url: https://search.example.com/mcp
+          tools:
+            search/find: allowed
+    - path: team/hand
+      name: helper
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
   bindings:
-  - path: aide
-    isolation: Shared
-    boundary: ""
-    description: Aids.
-  - path: aide/judge
-    isolation: Dedicated
-    boundary: aide/judge
-    description: Judges.
-  - path: team
-    isolation: Dedicated
-    boundary: team
-    description: Works.
-  - path: team/hand
-    isolation: Shared
-    boundary: team
-    description: Helps.
+    - path: aide
+      isolation: Shared
+      boundary: ""
+      description: Aids.
+    - path: aide/judge
+      isolation: Dedicated
+      boundary: aide/judge
+      description: Judges.
+    - path: team
+      isolation: Dedicated
+      boundary: team
+      description: Works.
+    - path: team/hand
+      isolation: Shared
+      boundary: team
+      description: Helps.
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: aide/judge
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: team
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+    - boundary: aide/judge
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+    - boundary: team
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - http://kagent-apply.kagent:8085
-    - https://api.openai.com:443
-  - boundary: aide/judge
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
-  - boundary: team
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
+    - boundary: ""
+      origins:
+        - http://kagent-apply.kagent:8085
+        - https://api.openai.com:443
+    - boundary: aide/judge
+      origins:
+        - https://api.openai.com:443
+        - https://search.example.com:443
+    - boundary: team
+      origins:
+        - https://api.openai.com:443
+        - https://search.example.com:443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:509c2799076b1294152066571a230117adef5ba5d56294ef96ceed71bd2153a2
-    text: You are chief.
-  - path: aide
-    template: false
-    digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
-    text: You are aide.
-  - path: aide/judge
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
-  - path: team
-    template: false
-    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
-    text: You are crew.
-  - path: team/hand
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
+    - path: ""
+      template: false
+      digest: sha256:509c2799076b1294152066571a230117adef5ba5d56294ef96ceed71bd2153a2
+      text: You are chief.
+    - path: aide
+      template: false
+      digest: sha256:6e2e17aac6ee718e96dbc13436ed75db26aebe13ea52a95f539c01b96e3c03b3
+      text: You are aide.
+    - path: aide/judge
+      template: false
+      digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+      text: You are judge.
+    - path: team
+      template: false
+      digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
+      text: You are crew.
+    - path: team/hand
+      template: false
+      digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+      text: You are helper.
   target: ate.dev/v1alpha1
   settings:
     spec.controller.name: kagent-controller
@@ -126,129 +126,99 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: chief
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:7b6c28c9b88ee1d233dfebde52536b7d3f53b7d5f179186f873028d5e65c8979
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 0f42a353f536
-      tools: a3acf8cdb2b8
-  - path: aide
-    name: aide
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:90e3797ac29b77d3d2b94f58c75106f8b0568f8cedb213a7c945695868c2d326
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 7e418a9ebd64
-      tools: ba2faeb90f3a
-  - path: aide/judge
-    name: judge
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 5d9a6bc96ef7
-      tools: 3dd1d4c5b3aa
-  - path: team
-    name: crew
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:923274de8b79d9c7549e9031d95d7799347e8539f47458606f53d3b7ab9a3a72
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: af595ea5f50c
-      tools: c72bccccf9e1
-  - path: team/hand
-    name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
+    - path: ""
+      name: chief
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:7b6c28c9b88ee1d233dfebde52536b7d3f53b7d5f179186f873028d5e65c8979
+    - path: aide
+      name: aide
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:90e3797ac29b77d3d2b94f58c75106f8b0568f8cedb213a7c945695868c2d326
+    - path: aide/judge
+      name: judge
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
+    - path: team
+      name: crew
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:923274de8b79d9c7549e9031d95d7799347e8539f47458606f53d3b7ab9a3a72
+    - path: team/hand
+      name: helper
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+      description: Not what its bindings say.
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - aide
-    - aide/judge
-    - team
-    - team/hand
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-    usedBy:
-    - aide/judge
-    - team
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+      usedBy:
+        - ""
+        - aide
+        - aide/judge
+        - team
+        - team/hand
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: search
+      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+      usedBy:
+        - aide/judge
+        - team
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - childTools=own
-    - dedicatedAgentTools
-    - inputModalities=text
-    - maxNativeAgentDepth>=1
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - nativeAgentTools
-    - outputModalities=text
-    - privateDedicatedTools
-    actorTemplate: chief-runtime-432da397e0bb
-    specDigest: sha256:63d69d985b04fbdb8f6130f7c3ae43f7c411d539a0e66e9855d01df799d0beb6
-    manifest: actortemplates/_top.yaml
-  - path: aide/judge
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: chief-runtime-aide-judge-c87ccb96cb2c
-    specDigest: sha256:52f33a4e63f11168f85b1daefa3e93d1ce4e33c7cb3dae3bc52bd2ffda277b58
-    manifest: actortemplates/aide.judge.yaml
-  - path: team
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - childTools=fewer
-    - inputModalities=text
-    - maxNativeAgentDepth>=1
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - nativeAgentTools
-    - outputModalities=text
-    actorTemplate: chief-runtime-team-59c3c22a3bfb
-    specDigest: sha256:7166d39e11d2792c7d2fb75ac0a00459cb73daf9f2d6d11e8581a72e67ec1586
-    manifest: actortemplates/team.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - childTools=own
+        - dedicatedAgentTools
+        - inputModalities=text
+        - maxNativeAgentDepth>=1
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - nativeAgentTools
+        - outputModalities=text
+        - privateDedicatedTools
+      actorTemplate: chief-runtime-432da397e0bb
+      specDigest: sha256:63d69d985b04fbdb8f6130f7c3ae43f7c411d539a0e66e9855d01df799d0beb6
+      manifest: actortemplates/_top.yaml
+    - path: aide/judge
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: chief-runtime-aide-judge-c87ccb96cb2c
+      specDigest: sha256:52f33a4e63f11168f85b1daefa3e93d1ce4e33c7cb3dae3bc52bd2ffda277b58
+      manifest: actortemplates/aide.judge.yaml
+    - path: team
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - childTools=fewer
+        - inputModalities=text
+        - maxNativeAgentDepth>=1
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - nativeAgentTools
+        - outputModalities=text
+      actorTemplate: chief-runtime-team-59c3c22a3bfb
+      specDigest: sha256:7166d39e11d2792c7d2fb75ac0a00459cb73daf9f2d6d11e8581a72e67ec1586
+      manifest: actortemplates/team.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:13b676ca8adee7b312fda3abf0b8e0c7866b1e4df478e91c2cc841544947ef9e
+  revision: sha256:88d65a6e26cc91dde491d7346a5b8999025fe9dcab2982743d88d8b3d27db70c

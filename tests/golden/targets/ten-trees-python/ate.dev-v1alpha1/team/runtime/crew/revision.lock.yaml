@@ -5,49 +5,49 @@ metadata:
   name: crew-runtime
 spec:
   agents:
-  - path: ""
-    name: crew
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: search
-      url: https://search.example.com/mcp
-      tools:
-        search/find: allowed
-  - path: hand
-    name: helper
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
+    - path: ""
+      name: crew
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: search
+          url: https://search.example.com/mcp
+          tools:
+            search/find: allowed
+    - path: hand
+      name: helper
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
   bindings:
-  - path: hand
-    isolation: Shared
-    boundary: ""
-    description: Helps.
+    - path: hand
+      isolation: Shared
+      boundary: ""
+      description: Helps.
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+        - https://search.example.com:443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
-    text: You are crew.
-  - path: hand
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
+    - path: ""
+      template: false
+      digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
+      text: You are crew.
+    - path: hand
+      template: false
+      digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+      text: You are helper.
   target: ate.dev/v1alpha1
   settings:
     spec.controller.name: kagent-controller
@@ -61,65 +61,50 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: crew
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:923274de8b79d9c7549e9031d95d7799347e8539f47458606f53d3b7ab9a3a72
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: af595ea5f50c
-      tools: c72bccccf9e1
-  - path: hand
-    name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
+    - path: ""
+      name: crew
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:923274de8b79d9c7549e9031d95d7799347e8539f47458606f53d3b7ab9a3a72
+    - path: hand
+      name: helper
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+      description: Not what its bindings say.
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - hand
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+      usedBy:
+        - ""
+        - hand
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: search
+      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - childTools=fewer
-    - inputModalities=text
-    - maxNativeAgentDepth>=1
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - nativeAgentTools
-    - outputModalities=text
-    actorTemplate: crew-runtime-10ab9fba3b86
-    specDigest: sha256:a939f76b3825ff8e77611063d06c8f824d18ec8848aa64a3a3e37e3ddb32fb0c
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - childTools=fewer
+        - inputModalities=text
+        - maxNativeAgentDepth>=1
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - nativeAgentTools
+        - outputModalities=text
+      actorTemplate: crew-runtime-10ab9fba3b86
+      specDigest: sha256:a939f76b3825ff8e77611063d06c8f824d18ec8848aa64a3a3e37e3ddb32fb0c
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:ae96da4dad446d001aca0bf227d7da2e6e9b84fe99877a6f5ce3a82859899730
+  revision: sha256:9971ee2e077158d83a12fe2f5323572f94323029ff37a3933766324acbf9660b

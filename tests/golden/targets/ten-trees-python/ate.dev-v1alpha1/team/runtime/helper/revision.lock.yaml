@@ -5,28 +5,28 @@ metadata:
   name: helper-runtime
 spec:
   agents:
-  - path: ""
-    name: helper
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
+    - path: ""
+      name: helper
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
+    - path: ""
+      template: false
+      digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+      text: You are helper.
   target: ate.dev/v1alpha1
   settings:
     spec.controller.name: kagent-controller
@@ -40,44 +40,34 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
+    - path: ""
+      name: helper
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+      description: Not what its bindings say.
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: helper-runtime-cadea5d33753
-    specDigest: sha256:761098d470ef3dfb303cc666daaacbf97f30442b94ca4f9429464501ff5b540c
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: helper-runtime-cadea5d33753
+      specDigest: sha256:761098d470ef3dfb303cc666daaacbf97f30442b94ca4f9429464501ff5b540c
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:c14bad02720129589deea2722d9f4c5792009594e1a3f400be45cffaeb89809a
+  revision: sha256:35c1b1e4282d939ab512c6e8acf35ff677fb9256a786dcd919cc113c4de7b229

@@ -5,56 +5,56 @@ metadata:
   name: pair-runtime
 spec:
   agents:
-  - path: ""
-    name: pair
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-  - path: first
-    name: helper
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-  - path: second
-    name: helper
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
+    - path: ""
+      name: pair
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+    - path: first
+      name: helper
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+    - path: second
+      name: helper
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
   bindings:
-  - path: first
-    isolation: Shared
-    boundary: ""
-    description: Goes first.
-  - path: second
-    isolation: Shared
-    boundary: ""
-    description: Goes second.
+    - path: first
+      isolation: Shared
+      boundary: ""
+      description: Goes first.
+    - path: second
+      isolation: Shared
+      boundary: ""
+      description: Goes second.
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:15b1aa859b983afebd2c32be0c99ea891443abff66b1460803f0d7e8e2187af0
-    text: You are pair.
-  - path: first
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
-  - path: second
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
+    - path: ""
+      template: false
+      digest: sha256:15b1aa859b983afebd2c32be0c99ea891443abff66b1460803f0d7e8e2187af0
+      text: You are pair.
+    - path: first
+      template: false
+      digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+      text: You are helper.
+    - path: second
+      template: false
+      digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+      text: You are helper.
   target: ate.dev/v1alpha1
   settings:
     spec.controller.name: kagent-controller
@@ -68,69 +68,49 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: pair
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:3c32a90a931961b235cc5d139c3ff06848cbedea4cc3c6f853597edf87f52dbc
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9fff5a524955
-      tools: 6951cd89cd0c
-  - path: first
-    name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
-  - path: second
-    name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
+    - path: ""
+      name: pair
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:3c32a90a931961b235cc5d139c3ff06848cbedea4cc3c6f853597edf87f52dbc
+    - path: first
+      name: helper
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+      description: Not what its bindings say.
+    - path: second
+      name: helper
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+      description: Not what its bindings say.
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - first
-    - second
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+      usedBy:
+        - ""
+        - first
+        - second
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - maxNativeAgentDepth>=1
-    - modelProviders=OpenAI
-    - nativeAgentTools
-    - outputModalities=text
-    actorTemplate: pair-runtime-9c14c8d3d886
-    specDigest: sha256:710d231aaf7c02514701f6b7145d8659ca8df4a05459150111eacb32bbbaf4b2
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - maxNativeAgentDepth>=1
+        - modelProviders=OpenAI
+        - nativeAgentTools
+        - outputModalities=text
+      actorTemplate: pair-runtime-9c14c8d3d886
+      specDigest: sha256:710d231aaf7c02514701f6b7145d8659ca8df4a05459150111eacb32bbbaf4b2
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:4a3a0018dc1163f916796c6d3229dce3143220bda0cb436e7e9f4bba6ffa345f
+  revision: sha256:f1fe9adca5e33ffc6470d142720a5659c1c56827b80338f7be6ca8cd7bd4d6a0

@@ -5,28 +5,28 @@ metadata:
   name: plain-runtime
 spec:
   agents:
-  - path: ""
-    name: plain
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
+    - path: ""
+      name: plain
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:8c43ee703c1305029cc6b17a20be4fe123571104a9739c2ce40bdb9b74ac47ce
-    text: You are plain.
+    - path: ""
+      template: false
+      digest: sha256:8c43ee703c1305029cc6b17a20be4fe123571104a9739c2ce40bdb9b74ac47ce
+      text: You are plain.
   target: ate.dev/v1alpha1
   settings:
     spec.controller.name: kagent-controller
@@ -40,44 +40,34 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: plain
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:9c915885e655c0abad9629c827387dc01b85eea76e8b769d8e1de3884b31bf8c
-    fields:
-      description: cf111cc06435
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: b324b6892e83
-    description: Answers.
+    - path: ""
+      name: plain
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:9c915885e655c0abad9629c827387dc01b85eea76e8b769d8e1de3884b31bf8c
+      description: Answers.
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: plain-runtime-578865b9bc21
-    specDigest: sha256:240ed8b09d246074b5e11dd94463a6f5cd34b1346c7744b3f81b2b87e3c14e65
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: plain-runtime-578865b9bc21
+      specDigest: sha256:240ed8b09d246074b5e11dd94463a6f5cd34b1346c7744b3f81b2b87e3c14e65
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:a74616c1e029a2336b04cf1cea7557341dd5c409d8cd4b04b081b61bd3896c1f
+  revision: sha256:25810926fe47cb465014eabfbaf827b6d71c388faa4b3b92c1c3da39edc52b1a

@@ -5,36 +5,38 @@ metadata:
   name: templated-runtime
 spec:
   agents:
-  - path: ""
-    name: templated
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: search
-      url: https://search.example.com/mcp
-      tools:
-        search/find: allowed
-        search/open: allowed
+    - path: ""
+      name: templated
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: search
+          url: https://search.example.com/mcp
+          tools:
+            search/find: allowed
+            search/open: allowed
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+        - https://search.example.com:443
   prompts:
-  - path: ""
-    template: true
-    digest: sha256:e3c51f67949df68fb273c435d9fb58cb55ace5eb1006253586dd8ea7dc24cd4e
-    text: "You are templated with <find> <open> \nBe brief.\n"
+    - path: ""
+      template: true
+      digest: sha256:e3c51f67949df68fb273c435d9fb58cb55ace5eb1006253586dd8ea7dc24cd4e
+      text: "\
+        You are templated with <find> <open> \n\
+        Be brief.\n"
   target: ate.dev/v1alpha1
   settings:
     spec.controller.name: kagent-controller
@@ -48,55 +50,44 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: templated
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:18b19a7f3e95d1a078c48dec319d8df19199dd008abb331d988392313815a6d7
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      promptTemplate: 44d5e9444b4e
-      systemPrompt: 80b55ebb0ad0
-      tools: 4e09d60c9c79
+    - path: ""
+      name: templated
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:18b19a7f3e95d1a078c48dec319d8df19199dd008abb331d988392313815a6d7
   inputs:
-  - apiVersion: v1
-    kind: ConfigMap
-    name: settings
-    key: tone
-    digest: sha256:213c22ed7234eb11116e1e88f314c73cb3a019b5c87fe224b6ce5665bd9ec50e
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    - apiVersion: v1
+      kind: ConfigMap
+      name: settings
+      key: tone
+      digest: sha256:213c22ed7234eb11116e1e88f314c73cb3a019b5c87fe224b6ce5665bd9ec50e
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: search
+      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: templated-runtime-ec86a70159b5
-    specDigest: sha256:f3afb0551866c8f8a7a94172d7b6c92c5240006de6b385fe37dfb7517a8f2fb2
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: templated-runtime-ec86a70159b5
+      specDigest: sha256:f3afb0551866c8f8a7a94172d7b6c92c5240006de6b385fe37dfb7517a8f2fb2
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:f79af38d28bb577c8acc594ba76dbf2308afd6061dca5dd7cca57f8f0b4eb7ca
+  revision: sha256:a7b79c5ee3f4ab6296a8b342450a7ec054b93748a10fcaced0fc9117a6205e2d

@@ -5,47 +5,47 @@ metadata:
   name: twice-runtime
 spec:
   agents:
-  - path: ""
-    name: twice
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: search
-      url: https://search.example.com/mcp
-      tools:
-        search/find: allowed
-        search/open: allowed
-    - kind: RemoteMCPServer
-      name: tickets.v2
-      url: https://tickets.example.com/mcp
-      tools:
-        tickets.v2/get_ticket: allowed
-        tickets.v2/list_tickets: allowed
+    - path: ""
+      name: twice
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: search
+          url: https://search.example.com/mcp
+          tools:
+            search/find: allowed
+            search/open: allowed
+        - kind: RemoteMCPServer
+          name: tickets.v2
+          url: https://tickets.example.com/mcp
+          tools:
+            tickets.v2/get_ticket: allowed
+            tickets.v2/list_tickets: allowed
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-  - boundary: ""
-    env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
-    name: tickets
-    key: token
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+    - boundary: ""
+      env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
+      name: tickets
+      key: token
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
-    - https://tickets.example.com:443
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+        - https://search.example.com:443
+        - https://tickets.example.com:443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:991394e8c464d608d216d2c304d9911fee0ba533f6fe4f39403d044aac99f3a6
-    text: You are twice.
+    - path: ""
+      template: false
+      digest: sha256:991394e8c464d608d216d2c304d9911fee0ba533f6fe4f39403d044aac99f3a6
+      text: You are twice.
   target: ate.dev/v1alpha1
   settings:
     spec.controller.name: kagent-controller
@@ -59,59 +59,49 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: twice
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:acce66b553e251c59d255164be75f431db8fed0b045523d37a7b1888b8541ce2
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: f2818218e80d
-      tools: 862ad8c17629
+    - path: ""
+      name: twice
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:acce66b553e251c59d255164be75f431db8fed0b045523d37a7b1888b8541ce2
   inputs:
-  - apiVersion: v1
-    kind: ConfigMap
-    name: settings
-    key: region
-    digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: tickets.v2
-    digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
+    - apiVersion: v1
+      kind: ConfigMap
+      name: settings
+      key: region
+      digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: search
+      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: tickets.v2
+      digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - mcpCredentials
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: twice-runtime-895806a8c168
-    specDigest: sha256:91e1db6753041c1d9b31eb72f9e4a008ff6ce6741ed68ca7b2b40b536947176e
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - mcpCredentials
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: twice-runtime-895806a8c168
+      specDigest: sha256:91e1db6753041c1d9b31eb72f9e4a008ff6ce6741ed68ca7b2b40b536947176e
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:e33c4c5952fbd8747616cdda8a6640f4de94c625a7913e3632071ad93b89ac8c
+  revision: sha256:e2298d59a7490bb099def0fbf09e61f27a7c2769d1af71451b1053581036159e

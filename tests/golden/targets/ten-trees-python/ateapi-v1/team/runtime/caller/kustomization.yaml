@@ -2,6 +2,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/_top.yaml
-- actortemplates/judge.yaml
-- revision.lock.yaml
+  - actortemplates/_top.yaml
+  - actortemplates/judge.yaml
+  - revision.lock.yaml

@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- actortemplates/_top.yaml
-- actortemplates/aide.judge.yaml
-- actortemplates/team.yaml
-- revision.lock.yaml
+  - actortemplates/_top.yaml
+  - actortemplates/aide.judge.yaml
+  - actortemplates/team.yaml
+  - revision.lock.yaml

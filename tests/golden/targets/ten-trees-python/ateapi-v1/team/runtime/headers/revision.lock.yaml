@@ -5,68 +5,68 @@ metadata:
   name: headers-runtime
 spec:
   agents:
-  - path: ""
-    name: headers
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: tickets.v2
-      url: https://tickets.example.com/mcp
-      tools:
-        tickets.v2/get_ticket: allowed
+    - path: ""
+      name: headers
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: tickets.v2
+          url: https://tickets.example.com/mcp
+          tools:
+            tickets.v2/get_ticket: allowed
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
-  - boundary: ""
-    env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
-    name: tickets
-    key: token
-    bindings:
-    - hostname: tickets.example.com
-      header: authorization
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
+    - boundary: ""
+      env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
+      name: tickets
+      key: token
+      bindings:
+        - hostname: tickets.example.com
+          header: authorization
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://tickets.example.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
-    - https:
-        hostnames:
-        - tickets.example.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            credentialUri: ate-secret://k8s.io/default/team/tickets/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+        - https://tickets.example.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/team/llm/token
+        - https:
+            hostnames:
+              - tickets.example.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  credentialUri: ate-secret://k8s.io/default/team/tickets/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:bd4657af3d55ce3ef23dadcfebb04499b945ab2bdffab9f2439bf390e6342c58
-    text: You are headers.
+    - path: ""
+      template: false
+      digest: sha256:bd4657af3d55ce3ef23dadcfebb04499b945ab2bdffab9f2439bf390e6342c58
+      text: You are headers.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -82,55 +82,45 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: headers
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:1219c3a14821ecb18042f1482d6e425742be318e05bf2bc55931658cde3a77ef
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 2f330de8500b
-      tools: 9a5ed79aa2d1
+    - path: ""
+      name: headers
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:1219c3a14821ecb18042f1482d6e425742be318e05bf2bc55931658cde3a77ef
   inputs:
-  - apiVersion: v1
-    kind: ConfigMap
-    name: settings
-    key: region
-    digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: tickets.v2
-    digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
+    - apiVersion: v1
+      kind: ConfigMap
+      name: settings
+      key: region
+      digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: tickets.v2
+      digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - mcpCredentials
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: headers-runtime-b333a8f3ff5d
-    specDigest: sha256:3b50b3cfbe293e5377efd5e31c75394bc8969b6a3a25e349e3b4e2a7a246f58d
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - mcpCredentials
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: headers-runtime-b333a8f3ff5d
+      specDigest: sha256:3b50b3cfbe293e5377efd5e31c75394bc8969b6a3a25e349e3b4e2a7a246f58d
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:a11536717527931fb59ac961cbf655d073ce0158a1903095b402485766d458da
+  revision: sha256:232a86d65ccfa8a7573aa5f39b36274e476871c29ebecc1361aea8866c923a91

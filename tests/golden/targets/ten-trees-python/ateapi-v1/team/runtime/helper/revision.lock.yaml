@@ -5,44 +5,44 @@ metadata:
   name: helper-runtime
 spec:
   agents:
-  - path: ""
-    name: helper
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
+    - path: ""
+      name: helper
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/team/llm/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
+    - path: ""
+      template: false
+      digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+      text: You are helper.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -58,44 +58,34 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
+    - path: ""
+      name: helper
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+      description: Not what its bindings say.
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: helper-runtime-3020423ead12
-    specDigest: sha256:db0147c81dc123d182561af1cd51ab84860dd581748d5a17252a96890197679b
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: helper-runtime-3020423ead12
+      specDigest: sha256:db0147c81dc123d182561af1cd51ab84860dd581748d5a17252a96890197679b
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:9a629e9d2f3ea4ca18e658aa91ed9511d9b9e295788b5723dd7bea544df1ffe5
+  revision: sha256:e7f6eb31d2e43adf995836c98aefa9d636ecdde0ffddcfee13e30e509f850c53

@@ -5,57 +5,57 @@ metadata:
   name: judge-runtime
 spec:
   agents:
-  - path: ""
-    name: judge
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: search
-      url: https://search.example.com/mcp
-      tools:
-        search/find: allowed
+    - path: ""
+      name: judge
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: search
+          url: https://search.example.com/mcp
+          tools:
+            search/find: allowed
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
-    - https:
-        hostnames:
-        - search.example.com
-        ports:
-          numbers:
-          - 443
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+        - https://search.example.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/team/llm/token
+        - https:
+            hostnames:
+              - search.example.com
+            ports:
+              numbers:
+                - 443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-    text: You are judge.
+    - path: ""
+      template: false
+      digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
+      text: You are judge.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -71,49 +71,39 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: judge
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 5d9a6bc96ef7
-      tools: 3dd1d4c5b3aa
+    - path: ""
+      name: judge
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: search
+      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: judge-runtime-6a53d44c1213
-    specDigest: sha256:36d8f96435f4e8547965b901112549d2b0e7cccb9e04eb1c6fe3585659c668df
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: judge-runtime-6a53d44c1213
+      specDigest: sha256:36d8f96435f4e8547965b901112549d2b0e7cccb9e04eb1c6fe3585659c668df
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:7282d9d5574565879cb8c02ec3926980242cc00770a85c51fb2d96e2c279c8ee
+  revision: sha256:8b6cb12d4be0e94e167a59eb0872535f6f290bf94be7a2fdb472cb4252726736

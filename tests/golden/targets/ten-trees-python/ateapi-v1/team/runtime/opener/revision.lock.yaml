@@ -5,69 +5,69 @@ metadata:
   name: opener-runtime
 spec:
   agents:
-  - path: ""
-    name: opener
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: events
-      url: https://events.example.com/sse
-      tools:
-        events/subscribe: allowed
-    - kind: RemoteMCPServer
-      name: search
-      url: https://search.example.com/mcp
-      tools:
-        search/open: allowed
+    - path: ""
+      name: opener
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: events
+          url: https://events.example.com/sse
+          tools:
+            events/subscribe: allowed
+        - kind: RemoteMCPServer
+          name: search
+          url: https://search.example.com/mcp
+          tools:
+            search/open: allowed
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://events.example.com:443
-    - https://search.example.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
-    - https:
-        hostnames:
-        - events.example.com
-        ports:
-          numbers:
-          - 443
-    - https:
-        hostnames:
-        - search.example.com
-        ports:
-          numbers:
-          - 443
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+        - https://events.example.com:443
+        - https://search.example.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/team/llm/token
+        - https:
+            hostnames:
+              - events.example.com
+            ports:
+              numbers:
+                - 443
+        - https:
+            hostnames:
+              - search.example.com
+            ports:
+              numbers:
+                - 443
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:13de2af5e13d864d3f9e3bb6761690ff608a363118dac7277a2d88544bdd65fe
-    text: You are opener.
+    - path: ""
+      template: false
+      digest: sha256:13de2af5e13d864d3f9e3bb6761690ff608a363118dac7277a2d88544bdd65fe
+      text: You are opener.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -83,54 +83,44 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: opener
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:d5602b60e3d294f79f7d6d04e7d4f8c4afefdde6485b0ccebbfe20a948d53693
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: af42884c58a7
-      tools: ff4461e344ed
+    - path: ""
+      name: opener
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:d5602b60e3d294f79f7d6d04e7d4f8c4afefdde6485b0ccebbfe20a948d53693
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: events
-    digest: sha256:1d3aee10e67531d1a9b9f800f0747a08cbc6a309120575b61a4dc00a42fd03e9
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: events
+      digest: sha256:1d3aee10e67531d1a9b9f800f0747a08cbc6a309120575b61a4dc00a42fd03e9
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: search
+      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - mcpInjection
-    - mcpTransports=sse
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: opener-runtime-532bddc43e72
-    specDigest: sha256:c439d3a6cb3afdd5b5d684a973e17391c76757f1b4929a727b246b024402df06
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - mcpInjection
+        - mcpTransports=sse
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: opener-runtime-532bddc43e72
+      specDigest: sha256:c439d3a6cb3afdd5b5d684a973e17391c76757f1b4929a727b246b024402df06
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:4363a537c523c8185be292793dd08e3772f4d0612b96c88f28e77122640ef138
+  revision: sha256:9dedd8ce36e1fa06865db0516c4136ad86ee8adf7bbda3aa75dd500722098c9e

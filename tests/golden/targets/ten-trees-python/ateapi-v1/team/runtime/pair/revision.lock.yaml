@@ -5,72 +5,72 @@ metadata:
   name: pair-runtime
 spec:
   agents:
-  - path: ""
-    name: pair
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-  - path: first
-    name: helper
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-  - path: second
-    name: helper
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
+    - path: ""
+      name: pair
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+    - path: first
+      name: helper
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+    - path: second
+      name: helper
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
   bindings:
-  - path: first
-    isolation: Shared
-    boundary: ""
-    description: Goes first.
-  - path: second
-    isolation: Shared
-    boundary: ""
-    description: Goes second.
+    - path: first
+      isolation: Shared
+      boundary: ""
+      description: Goes first.
+    - path: second
+      isolation: Shared
+      boundary: ""
+      description: Goes second.
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/team/llm/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:15b1aa859b983afebd2c32be0c99ea891443abff66b1460803f0d7e8e2187af0
-    text: You are pair.
-  - path: first
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
-  - path: second
-    template: false
-    digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-    text: You are helper.
+    - path: ""
+      template: false
+      digest: sha256:15b1aa859b983afebd2c32be0c99ea891443abff66b1460803f0d7e8e2187af0
+      text: You are pair.
+    - path: first
+      template: false
+      digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+      text: You are helper.
+    - path: second
+      template: false
+      digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
+      text: You are helper.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -86,69 +86,49 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: pair
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:3c32a90a931961b235cc5d139c3ff06848cbedea4cc3c6f853597edf87f52dbc
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9fff5a524955
-      tools: 6951cd89cd0c
-  - path: first
-    name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
-  - path: second
-    name: helper
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
-    fields:
-      description: bcbcce5a913b
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 9acd3966b67b
-    description: Not what its bindings say.
+    - path: ""
+      name: pair
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:3c32a90a931961b235cc5d139c3ff06848cbedea4cc3c6f853597edf87f52dbc
+    - path: first
+      name: helper
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+      description: Not what its bindings say.
+    - path: second
+      name: helper
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+      description: Not what its bindings say.
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - first
-    - second
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+      usedBy:
+        - ""
+        - first
+        - second
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - maxNativeAgentDepth>=1
-    - modelProviders=OpenAI
-    - nativeAgentTools
-    - outputModalities=text
-    actorTemplate: pair-runtime-3818f913431a
-    specDigest: sha256:c28f1236b3d125a6d176baa38b8c3bb455e972e2036d6518b937b4f347368684
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - maxNativeAgentDepth>=1
+        - modelProviders=OpenAI
+        - nativeAgentTools
+        - outputModalities=text
+      actorTemplate: pair-runtime-3818f913431a
+      specDigest: sha256:c28f1236b3d125a6d176baa38b8c3bb455e972e2036d6518b937b4f347368684
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:a4747782410901e26568d0844daf1d7813ba88a115238df3faf7c26070a0311a
+  revision: sha256:98f16834dbbefaaa16228aaeda3fd54283c41692708f2af7d4b65755a90e9dab

@@ -5,44 +5,44 @@ metadata:
   name: plain-runtime
 spec:
   agents:
-  - path: ""
-    name: plain
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
+    - path: ""
+      name: plain
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/team/llm/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:8c43ee703c1305029cc6b17a20be4fe123571104a9739c2ce40bdb9b74ac47ce
-    text: You are plain.
+    - path: ""
+      template: false
+      digest: sha256:8c43ee703c1305029cc6b17a20be4fe123571104a9739c2ce40bdb9b74ac47ce
+      text: You are plain.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -58,44 +58,34 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: plain
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:9c915885e655c0abad9629c827387dc01b85eea76e8b769d8e1de3884b31bf8c
-    fields:
-      description: cf111cc06435
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: b324b6892e83
-    description: Answers.
+    - path: ""
+      name: plain
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:9c915885e655c0abad9629c827387dc01b85eea76e8b769d8e1de3884b31bf8c
+      description: Answers.
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: plain-runtime-3af89d87444c
-    specDigest: sha256:cf79917115dea34cecb21e240de7cf2364ef9728cb506441889782e98f3bb29a
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: plain-runtime-3af89d87444c
+      specDigest: sha256:cf79917115dea34cecb21e240de7cf2364ef9728cb506441889782e98f3bb29a
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:0465e732a2fdd37f6d890fa2d1a3a723dd2297bcef9481f4ed040c62aef3c0b4
+  revision: sha256:0a01428e3c75a8e28d3d2a4cdfae9bf0f9fc6f080ccfd6dcabcc94ba869fa193

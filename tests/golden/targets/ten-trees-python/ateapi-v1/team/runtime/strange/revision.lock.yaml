@@ -7,47 +7,47 @@ metadata:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   agents:
-  - path: ""
-    name: strange
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
+    - path: ""
+      name: strange
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/team/llm/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
-    text: |
-      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
+    - path: ""
+      template: false
+      digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
+      text: |
+        Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
 
-      Größe 大小 🚀
+        Größe 大小 🚀
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -63,42 +63,33 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: strange
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:0182e2868561b1b14eddaf24060927fa45bc60be28b148b2df6c2fb299b2469b
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 81718e98c9c4
+    - path: ""
+      name: strange
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:0182e2868561b1b14eddaf24060927fa45bc60be28b148b2df6c2fb299b2469b
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: strange-runtime-145cb4de7d60
-    specDigest: sha256:420196c06a6b6c06e005ff2a5de7361a7808c8cc552b9284793a59ba0af090ce
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: strange-runtime-145cb4de7d60
+      specDigest: sha256:420196c06a6b6c06e005ff2a5de7361a7808c8cc552b9284793a59ba0af090ce
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:8f817c2329638a12946e202e69cb0f3a804261973178457a513ef652740b16f1
+  revision: sha256:0f39a4c5dd2b131be3efb584e46cdc1a907c90f7f01f3ba531a1db9e80532d13

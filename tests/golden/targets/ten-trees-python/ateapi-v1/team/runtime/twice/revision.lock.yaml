@@ -5,82 +5,82 @@ metadata:
   name: twice-runtime
 spec:
   agents:
-  - path: ""
-    name: twice
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-    servers:
-    - kind: RemoteMCPServer
-      name: search
-      url: https://search.example.com/mcp
-      tools:
-        search/find: allowed
-        search/open: allowed
-    - kind: RemoteMCPServer
-      name: tickets.v2
-      url: https://tickets.example.com/mcp
-      tools:
-        tickets.v2/get_ticket: allowed
-        tickets.v2/list_tickets: allowed
+    - path: ""
+      name: twice
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+      servers:
+        - kind: RemoteMCPServer
+          name: search
+          url: https://search.example.com/mcp
+          tools:
+            search/find: allowed
+            search/open: allowed
+        - kind: RemoteMCPServer
+          name: tickets.v2
+          url: https://tickets.example.com/mcp
+          tools:
+            tickets.v2/get_ticket: allowed
+            tickets.v2/list_tickets: allowed
   bindings: []
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
-  - boundary: ""
-    env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
-    name: tickets
-    key: token
-    bindings:
-    - hostname: tickets.example.com
-      header: authorization
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
+    - boundary: ""
+      env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
+      name: tickets
+      key: token
+      bindings:
+        - hostname: tickets.example.com
+          header: authorization
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    - https://search.example.com:443
-    - https://tickets.example.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
-    - https:
-        hostnames:
-        - search.example.com
-        ports:
-          numbers:
-          - 443
-    - https:
-        hostnames:
-        - tickets.example.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            credentialUri: ate-secret://k8s.io/default/team/tickets/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+        - https://search.example.com:443
+        - https://tickets.example.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/team/llm/token
+        - https:
+            hostnames:
+              - search.example.com
+            ports:
+              numbers:
+                - 443
+        - https:
+            hostnames:
+              - tickets.example.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  credentialUri: ate-secret://k8s.io/default/team/tickets/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:991394e8c464d608d216d2c304d9911fee0ba533f6fe4f39403d044aac99f3a6
-    text: You are twice.
+    - path: ""
+      template: false
+      digest: sha256:991394e8c464d608d216d2c304d9911fee0ba533f6fe4f39403d044aac99f3a6
+      text: You are twice.
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -96,59 +96,49 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: twice
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:acce66b553e251c59d255164be75f431db8fed0b045523d37a7b1888b8541ce2
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: f2818218e80d
-      tools: 862ad8c17629
+    - path: ""
+      name: twice
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:acce66b553e251c59d255164be75f431db8fed0b045523d37a7b1888b8541ce2
   inputs:
-  - apiVersion: v1
-    kind: ConfigMap
-    name: settings
-    key: region
-    digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: search
-    digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-  - apiVersion: kagent.dev/v1alpha2
-    kind: RemoteMCPServer
-    name: tickets.v2
-    digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
+    - apiVersion: v1
+      kind: ConfigMap
+      name: settings
+      key: region
+      digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: search
+      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
+    - apiVersion: kagent.dev/v1alpha2
+      kind: RemoteMCPServer
+      name: tickets.v2
+      digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - mcpCredentials
-    - mcpInjection
-    - mcpTransports=streamable-http
-    - modelProviders=OpenAI
-    - outputModalities=text
-    actorTemplate: twice-runtime-a66529044fe2
-    specDigest: sha256:a5e56ccdaa25c0651eb74732b6912faf2d4275305d198eceecdc6e605072725c
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - mcpCredentials
+        - mcpInjection
+        - mcpTransports=streamable-http
+        - modelProviders=OpenAI
+        - outputModalities=text
+      actorTemplate: twice-runtime-a66529044fe2
+      specDigest: sha256:a5e56ccdaa25c0651eb74732b6912faf2d4275305d198eceecdc6e605072725c
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:dbf544f8d44eb19841dd243647be4aee882203993d5251c46b89d1b543531f80
+  revision: sha256:2171d1c16f02eb553c44e572cee0cb95838a345c9d61135604549911d3bff788

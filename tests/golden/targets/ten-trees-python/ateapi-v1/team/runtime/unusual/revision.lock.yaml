@@ -7,64 +7,64 @@ metadata:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   agents:
-  - path: ""
-    name: unusual
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
-  - path: teller
-    name: strange
-    models:
-    - provider: OpenAI
-      model: gpt-5-mini
-      config: main
+    - path: ""
+      name: unusual
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
+    - path: teller
+      name: strange
+      models:
+        - provider: OpenAI
+          model: gpt-5-mini
+          config: main
   bindings:
-  - path: teller
-    isolation: Shared
-    boundary: ""
-    description: 'Says: "Größe" \ ${HOME}'
+    - path: teller
+      isolation: Shared
+      boundary: ""
+      description: 'Says: "Größe" \ ${HOME}'
   artifacts: []
   credentials:
-  - boundary: ""
-    env: OPENAI_API_KEY
-    name: llm
-    key: token
-    bindings:
-    - hostname: api.openai.com
-      header: authorization
-      prefix: "Bearer "
+    - boundary: ""
+      env: OPENAI_API_KEY
+      name: llm
+      key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
-  - boundary: ""
-    origins:
-    - https://api.openai.com:443
-    rules:
-    - https:
-        hostnames:
-        - api.openai.com
-        ports:
-          numbers:
-          - 443
-        effects:
-          replaceHeaders:
-          - header: authorization
-            prefix: "Bearer "
-            credentialUri: ate-secret://k8s.io/default/team/llm/token
+    - boundary: ""
+      origins:
+        - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/team/llm/token
   prompts:
-  - path: ""
-    template: false
-    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
-    text: |
-      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
+    - path: ""
+      template: false
+      digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
+      text: |
+        Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
 
-      Größe 大小 🚀
-  - path: teller
-    template: false
-    digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
-    text: |
-      Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
+        Größe 大小 🚀
+    - path: teller
+      template: false
+      digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
+      text: |
+        Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
 
-      Größe 大小 🚀
+        Größe 大小 🚀
   target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
@@ -80,56 +80,42 @@ spec:
     variant: python
     image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
     specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-    fields:
-      allowedAgentTemplates: 8b5de3c15cac
-      env: 610f61fa0288
-      python: 44136fa355b3
-      workload: d9f3acec3a82
   templates:
-  - path: ""
-    name: unusual
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:9e925e335fa86cb34937f82221dfca4d407a0d4323b4c1b84c6c799a3db882d7
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 81718e98c9c4
-      tools: b3df1acce801
-  - path: teller
-    name: strange
-    apiVersion: kagent.dev/v1alpha2
-    specDigest: sha256:0182e2868561b1b14eddaf24060927fa45bc60be28b148b2df6c2fb299b2469b
-    fields:
-      harnesses: 29b2f9291380
-      modelConfig: 148f74ffe8f1
-      systemPrompt: 81718e98c9c4
+    - path: ""
+      name: unusual
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:9e925e335fa86cb34937f82221dfca4d407a0d4323b4c1b84c6c799a3db882d7
+    - path: teller
+      name: strange
+      apiVersion: kagent.dev/v1alpha2
+      specDigest: sha256:0182e2868561b1b14eddaf24060927fa45bc60be28b148b2df6c2fb299b2469b
   inputs:
-  - apiVersion: kagent.dev/v1alpha2
-    kind: ModelConfig
-    name: main
-    digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    usedBy:
-    - ""
-    - teller
+    - apiVersion: kagent.dev/v1alpha2
+      kind: ModelConfig
+      name: main
+      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
+      usedBy:
+        - ""
+        - teller
   capabilities:
     record: kagent-runtime
     version: "1"
     digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
   boundaries:
-  - path: ""
-    adapter:
-      name: python
-      format: "1"
-    requirements:
-    - inputModalities=text
-    - maxNativeAgentDepth>=1
-    - modelProviders=OpenAI
-    - nativeAgentTools
-    - outputModalities=text
-    actorTemplate: unusual-runtime-e4e28c89296f
-    specDigest: sha256:89b02818827558f0ada57f9180c9b5265030febf63a6983274fc66a27ff6eba4
-    manifest: actortemplates/_top.yaml
+    - path: ""
+      adapter:
+        name: python
+        format: "1"
+      requirements:
+        - inputModalities=text
+        - maxNativeAgentDepth>=1
+        - modelProviders=OpenAI
+        - nativeAgentTools
+        - outputModalities=text
+      actorTemplate: unusual-runtime-e4e28c89296f
+      specDigest: sha256:89b02818827558f0ada57f9180c9b5265030febf63a6983274fc66a27ff6eba4
+      manifest: actortemplates/_top.yaml
   schema:
-    version: 3
+    version: 4
     revision: 1
-  revision: sha256:fee3f0cbe0e858f9fec6014636fb4fc41ef98c81b1e702fa122a55c6196d0f1b
+  revision: sha256:2a8c4fa3d37358b3193ace121bf908b151742b3f82a40f7744f43a105ebb1e71

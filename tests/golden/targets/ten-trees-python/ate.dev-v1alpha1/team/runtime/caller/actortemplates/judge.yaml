@@ -7,53 +7,53 @@ metadata:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: caller
     kagent.dev/harness: runtime
-    kagent.dev/revision: 5f7bbab0f38b
+    kagent.dev/revision: 5f7bbab0f38b # pragma: allowlist secret
   annotations:
     render.kagent.dev/binding-path: judge
 spec:
   pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
   sandboxClass: gvisor
   containers:
-  - name: kagent
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    command:
-    - /opt/kagent-runtime/bin/kagent-runtime
-    env:
-    - name: OPENAI_API_KEY
-      valueFrom:
-        secretKeyRef:
-          name: llm
-          key: token
-    - name: LOG_LEVEL
-      value: info
-    - name: KAGENT_NAME
-      value: caller-runtime-judge
-    - name: KAGENT_NAMESPACE
-      value: team
-    - name: KAGENT_URL
-      value: http://kagent-controller.kagent:8083
-    - name: KAGENT_GRPC_URL
-      value: kagent-controller.kagent:8084
-    - name: PORT
-      value: "80"
-    - name: KAGENT_A2A_GRPC_ADDRESS
-      value: "[::]:80"
-    - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-      value: "true"
-    - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Judges.","instruction":"You are judge.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["find"],"name":"search"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"judge"}'
-    - name: KAGENT_AGENT_CARD_JSON
-      value: '{"name":"judge","description":"Judges.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
-    readyz:
-      httpGet:
-        path: /readyz
-        port: 8081
-    volumeMounts:
-    - name: data
-      mountPath: /data
+    - name: kagent
+      image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+      command:
+        - /opt/kagent-runtime/bin/kagent-runtime
+      env:
+        - name: OPENAI_API_KEY
+          valueFrom:
+            secretKeyRef:
+              name: llm
+              key: token
+        - name: LOG_LEVEL
+          value: info
+        - name: KAGENT_NAME
+          value: caller-runtime-judge
+        - name: KAGENT_NAMESPACE
+          value: team
+        - name: KAGENT_URL
+          value: http://kagent-controller.kagent:8083
+        - name: KAGENT_GRPC_URL
+          value: kagent-controller.kagent:8084
+        - name: PORT
+          value: "80"
+        - name: KAGENT_A2A_GRPC_ADDRESS
+          value: "[::]:80"
+        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
+          value: "true"
+        - name: KAGENT_CONFIG_JSON
+          value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Judges.","instruction":"You are judge.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["find"],"name":"search"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"judge"}'
+        - name: KAGENT_AGENT_CARD_JSON
+          value: '{"name":"judge","description":"Judges.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+      readyz:
+        httpGet:
+          path: /readyz
+          port: 8081
+      volumeMounts:
+        - name: data
+          mountPath: /data
   volumes:
-  - name: data
-    durableDir: {}
+    - name: data
+      durableDir: {}
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool: shared

@@ -12,76 +12,76 @@ spec:
       kagent.dev/worker-pool-name: shared
       kagent.dev/worker-pool-namespace: team
   containers:
-  - name: kagent
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    command:
-    - /opt/kagent-runtime/bin/kagent-runtime
-    env:
-    - name: OPENAI_API_KEY
-      value: kagent-credential-injected
-    - name: KAGENT_CREDENTIAL_A1E0840C9DC971D9
-      value: kagent-credential-injected
-    - name: LOG_LEVEL
-      value: info
-    - name: KAGENT_NAME
-      value: headers-runtime
-    - name: KAGENT_NAMESPACE
-      value: team
-    - name: KAGENT_URL
-      value: http://kagent-controller.kagent.svc.cluster.local:8083
-    - name: KAGENT_GRPC_URL
-      value: kagent-controller.kagent.svc.cluster.local:8084
-    - name: PORT
-      value: "80"
-    - name: KAGENT_A2A_GRPC_ADDRESS
-      value: "[::]:80"
-    - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-      value: "true"
-    - name: SSL_CERT_FILE
-      value: /run/kagent/egress/trust-bundle.pem
-    - name: REQUESTS_CA_BUNDLE
-      value: /run/kagent/egress/trust-bundle.pem
-    - name: AWS_CA_BUNDLE
-      value: /run/kagent/egress/trust-bundle.pem
-    - name: NODE_EXTRA_CA_CERTS
-      value: /run/kagent/egress/trust-bundle.pem
-    - name: CURL_CA_BUNDLE
-      value: /run/kagent/egress/trust-bundle.pem
-    - name: GIT_SSL_CAINFO
-      value: /run/kagent/egress/trust-bundle.pem
-    - name: KAGENT_CONFIG_JSON
-      value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are headers.","http_tools":[{"params":{"url":"https://tickets.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_A1E0840C9DC971D9]__","X-Region":"eu","X-Team":"platform"},"timeout":30,"terminate_on_close":true},"tools":["get_ticket"],"name":"tickets.v2"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"headers"}'
-    - name: KAGENT_AGENT_CARD_JSON
-      value: '{"name":"headers","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
-    wakeupProbe:
-      httpGet:
-        path: /readyz
-        port: 8081
-      timeoutSeconds: 30
-    volumeMounts:
-    - name: data
-      mountPath: /data
-    - name: egress-trust
-      mountPath: /run/kagent/egress
-    - name: actor-identity
-      mountPath: /run/kagent/identity
+    - name: kagent
+      image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+      command:
+        - /opt/kagent-runtime/bin/kagent-runtime
+      env:
+        - name: OPENAI_API_KEY
+          value: kagent-credential-injected
+        - name: KAGENT_CREDENTIAL_A1E0840C9DC971D9
+          value: kagent-credential-injected
+        - name: LOG_LEVEL
+          value: info
+        - name: KAGENT_NAME
+          value: headers-runtime
+        - name: KAGENT_NAMESPACE
+          value: team
+        - name: KAGENT_URL
+          value: http://kagent-controller.kagent.svc.cluster.local:8083
+        - name: KAGENT_GRPC_URL
+          value: kagent-controller.kagent.svc.cluster.local:8084
+        - name: PORT
+          value: "80"
+        - name: KAGENT_A2A_GRPC_ADDRESS
+          value: "[::]:80"
+        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
+          value: "true"
+        - name: SSL_CERT_FILE
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: REQUESTS_CA_BUNDLE
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: AWS_CA_BUNDLE
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: NODE_EXTRA_CA_CERTS
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: CURL_CA_BUNDLE
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: GIT_SSL_CAINFO
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: KAGENT_CONFIG_JSON
+          value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are headers.","http_tools":[{"params":{"url":"https://tickets.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_A1E0840C9DC971D9]__","X-Region":"eu","X-Team":"platform"},"timeout":30,"terminate_on_close":true},"tools":["get_ticket"],"name":"tickets.v2"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"headers"}'
+        - name: KAGENT_AGENT_CARD_JSON
+          value: '{"name":"headers","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+      wakeupProbe:
+        httpGet:
+          path: /readyz
+          port: 8081
+        timeoutSeconds: 30
+      volumeMounts:
+        - name: data
+          mountPath: /data
+        - name: egress-trust
+          mountPath: /run/kagent/egress
+        - name: actor-identity
+          mountPath: /run/kagent/identity
   volumes:
-  - name: data
-    durableDir: {}
-  - name: actor-identity
-    systemInfo:
-      dataSources:
-      - actorMetadata:
-          items:
-          - field: ACTOR_METADATA_FIELD_NAME
-            path: name
-  - name: egress-trust
-    systemInfo:
-      dataSources:
-      - trustBundle:
-          names:
-          - egress-mitm.ate.dev
-          path: trust-bundle.pem
+    - name: data
+      durableDir: {}
+    - name: actor-identity
+      systemInfo:
+        dataSources:
+          - actorMetadata:
+              items:
+                - field: ACTOR_METADATA_FIELD_NAME
+                  path: name
+    - name: egress-trust
+      systemInfo:
+        dataSources:
+          - trustBundle:
+              names:
+                - egress-mitm.ate.dev
+              path: trust-bundle.pem
   snapshotConfig:
     storageLocation: s3://snapshots/golden
     preferredFidelity: SNAPSHOT_FIDELITY_MEMORY
