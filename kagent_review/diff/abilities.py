@@ -49,6 +49,28 @@ def compare_abilities(profiles: Iterable[Profile], comparison: Comparison) -> li
     return list(dict.fromkeys(changes))
 
 
+def compare_roles(old: Profile, new: Profile) -> Iterator[Change]:
+    """Compare the RBAC of an agent and its servers in two environments, apart from their own namespaces."""
+    before, after = _list_accounts_by_server(old), _list_accounts_by_server(new)
+    for server in sorted(before.keys() & after.keys()):
+        namespaces = {new.namespace: old.namespace}
+        for old_account, new_account in zip(before[server], after[server], strict=False):
+            namespaces[new_account.name[0]] = old_account.name[0]
+        old_roles = [replace(role, assumptions=frozenset()) for role in _list_roles(before[server])]
+        new_roles = []
+        for role in _list_roles(after[server]):
+            new_roles.append(
+                replace(role, scope=namespaces.get(role.scope, role.scope), assumptions=frozenset())
+            )
+        holder = f"server {server}" if server else "its Pod"
+        yield from _describe_permissions(old_roles, new_roles, holder, holder)
+
+
+def _list_accounts_by_server(profile: Profile) -> dict[str, list[Account]]:
+    accounts = {server.name: list(server.accounts) for server in profile.servers}
+    return accounts | {"": [account for pod in profile.pods for account in pod.accounts]}
+
+
 def compare_controller_roles(base: Side, head: Side) -> list[Change]:
     """Return the permissions that kagent's controller gains and loses."""
     versions: tuple[list[Account], list[Account]] = ([], [])
@@ -130,6 +152,13 @@ def _compare_permissions(old: Sequence[Account], new: Sequence[Account]) -> Iter
     """Compare the RBAC of a server or Pod, whether or not a tool needs it."""
     before, after = list(_list_roles(old)), list(_list_roles(new))
     previous, owner = (format_names(sorted(set(map(str, accounts)))) for accounts in (old, new))
+    return _describe_permissions(before, after, previous, owner)
+
+
+def _describe_permissions(
+    before: list[Grant], after: list[Grant], previous: str, owner: str
+) -> Iterator[Change]:
+    """Say what the roles of an `owner` allow that those of the `previous` one did not, and the reverse."""
     if gained := _subtract(after, before):
         lines, detail = _format_roles(gained), " → ".join(map(str, (*gained[0].path, *gained[0].assumptions)))
         patch = Patch("", ChangeKind.ADDED, tuple(f"+{line}" for line in lines))

@@ -12,7 +12,7 @@ from typing import Final
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import as_mapping
 from kagent_render.manifests.objects import get_field
-from kagent_review.diff.changes import Effect
+from kagent_review.diff.changes import Change, Effect
 from kagent_review.diff.model import AgentWarning, Subject
 from kagent_review.diff.sides import AgentVersion
 from kagent_review.inventory.links.routes import matches_selector
@@ -62,10 +62,17 @@ def add_warnings(subject: Subject, warnings: tuple[AgentWarning, ...]) -> Subjec
     """Attach warnings to an agent's changes. If kagent will refuse the agent, none of them narrows."""
     if not any(warning.is_refusal for warning in warnings):
         return replace(subject, warnings=warnings)
-    changes = []
-    for change in subject.changes:
+    by_environment = {name: _without_narrowing(changes) for name, changes in subject.by_environment.items()}
+    return replace(
+        subject, changes=_without_narrowing(subject.changes), by_environment=by_environment, warnings=warnings
+    )
+
+
+def _without_narrowing(changes: tuple[Change, ...]) -> tuple[Change, ...]:
+    kept = []
+    for change in changes:
         if change.effect is not Effect.NARROWS:
-            changes.append(change)
+            kept.append(change)
         elif change.topic != "ability":
-            changes.append(replace(change, effect=Effect.NEUTRAL, note="will not take effect"))
-    return replace(subject, changes=tuple(changes), warnings=warnings)
+            kept.append(replace(change, effect=Effect.NEUTRAL, note="will not take effect"))
+    return tuple(kept)

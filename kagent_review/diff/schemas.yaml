@@ -57,7 +57,7 @@ show:
           project: {type: string}
           environment: {type: string, description: "The environments that this entry is about. Empty if there is only one."}
           labels: {type: object, additionalProperties: {type: string}}
-          valid: {type: boolean, description: Whether it compiles. Its abilities are listed either way.}
+          valid: {type: boolean, description: "Whether it compiles. If not, and kagent-apply serves it, its only ability is `unknown`."}
           deployed: {type: boolean, description: "False if Flux or Argo CD deploys kagent or agents, but not this one."}
           disabledTools: {type: array, description: The tools that it lists and its server turns off.}
           deadEnds:
@@ -166,7 +166,8 @@ diff:
     roots: {type: array, description: Changes to whole projects., items: {$ref: "#/$defs/subject"}}
     agents:
       type: array
-      items:
+      description: With `--projects`, the agents that differ in behaviour or are on one side only. No rule is applied to them.
+      items: &agent
         $ref: "#/$defs/subject"
         required: [kind, id, namespace, name]
         properties:
@@ -175,6 +176,8 @@ diff:
           namespace: {type: string}
           name: {type: string}
           harness: *optional
+          environments: {<<: *strings, description: Those in which it changes. Empty if the repository has only one.}
+    placement: {type: array, description: "Only with `--projects`: the agents with their differences in placement.", items: *agent}
   $defs:
     subject:
       type: object

@@ -63,7 +63,6 @@ class Gap:
             only mentions kagent. Digests may depend on secrets, so they are only ever compared.
         source: The source that has the gap, or None for a file that no source reads.
         line: The line of `path` at which it starts.
-        agent: `NAMESPACE/NAME`, if the gap is the stale or edited output of one agent.
         hides_no_ability: Whether `show` is complete without it, as it is without one credential.
         listing: If it installs a chart, the entry of `spec.entrypoints` that builds that chart.
     """
@@ -78,7 +77,6 @@ class Gap:
     grants: frozenset[str] = field(default=frozenset(), repr=False)
     source: Source | None = field(default=None, repr=False, compare=False)
     line: int = 1
-    agent: str = ""
     hides_no_ability: bool = False
     listing: Mapping[str, object] | None = field(default=None, compare=False)
 

@@ -142,10 +142,11 @@ def test_revision_of_a_stale_lock_is_labeled(team: Path, arguments: list[str]) -
     assert "the output" in show(team, *arguments).out
 
 
-def test_agent_that_does_not_compile_keeps_its_runtime(tmp_path: Path) -> None:
+def test_agent_that_does_not_compile_has_unknown_abilities(tmp_path: Path) -> None:
     root = shutil.copytree(EXAMPLE, tmp_path / "root")
     edit(root / "agents/default-model.yaml", "name: default-model", "name: renamed")
-    assert [(agent["valid"], agent["abilities"]) for agent in agents(root)] == [(False, [])] * 3
+    shown = [(agent["valid"], [entry["ability"] for entry in agent["abilities"]]) for agent in agents(root)]
+    assert shown == [(False, ["unknown"])] * 3
 
 
 def test_rendered_agent_is_not_placed_in_other_projects(tmp_path: Path) -> None:

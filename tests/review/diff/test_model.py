@@ -82,7 +82,7 @@ def test_verdict(snapshot: SnapshotAssertion) -> None:
         "no agents": Review(BASE, HEAD),
         "unchanged": review(same=3),
         "every effect": review(added, removed, edited({"prompt": "a"}, {"prompt": "b"}), same=1),
-        "plural": review(removed, removed),
+        "plural": review(removed, subject(side(), None, "team/runtime/other")),
         "mixed types": review(added, subject(None, side(), "ops/agent", SubjectType.PLATFORM_AGENT)),
         "upgrade": review(subject(side(state=LockState.OTHER_RELEASE), side())),
         "stale lock": review(subject(side(), side(state=LockState.STALE)), same=1),

@@ -30,6 +30,7 @@ spec:
         ("registry.example.com/agent-runtime", "other.example/runtime", "1 risk for"),
         ("@sha256:0123", "@sha256:9999", "No risk found"),
         ("Shared", "Dedicated", "No risk found"),
+        ("Dedicated", "Shared", "No risk found"),
     ],
 )
 def test_edit_is_one_line(tmp_path: Path, old: str, new: str, headline: str) -> None:

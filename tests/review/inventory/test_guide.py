@@ -40,6 +40,6 @@ def test_promotion_and_rollback(tmp_path: Path) -> None:
         subprocess.run(["sh", "-ec", block.text], cwd=repo.path, env=env, check=True)
         history.append(revisions())
     staging, production = zip(*history, strict=True)
-    assert staging[0] != staging[1] == staging[2] == staging[3]
-    assert production[0] == production[1] == production[3] != production[2]
+    assert staging[0] != staging[1] == staging[2] == staging[3] == staging[4]
+    assert production[0] == production[1] == production[2] == production[4] != production[3]
     assert len(list(repo.path.glob("production/rendered/**/actortemplates/*"))) == 1

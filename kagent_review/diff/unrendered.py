@@ -1,0 +1,135 @@
+"""Report the projects whose output is not what their manifests render to, under the rule `unread`.
+
+One typo or one forgotten `render` affects many agents, files and environments, but is one finding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from enum import Enum
+
+from kagent_render.common.diagnostics.model import Diagnostic, SourcePosition
+from kagent_render.common.diagnostics.wording import format_list
+from kagent_render.common.values import group_by
+from kagent_render.manifests.config import config_path
+from kagent_render.manifests.display import format_sentence
+from kagent_review.access.findings import Finding
+from kagent_review.access.names import Located, format_environments
+from kagent_review.diff.deployed import list_unexplained
+from kagent_review.diff.model import LockState
+from kagent_review.diff.sides import Side, name_agent
+from kagent_review.diff.snapshot import ProjectSnapshot
+from kagent_review.inventory.units import digest_units
+
+
+class _Problem(Enum):
+    """Why a project's output cannot be trusted. `{}` is for the names of the projects."""
+
+    INVALID = "the project{} does not compile, so abilities are unknown"
+    STALE = "the output{} is stale; run `kagent-render render`"
+    EDITED = "the output{} has files that the manifests do not produce; run `kagent-render render`"
+
+
+def add_project_findings(findings: Sequence[Finding], base: Side, head: Side) -> list[Finding]:
+    """Return the findings about access, after one for each kind of problem that the head's projects have.
+
+    A problem that the base has too stops no unrelated edit, unless it is a link.
+    """
+    new_digests = {}
+    for path, project in head.projects.items():
+        digests = _digest_problems(head, project)
+        if digests and path in base.projects:
+            digests -= _digest_problems(base, base.projects[path])
+        if digests:
+            new_digests[project] = digests
+
+    added, others = [], list(findings)
+    for problem, projects in group_by(new_digests, _classify).items():
+        granted = frozenset().union(*(new_digests[project] for project in projects))
+        finding = _write_finding(problem, projects, granted)
+        if problem is _Problem.INVALID:
+            finding = _add_errors(finding, projects)
+            # A file with a syntax error also fails every build that reads it. The error stands for those too.
+            builds = _list_broken_builds(head, projects)
+            others = [other for other in others if other.rule != "unread" or other.file not in builds]
+        added.append(finding)
+    return [*added, *others]
+
+
+def _digest_problems(side: Side, project: ProjectSnapshot) -> frozenset[str]:
+    """Return a digest for each agent that is not current, and for each file of unexplained output."""
+    units: list[object] = []
+    for owner, subject in ((None, project.project_subject), *project.subjects.items()):
+        if not subject.is_current:
+            units.append([str(owner), subject.state, subject.revision])
+    # Nobody can tell what an edit of a rejected agent grants, so every edit counts until it compiles.
+    if project.rejected_agents:
+        units += [document.value for document in project.documents]
+    if project.compilation and not project.awaits_render:
+        units += map(side.files.identify, list_unexplained(side.files, project.compilation))
+    return digest_units([project.opened.repo_path, unit] for unit in units)
+
+
+def _classify(project: ProjectSnapshot) -> _Problem:
+    states = {agent.state for agent in project.subjects.values() if not agent.is_current}
+    if LockState.FAILED in (project.project_subject.state, *states):
+        return _Problem.INVALID
+    return _Problem.STALE if states and LockState.DAMAGED not in states else _Problem.EDITED
+
+
+def _write_finding(
+    problem: _Problem, projects: Sequence[ProjectSnapshot], granted: frozenset[str]
+) -> Finding:
+    agents, paths = set(), [project.opened.repo_path for project in projects]
+    for project in projects:
+        for owner, agent in project.subjects.items():
+            is_affected = (
+                agent.state is LockState.FAILED if problem is _Problem.INVALID else not agent.is_current
+            )
+            if is_affected:
+                agents.add(Located("/".join(name_agent(owner)), project.opened.repo_path))
+    # The agents' heading names the projects, unless one has no agent to name.
+    is_named = {agent.environment for agent in agents} == set(paths)
+    return Finding(
+        rule="unread",
+        sentences=(problem.value.format("" if is_named else format_environments(paths)),),
+        detail="",
+        agents=tuple(sorted({agent.name for agent in agents})),
+        environment="",
+        file=config_path(paths[0]),
+        line=1,
+        granted=granted,
+        located=tuple(sorted(agents)),
+        projects=tuple(paths),
+    )
+
+
+def _add_errors(finding: Finding, projects: Sequence[ProjectSnapshot]) -> Finding:
+    """Quote the errors, and point at the first. A pull request's comment has no other diagnostics."""
+    errors = _list_errors(projects)
+    if not errors:
+        return finding
+    first, position = errors[0]
+    messages = format_sentence(format_list((error.message for error, _ in errors), 1))
+    sentences = [*finding.sentences, messages]
+    if first.hint:
+        sentences.append(format_sentence(first.hint))
+    return replace(finding, sentences=tuple(sentences), file=position.path, line=position.line)
+
+
+def _list_errors(projects: Sequence[ProjectSnapshot]) -> list[tuple[Diagnostic, SourcePosition]]:
+    """Return the errors with their positions in the repository. Those of agents follow from the others."""
+    errors = []
+    for project in projects:
+        for error in project.diagnostics:
+            if error.is_error:
+                position = error.source or SourcePosition(config_path(""), 1, 1)
+                path = project.opened.checkout.to_repository(position.path)
+                errors.append((error, replace(position, path=path)))
+    return sorted(errors, key=lambda entry: entry[0].pair is not None)
+
+
+def _list_broken_builds(side: Side, projects: Sequence[ProjectSnapshot]) -> set[str]:
+    invalid_files = {position.path for _, position in _list_errors(projects)}
+    return {gap.path for gap in side.view.gaps if invalid_files & {gap.path, *gap.inputs}}

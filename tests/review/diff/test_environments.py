@@ -1,0 +1,112 @@
+"""A review names each agent once and every environment, and says each edit once."""
+
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+
+from kagent_review.access import evaluation
+from kagent_review.access.hidden import list_hidden_runs
+from kagent_review.diff import compiled
+from kagent_review.diff.skill_files import compare_skill_files
+from tests.review.access.objects import manifest
+from tests.review.cli.review_repository import cache_skill
+from tests.review.diff.fleet import AGENTS, ENVIRONMENTS, SKILL, V1, Fleet, agent, server, uses
+
+pytestmark = pytest.mark.oracle
+
+_TOOLS = "/spec/template/inline/tools"
+
+
+def review(fleet: Fleet) -> str:
+    """Render, and return the comment without its list of revisions and its footer."""
+    fleet.render_all()
+    return fleet.print("diff", "-o", "markdown").out.partition("<details><summary>Revisions")[0]
+
+
+@pytest.mark.parametrize("namespace", ["shop", "shop-{}"])
+def test_shared_edit_names_each_agent_once_and_every_environment(tmp_path: Path, namespace: str) -> None:
+    fleet = Fleet.create(tmp_path / "fleet", namespace)
+    fleet.replace("Help with", "Assist with")
+    comment = review(fleet)
+    assert "5 agents in dev, staging, prod" in comment
+    assert {comment.count(word) for word in (*AGENTS, "Assist")} == {1}
+    revisions = [
+        digest for entry in fleet.run("diff").json["agents"] for digest in entry["revision"].values()
+    ]
+    assert len(revisions) == 30
+    for output in ("text", "markdown", "html"):
+        shown = fleet.print("diff", "-o", output).out
+        assert all(digest.removeprefix("sha256:")[:12] in shown for digest in revisions)
+
+
+def test_different_edits_stay_with_their_environments(fleet: Fleet) -> None:
+    fleet.patch("dev", "ModelConfig/model", "/spec/apiKeySecret", "sandbox-key")
+    fleet.patch("staging", "ModelConfig/model", "/spec/openAI", {"baseUrl": "https://proxy.example.com"})
+    dev, staging = (line for line in review(fleet).splitlines() if line.startswith("- "))
+    assert ("sandbox-key" in dev, "proxy" in dev, "in dev" in dev) == (True, False, True)
+    assert ("sandbox-key" in staging, "proxy" in staging, "in staging" in staging) == (False, True, True)
+    assert "no agent changes in prod" in fleet.print("diff").out
+
+
+def test_new_agent_is_one_agent(fleet: Fleet) -> None:
+    fleet.add("base", agent("extra"))
+    comment = review(fleet)
+    assert ("1 new agent" in comment, comment.count("extra")) == (True, 1)
+    assert "extra in dev, staging, prod" in comment
+
+
+def test_new_server_is_one_line(fleet: Fleet) -> None:
+    fleet.add("base", server("desk"))
+    for environment in ENVIRONMENTS:
+        fleet.patch(environment, "Agent/clerk", _TOOLS, [uses("desk", "create_ticket", "search")])
+    comment = review(fleet)
+    assert (comment.count("\n- "), comment.count("create_ticket")) == (1, 1)
+
+
+def test_prompt_of_an_agent_that_is_also_a_sub_agent_is_shown_once(fleet: Fleet) -> None:
+    template = manifest(
+        "AgentTemplate", "helper", V1, spec={"modelConfig": {"name": "model"}, "systemPrompt": "Look."}
+    )
+    own = manifest(
+        "Agent",
+        "helper",
+        V1,
+        spec={"harnessRef": {"name": "runtime"}, "template": {"ref": {"name": "helper"}}},
+    )
+    binding = {"subAgent": {"name": "scout", "description": "Looks.", "templateRef": {"name": "helper"}}}
+    fleet.add("base", template, own, agent("lead", tools=[binding]))
+    fleet.render_all()
+    fleet.commit()
+    fleet.replace("Look.", "Search.", "base/extra.yaml")
+    assert review(fleet).count("Search.") == 1
+
+
+def test_log_level_does_not_lead_the_risk_beside_it(fleet: Fleet) -> None:
+    fleet.replace("info", "debug")
+    fleet.replace("s3://snapshots", "s3://other")
+    risk, other = (line for line in review(fleet).splitlines() if line.startswith("- "))
+    assert ("s3://other" in risk, "LOG_LEVEL" in risk, "LOG_LEVEL" in other) == (True, False, True)
+
+
+def test_shared_skill_is_examined_once(fleet: Fleet) -> None:
+    cache_skill("c5" * 20, SKILL)
+    source = {"git": {"url": "https://git.example.com/skills.git", "commit": "c5" * 20}}
+    fleet.patch("prod", "Agent/.*", "/spec/template/inline/skills", [{"name": "refunds", "source": source}])
+    with (
+        patch.object(compiled, "compare_skill_files", wraps=compare_skill_files) as compare,
+        patch.object(evaluation, "list_hidden_runs", wraps=list_hidden_runs) as search,
+    ):
+        assert review(fleet).count("14 days") == 1
+    assert (compare.call_count, search.call_count) == (1, 1)
+
+
+def test_staging_does_not_excuse_production_in_the_same_cluster(fleet: Fleet) -> None:
+    image = f"other.example/runtime@sha256:{'2' * 64}"
+    fleet.patch("staging", "Harness/runtime", "/spec/workload/image", image)
+    fleet.render_all()
+    fleet.commit()
+    fleet.patch("prod", "Harness/runtime", "/spec/workload/image", image)
+    fleet.render_all()
+    (finding,) = fleet.run("diff").json["findings"]
+    assert (finding["rule"], finding["agents"]) == ("workload", [f"shop-prod/{name}" for name in AGENTS])

@@ -1,0 +1,156 @@
+"""Test `diff --projects`."""
+
+import shutil
+from pathlib import Path
+
+import jsonschema
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from tests.render.sources.git_repositories import git
+from tests.review.access.objects import binding, manifest, workload
+from tests.review.diff.fleet import Fleet, agent
+from tests.review.inventory.repository import EXAMPLE, config
+from tests.running import Run, run
+from tests.support import find_program
+
+pytestmark = pytest.mark.oracle
+
+
+def compare(fleet: Fleet) -> Run:
+    fleet.render_all()
+    return fleet.run("diff", "--projects", "staging", "prod", "--exit-code")
+
+
+def list_fields(result: Run, key: str) -> set[str]:
+    return {"/".join(change["field"]) for entry in result.json[key] for change in entry["changes"]}
+
+
+def test_example_differs_only_in_its_model(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    find_program("kustomize")
+    example = Fleet(shutil.copytree(EXAMPLE, tmp_path / "example"))
+    git(example.path, "init", "--quiet")
+    command = ("diff", "--projects", "staging", "production")
+    result = example.run(*command)
+    jsonschema.validate(result.json, run("schema", "diff", cwd=tmp_path).json)
+    assert (result.status, list_fields(result, "agents"), list_fields(result, "placement")) == (
+        0,
+        {"spec/model"},
+        {"namespace"},
+    )
+    assert example.print(*command).out + example.print(*command, "-o", "markdown").out == snapshot
+
+
+def test_placement_is_listed_and_passes(fleet: Fleet) -> None:
+    edits = [
+        ("Harness/runtime", "/spec/substrate/snapshotPolicy/location", "s3://prod/shop"),
+        ("Harness/runtime", "/spec/substrate/workerPoolRef/name", "large"),
+        ("ModelConfig/model", "/spec/apiKeySecret", "prod-key"),
+        ("ModelConfig/model", "/spec/openAI", {"baseUrl": "https://proxy.example.com/v1"}),
+        ("RemoteMCPServer/orders", "/spec/url", "https://prod.example.com/mcp"),
+        ("RemoteMCPServer/orders", "/spec/headersFrom/0/valueFrom/name", "prod-login"),
+    ]
+    for edit in edits:
+        fleet.patch("prod", *edit)
+    fleet.replace("spec:\n", "spec:\n  substrate: {resources: {memory: 4Gi}}\n", "prod/kagent-render.yaml")
+    result = compare(fleet)
+    assert (result.status, result.json["agents"], result.json["unchanged"]) == (0, [], 5)
+    assert len(list_fields(result, "placement")) == len(edits) + 2  # The namespace and the resources.
+
+
+@pytest.mark.parametrize(
+    ("target", "field", "value"),
+    [
+        ("ConfigMap/prompts", "/data/shared", "Be brief."),
+        ("Harness/runtime", "/spec/env/0/value", "debug"),
+        ("Harness/runtime", "/spec/workload/image", f"registry.example.com/runtime@sha256:{'2' * 64}"),
+        ("Harness/runtime", "/metadata/annotations", {"namespace": "other"}),
+        ("ModelConfig/model", "/spec/openAI", {"baseUrl": "https://proxy.example.com", "maxTokens": 5}),
+        ("RemoteMCPServer/orders", "/spec/url", "https://orders.example.com/mcp?read_only=true"),
+        ("Agent/billing", "/spec/template/inline/tools/0/mcp/requireApproval", False),
+        ("Agent/billing", "/spec/template/inline/tools", []),
+    ],
+)
+def test_anything_else_is_behaviour(fleet: Fleet, target: str, field: str, value: object) -> None:
+    fleet.patch("prod", target, field, value)
+    result = compare(fleet)
+    assert (result.status, list_fields(result, "placement")) == (1, {"namespace"})
+    assert fleet.run("diff", "--projects", "prod", "staging", "--exit-code").status == 1
+
+
+def test_prompt_counts_as_each_agent_gets_it(fleet: Fleet) -> None:
+    fleet.patch("prod", "ConfigMap/prompts", "/data/unused", "For another agent.")
+    assert compare(fleet).status == 0
+    fleet.add(
+        "base",
+        agent(
+            "extra",
+            systemPromptFrom=None,
+            systemPrompt="In {{ .AgentTemplateNamespace }}.",
+            promptTemplate={},
+        ),
+    )
+    assert list_fields(compare(fleet), "agents") == {"prompt"}
+
+
+def test_role_of_a_server_is_behaviour(fleet: Fleet) -> None:
+    role = binding("ops/tools", "view", "default/tools")
+    fleet.add("base", manifest("ServiceAccount", "tools"), *workload("tools"), role)
+    for name in ("staging", "prod"):
+        fleet.patch(name, "RemoteMCPServer/orders", "/spec/url", f"https://tools.shop-{name}.svc/mcp")
+    assert compare(fleet).json["agents"] == []
+    fleet.patch("prod", "RoleBinding/tools", "/roleRef/name", "edit")
+    (entry,) = compare(fleet).json["agents"]
+    assert {change["topic"] for change in entry["changes"]} == {"permission"}
+
+
+def test_agents_on_one_side_are_listed(fleet: Fleet) -> None:
+    fleet.add("staging", agent("newer"))
+    fleet.add("prod", agent("older"))
+    result = compare(fleet)
+    assert result.status == 1
+    assert {entry["name"]: entry["change"] for entry in result.json["agents"]} == {
+        "newer": "added",
+        "older": "removed",
+    }
+
+
+def test_name_that_is_not_unique_is_not_paired(fleet: Fleet) -> None:
+    fleet.write(
+        {
+            f"teams/{name}/kustomization.yaml": {"namespace": name, "resources": ["../../base"]}
+            for name in "ab"
+        }
+    )
+    fleet.write({"prod/kustomization.yaml": {"resources": ["../teams/a", "../teams/b"]}})
+    assert [entry["change"] for entry in compare(fleet).json["agents"]] == ["added"] * 5 + ["removed"] * 10
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "reason"), [("small", "large", "LockStale"), ("workload", "worklod", "UnknownField")]
+)
+def test_stale_or_invalid_project_is_an_error(fleet: Fleet, old: str, new: str, reason: str) -> None:
+    fleet.replace(old, new)
+    result = fleet.print("diff", "--projects", "staging", "prod")
+    assert (result.status, result.out, reason in result.err) == (2, "", True)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "problem"),
+    [
+        ("staging base", "`base` is not a project"),
+        ("staging prod/rendered", "is not a project"),
+        ("staging absent", "is not a project"),
+        ("staging live", "`eu/live` or `us/live`"),
+        ("staging ./staging/", "the same project"),
+        ("staging prod HEAD", "with revisions"),
+        ("staging prod --cluster", "with `--cluster`"),
+        ("staging prod --staged", "with `--staged`"),
+        ("staging prod --fail-on risk", "with `--fail-on`"),
+    ],
+)
+def test_bad_arguments(fleet: Fleet, arguments: str, problem: str) -> None:
+    fleet.write({f"{region}/live/kagent-render.yaml": config() for region in ("eu", "us")})
+    result = fleet.print("diff", "--projects", *arguments.split())
+    assert (result.status, result.out) == (2, "")
+    assert problem in result.err

@@ -1,0 +1,87 @@
+"""One environment never excuses another, even if Flux is in charge and does not deploy it."""
+
+import pytest
+
+from tests.review.access.objects import ADMIN, Json, agent, binding, model, server, to_yaml, uses
+from tests.review.inventory.repository import Repository, flux, patch
+
+pytestmark = pytest.mark.oracle
+
+_MEDIC = agent(uses("k8s_get_resources k8s_delete_resource", approved="k8s_delete_resource"))
+_TOOL = "declarative/tools/0/mcpServer"
+_EDITOR = binding("shop/edit", "edit")
+_GAINS: dict[str, Json] = {
+    "role": {"objects": [ADMIN]},
+    "approval": {"patches": [patch(f"{_TOOL}/requireApproval", [], "Agent")]},
+    "tool": {"patches": [patch(f"{_TOOL}/toolNames/-", "k8s_execute_command", "Agent")]},
+    "host": {"patches": [patch("openAI", {"baseUrl": "https://other.example"})]},
+}
+
+
+def build(directory: str, objects: list[Json], *bases: str, **fields: object) -> Json:
+    kustomization = {"resources": [*bases, "all.yaml"], **fields}
+    return {f"{directory}/kustomization.yaml": kustomization, f"{directory}/all.yaml": to_yaml(objects)}
+
+
+def overlay(name: str, objects: list[Json] | None = None, **fields: object) -> Json:
+    return build(name, [_EDITOR, *(objects or [])], "../base", **fields)
+
+
+def deploy(*directories: str) -> Json:
+    return {f"cluster/{name}.yaml": flux(name, name) for name in directories}
+
+
+def platform() -> Json:
+    docs = agent(name="docs", modelConfig="default-model-config")
+    return build("platform", [docs]) | deploy("platform") | build("base", [_MEDIC, model(), *server()])
+
+
+@pytest.mark.parametrize("deployed", [(), ("dev",), ("prod",)], ids=str)
+@pytest.mark.parametrize("gain", _GAINS)
+def test_gain_that_dev_has_stops_in_prod(bare: Repository, gain: str, deployed: tuple[str, ...]) -> None:
+    bare.write(platform() | deploy(*deployed) | overlay("dev", **_GAINS[gain]) | overlay("prod"))
+    bare.commit()
+    bare.write(overlay("prod", **_GAINS[gain]))
+    review = bare.run("diff").json
+    assert (review["risky"], review["unreviewed"]) == (True, [])
+    (environment,) = {name for entry in review["agents"] for name in entry["environments"]}
+    assert "prod" in environment
+
+
+def test_moving_an_overlay_passes_and_adding_one_stops(bare: Repository) -> None:
+    bare.write(platform() | overlay("dev", [ADMIN]) | overlay("prod"))
+    bare.commit()
+    (bare.path / "prod").rename(bare.path / "production")
+    assert not bare.run("diff").json["risky"]
+    bare.write(overlay("qa", [ADMIN]))
+    assert bare.run("diff").json["risky"]
+
+
+@pytest.mark.parametrize("holder", ["dev", "tools"])
+def test_overlay_may_use_the_server_of_its_siblings_cluster(bare: Repository, holder: str) -> None:
+    def write(*roles: Json) -> None:
+        objects = [*server(), binding("view", "view"), *roles]
+        bare.write(build("dev", [], "../base") | deploy("dev", holder))
+        bare.write(build("dev", objects, "../base") if holder == "dev" else build(holder, objects))
+
+    bare.write(build("base", [agent(name="docs"), model()]) | build("prod", [_MEDIC], "../base"))
+    write()
+    bare.commit()
+    bare.write(build("base", [agent(name="docs", systemMessage="Explain."), model()]))
+    assert not bare.run("diff").json["risky"]
+    write(ADMIN)
+    assert [(found["rule"], found["agents"]) for found in bare.run("diff").json["findings"]] == [
+        ("ability", ["ops/medic"])
+    ]
+
+
+def test_overlay_may_give_a_role_to_the_server_of_its_siblings_cluster(bare: Repository) -> None:
+    bare.write(
+        build("base", [agent(name="docs"), model()])
+        | build("dev", [], "../base")
+        | build("prod", [], "../base")
+    )
+    bare.write(build("tools", [_MEDIC, *server(), binding("view", "view")]) | deploy("dev", "tools"))
+    bare.commit()
+    bare.write(build("prod", [ADMIN], "../base"))
+    assert "ability" in [finding["rule"] for finding in bare.run("diff").json["findings"]]

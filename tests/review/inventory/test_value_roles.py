@@ -1,0 +1,132 @@
+"""A role in a remote chart's values counts, or is a gap."""
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+
+from tests.review.access.objects import (
+    Json,
+    agent,
+    binding,
+    manifest,
+    model,
+    remote,
+    role,
+    rule,
+    to_yaml,
+    uses,
+    workload,
+)
+from tests.review.inventory.charts import application, package, with_flux
+from tests.review.inventory.repository import Repository
+
+pytestmark = pytest.mark.oracle
+
+_URL = "https://charts.example.com"
+_VERBS = {"view": "list", "cluster-admin": "*"}
+
+
+def bind(role_name: str, account: str = "ops/janitor") -> Json:
+    return binding("extra", role_name, account)
+
+
+def release(values: Json, version: str = "1.0.0") -> Json:
+    files = with_flux(_URL, version, values, chart="raw")
+    for document in files.values():
+        document["metadata"]["namespace"] = "extras"
+    return files
+
+
+def argo(**helm: object) -> Json:
+    source = {"repoURL": _URL, "chart": "raw", "targetRevision": "1.0.0", "helm": helm}
+    return {"app.yaml": application(source, name="extras", namespace="extras")}
+
+
+def custom(name: str, strength: str, **fields: Json) -> Json:
+    return role(name, rule(_VERBS[strength], "pods"), **fields)
+
+
+_FORMS: dict[str, Callable[[str], Json]] = {
+    "objects": lambda name: release({"resources": [bind(name)]}),
+    "text": lambda name: release({"templates": [to_yaml([bind(name)])]}),
+    "json": lambda name: release({"templates": [json.dumps(bind(name))]}),
+    "template": lambda name: release({"role": name, "templates": [to_yaml([bind("{{ .Values.role }}")])]}),
+    "mapping": lambda name: release({"bindings": {name: {"subjects": bind(name)["subjects"]}}}),
+    "switch": lambda name: release({"rbac": {"create": name != "view", "bindings": [bind("admin")]}}),
+    "group": lambda name: release(
+        {
+            "resources": [
+                binding("extra", name, subject={"kind": "Group", "name": "system:serviceaccounts:ops"})
+            ]
+        }
+    ),
+    "role that Git binds": lambda name: release({"resources": [custom("sweeper", name)]}),
+    "rules under its name": lambda name: release(
+        {"roles": {"sweeper": {"rules": custom("", name)["rules"]}}}
+    ),
+    "role that the values bind": lambda name: release({"resources": [bind("own"), custom("own", name)]}),
+    "role in Git": lambda name: release({"resources": [bind("own")]}) | {"own.yaml": custom("own", name)},
+    "rules of its account": lambda name: release(
+        {"serviceAccount": {"name": "janitor"}, "rbac": {"rules": custom("", name)["rules"]}}
+    ),
+    "new release": lambda name: {} if name == "view" else release({"resources": [bind(name)]}),
+    "argocd": lambda name: argo(valuesObject={"resources": [bind(name)]}),
+    "parameters": lambda name: argo(
+        parameters=[
+            {"name": "items[0].subjects[0].name", "value": "janitor"},
+            {"name": "items[0].roleRef.name", "value": name},
+        ]
+    ),
+    "parameter over values": lambda name: argo(
+        valuesObject={"resources": [bind("view")]},
+        parameters=[{"name": "resources[0].roleRef.name", "value": name}],
+    ),
+}
+
+
+@pytest.fixture
+def shop(bare: Repository) -> Repository:
+    # The account must not have the Service's name, or any mention of it would count as the server's chart.
+    server = [remote(), manifest("ServiceAccount", "ops/janitor"), *workload(account="janitor")]
+    objects = [agent(uses("k8s_delete_resource")), model(), *server, binding("own", "sweeper", "ops/janitor")]
+    bare.write({"all.yaml": to_yaml(objects)})
+    return bare
+
+
+@pytest.mark.parametrize("form", _FORMS)
+def test_role_in_the_values_of_an_unread_chart_is_a_gap(shop: Repository, form: str) -> None:
+    shop.write(_FORMS[form]("view"))
+    shop.commit()
+    shop.write(_FORMS[form]("cluster-admin"))
+    assert "unread" in [finding["rule"] for finding in shop.run("diff").json["findings"]]
+
+
+def test_other_edits_of_that_release_pass(shop: Repository) -> None:
+    shop.write(release({"resources": [bind("view")]}))
+    shop.commit()
+    others = [bind("cluster-admin", "ci/runner"), custom("builder", "cluster-admin")]
+    shop.write(release({"resources": [bind("view"), *others], "color": "red"}, "1.0.1"))
+    assert not shop.run("diff").json["risky"]
+
+
+def test_role_in_the_values_of_a_downloaded_chart_counts(shop: Repository, tmp_path: Path) -> None:
+    template = "{{ range .Values.resources }}\n---\n{{ toYaml . }}\n{{ end }}"
+    package(
+        tmp_path,
+        {
+            "raw/Chart.yaml": {"apiVersion": "v2", "name": "raw", "version": "1.0.0"},
+            "raw/templates/all.yaml": template,
+        },
+    )
+    shop.write(_FORMS["objects"]("view"))
+    shop.commit()
+    shop.write(_FORMS["objects"]("cluster-admin"))
+    with patch(
+        "kagent_review.inventory.view.ChartStore.fetch",
+        return_value=(tmp_path / "raw-1.0.0.tgz").read_bytes(),
+    ):
+        review = shop.run("diff").json
+    assert ([finding["rule"] for finding in review["findings"]], review["unreviewed"]) == (["ability"], [])
