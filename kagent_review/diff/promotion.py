@@ -67,11 +67,11 @@ _PLACEMENT_KINDS: Final = re.compile(r"Namespace|\w*Secret|\w*SecretStore|Certif
 """The kinds that each environment has for itself. The references to them are compared instead."""
 
 _PAIRING_KEYS: Final[Sequence[Callable[[AgentVersion], Hashable]]] = (
-    lambda agent: agent.owner,
-    lambda agent: name_agent(agent.owner),
+    lambda agent: agent.ref,
+    lambda agent: name_agent(agent.ref),
     # A template is one agent for each Harness that it attaches to.
-    lambda agent: (name_agent(agent.owner)[1], getattr(agent.owner, "harness", None)),
-    lambda agent: name_agent(agent.owner)[1],
+    lambda agent: (name_agent(agent.ref)[1], getattr(agent.ref, "harness", None)),
+    lambda agent: name_agent(agent.ref)[1],
 )
 
 
@@ -97,7 +97,7 @@ def diff_projects(source: str, target: str, options: RunOptions, progress: Progr
 
     by_project = group_by(side.list_agents(), lambda agent: agent.project.opened.repo_path)
     new, old = (by_project.get(project.repo_path, []) for project in opened)
-    names = AgentNames({agent.owner for agent in (*old, *new) if isinstance(agent.owner, PairRef)})
+    names = AgentNames({agent.ref for agent in (*old, *new) if isinstance(agent.ref, PairRef)})
     comparer, behaviour, placement, unchanged = ObjectComparer(side, side), [], [], Counter[SubjectType]()
     for before, after in _pair_agents(old, new):
         subject = _describe_agent(before, after, names)
@@ -176,17 +176,17 @@ def _describe_agent(before: AgentVersion | None, after: AgentVersion | None, nam
     assert agent is not None
     return Subject(
         agent.type,
-        str(agent.owner),
+        str(agent.ref),
         agent.project.opened.repo_path,
         ChangeKind.between(before, after),
         revisions=(before.state.revision if before else None, after.state.revision if after else None),
-        display_name=names.format(agent.owner),
+        display_name=names.format(agent.ref),
     )
 
 
 def _compare_agents(before: AgentVersion, after: AgentVersion, comparer: ObjectComparer) -> list[Change]:
     old, new = next(iter(before.profiles), None), next(iter(after.profiles), None)
-    changes = list(compare_values(COMPILED, before.owner.namespace, after.owner.namespace, ("namespace",)))
+    changes = list(compare_values(COMPILED, before.ref.namespace, after.ref.namespace, ("namespace",)))
     old_texts, new_texts = _read_texts(before), _read_texts(after)
     for change in comparer.compare(
         _list_objects(before, old), _list_objects(after, new), is_agent_first=True

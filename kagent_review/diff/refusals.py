@@ -39,7 +39,7 @@ def _list_warnings(agent: AgentVersion) -> Iterator[AgentWarning]:
             if not found.reason.endswith("NotFound"):
                 yield AgentWarning(found.reason, found.message, found.reason in _REFUSALS)
         # The compiler sees no Namespaces, so selectors are checked here.
-        allowed, namespace = get_field(document.value, "spec", "allowedNamespaces"), agent.owner.namespace
+        allowed, namespace = get_field(document.value, "spec", "allowedNamespaces"), agent.ref.namespace
         if get_field(allowed, "from") == "Selector" and document.ref.namespace != namespace:
             copies = agent.side.inventory.graph.find("Namespace", None, namespace)
             labels = [

@@ -60,9 +60,9 @@ def add_project_findings(findings: Sequence[Finding], base: Side, head: Side) ->
 def _digest_problems(side: Side, project: ProjectSnapshot) -> frozenset[str]:
     """Return a digest for each agent that is not current, and for each file of unexplained output."""
     units: list[object] = []
-    for owner, subject in ((None, project.project_subject), *project.subjects.items()):
+    for ref, subject in ((None, project.project_subject), *project.subjects.items()):
         if not subject.is_current:
-            units.append([str(owner), subject.state, subject.revision])
+            units.append([str(ref), subject.state, subject.revision])
     # Nobody can tell what an edit of a rejected agent grants, so every edit counts until it compiles.
     if project.rejected_agents:
         units += [document.value for document in project.documents]
@@ -83,12 +83,12 @@ def _write_finding(
 ) -> Finding:
     agents, paths = set(), [project.opened.repo_path for project in projects]
     for project in projects:
-        for owner, agent in project.subjects.items():
+        for ref, agent in project.subjects.items():
             is_affected = (
                 agent.state is LockState.FAILED if problem is _Problem.INVALID else not agent.is_current
             )
             if is_affected:
-                agents.add(Located("/".join(name_agent(owner)), project.opened.repo_path))
+                agents.add(Located("/".join(name_agent(ref)), project.opened.repo_path))
     # The agents' heading names the projects, unless one has no agent to name.
     is_named = {agent.environment for agent in agents} == set(paths)
     return Finding(

@@ -79,7 +79,7 @@ class Diagram:
         """Add an agent, its members and their dependencies of some `shapes`. Highlight the `marked` paths."""
         scope, ids = overview.scope, dict[str, str]()
         if not overview.members:
-            self.add_vertex((scope, overview.owner), "agent", str(overview.owner), scope, overview.problem)
+            self.add_vertex((scope, overview.ref), "agent", str(overview.ref), scope, overview.problem)
         for member in overview.members:
             own = member.manifests[-1]
             notes = [member.facts.get("status") or ""] if member.path else [scope, overview.problem]

@@ -16,6 +16,7 @@ from kagent_review.access.checks import format_checks
 from kagent_review.access.entrances import NO_DEPLOYER
 from kagent_review.access.report import format_names
 from kagent_review.inventory.switches import format_remedy
+from kagent_review.show.columns import align_columns
 from kagent_review.show.revisions import format_revisions_markdown, is_rendered
 
 _Json = dict[str, Any]
@@ -185,17 +186,19 @@ def format_table(agents: Sequence[_Json], style: Style, columns: int) -> Iterato
     widths = [max(map(len, column)) for column in zip(*headings, *rows, strict=True)]
     room = max(columns - sum(widths[1:]) - 2 * len(widths), _MIN_NAME_WIDTH)
     if widths[0] > room:
-        widths[0] = room
         has_one_namespace = len({row[0].partition("/")[0] for row in rows}) == 1
         for row in rows:
             name = row[0].partition("/")[2] if has_one_namespace else row[0]
             row[0] = name if len(name) <= room else f"{name[: (room - 1) // 2]}…{name[-(room // 2) :]}"
-    for heading in headings:
-        yield style.bold("  " + "  ".join(map(str.ljust, heading, widths)).upper().rstrip())
-    for agent, row in zip(agents, rows, strict=True):
-        name, *cells = map(str.ljust, row, [*widths[:-1], 0])
-        colored = [style.bad(cell) if _is_unguarded(cell) else style.dim(cell) for cell in cells]
-        yield f"{style.bad('!') if _can_leak_secrets(agent) else ' '} {name}  {'  '.join(colored)}"
+    cells = [[style.bold(title.upper()) for title in heading] for heading in headings]
+    marks = [" "] * len(headings)
+    for agent, (name, *values) in zip(agents, rows, strict=True):
+        cells.append(
+            [name, *(style.bad(value) if _is_unguarded(value) else style.dim(value) for value in values)]
+        )
+        marks.append(style.bad("!") if _can_leak_secrets(agent) else " ")
+    for mark, line in zip(marks, align_columns(cells), strict=True):
+        yield f"{mark} {line}"
     for legend in textwrap.wrap(_format_legend(rows).replace(": ", ":\0"), max(columns - 2, room)):
         yield style.dim("  " + legend.replace("\0", " "))  # A mark stays on the line of its meaning.
     if warning := _format_warning(agents):

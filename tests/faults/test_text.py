@@ -94,7 +94,7 @@ def test_forced_colour_adds_only_escape_sequences(tmp_path: Path) -> None:
     fault = CASES["AgentTemplate: no model"]
     plain = render(fault, tmp_path / "plain", "--color", "never").err
     coloured = render(fault, tmp_path / "coloured", "--color", "always").err
-    assert "\033[1;31merror[InvalidSpec]\033[0m" in coloured
+    assert "\033[31m\033[1merror[InvalidSpec]\033[0m" in coloured
     assert re.sub(r"\033\[[0-9;]*m", "", coloured) == plain
 
 

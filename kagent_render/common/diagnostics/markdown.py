@@ -39,7 +39,7 @@ def format_markdown_report(
 
     If the findings do not all fit, the least severe ones are omitted and counted in a footer.
     """
-    lines = [f"- {escape_prose(truncate(text, _MAX_SUMMARY_LENGTH))}" for text in summaries]
+    lines = [_format_summary(text) for text in summaries]
     remaining = size - _count_bytes([_TITLE, ""]) - _FOOTER_BYTES
     listed = lines[: _count_fitting_lines(lines, remaining // 2)]
     remaining -= _count_bytes([*listed, *_TABLE_HEADER])
@@ -50,6 +50,12 @@ def format_markdown_report(
     table = [*_TABLE_HEADER, *rows] if rows else []
     footer = [*_format_omitted_findings(omitted), *_format_omitted_projects(len(lines) - len(listed))]
     return "\n".join([_TITLE, "", *listed, *table, *footer]) + "\n"
+
+
+def _format_summary(text: str) -> str:
+    escaped = escape_prose(truncate(text, _MAX_SUMMARY_LENGTH)).lstrip()
+    # At the start of an item, `1.` or `-` would open another list, and several dashes would draw a rule.
+    return "- " + re.sub(r"^(\d+(?=[.)])|(?=-))", r"\1\\", escaped)
 
 
 def escape_prose(text: str) -> str:

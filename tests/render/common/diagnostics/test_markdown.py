@@ -6,7 +6,7 @@ import re
 import subprocess
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
@@ -98,6 +98,9 @@ def test_malicious_text_cannot_break_the_table() -> None:
 
 @settings(max_examples=40)
 @given(st.text(st.characters(codec="utf-8"), max_size=60))
+@example("0.")
+@example(" 12) a")
+@example("- -")
 def test_random_text_cannot_break_the_table(text: str) -> None:
     rows = parse_table(format_markdown_report([finding(text, path=text or "a", hint=text)], [text or "a"]))
     assert [len(row) for row in rows] == [3, 3]

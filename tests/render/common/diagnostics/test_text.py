@@ -156,7 +156,7 @@ def test_grouped_warnings_precede_errors() -> None:
 def test_colour_adds_only_escape_sequences() -> None:
     found = make_diagnostic(hint="write `y`", pair=PAIR)
     coloured = text(found, colour=True)
-    assert "\033[1;31merror[UnknownField]\033[0m" in coloured
+    assert "\033[31m\033[1merror[UnknownField]\033[0m" in coloured
     assert re.sub(r"\033\[[0-9;]*m", "", coloured) == text(found)
 
 
