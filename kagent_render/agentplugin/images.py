@@ -7,28 +7,15 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
-from kagent_render.agentplugin.lock import (
-    AgentLock,
-    pinned_images,
-    read_agent_lock,
-    recorded_pull_failures,
-)
 from kagent_render.agentplugin.model import PluginImage, PullFailure, ResolvedImages
 from kagent_render.agentplugin.registry import mark_uninspected, resolve_images
 from kagent_render.artifacts.fetch import FetchOptions
 from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
 from kagent_render.manifests.packages.errors import ArtifactError
 
 if TYPE_CHECKING:
     from kagent_render.agentplugin.model import ImageOutcome
-
-
-_LOST_PINS_HINT = (
-    "restore the lock from Git to keep its image digests, or run"
-    " `kagent-render render --update-images` to resolve the tags again"
-)
 
 
 class ImageOptions(Protocol):
@@ -148,35 +135,14 @@ def _with_reference(reference: str, outcome: ImageOutcome) -> ImageOutcome:
 
 @dataclass(frozen=True, slots=True)
 class LockedImages:
-    """The image digests and pull failures in PlatformAgent locks, and an error for each invalid lock."""
+    """What the PlatformAgent locks record, by image reference.
+
+    Attributes:
+        damaged: An error for each agent whose lock is invalid.
+        conflicts: An error for each reference that has several digests, between which the user must choose.
+    """
 
     pinned: dict[str, PluginImage]
     failures: dict[str, PullFailure]
     damaged: dict[PlatformAgentRef, Diagnostic]
-
-    def add(self, owner: PlatformAgentRef, text: bytes, path: str, *, merging: bool) -> None:
-        """Add what one lock records. Earlier locks win. While `merging`, conflict markers are no error."""
-        lock = read_agent_lock(text, path)
-        if not isinstance(lock, AgentLock):
-            if not (merging and lock.kind is LockProblemKind.CONFLICT):
-                self.damaged[owner] = _damaged_lock_diagnostic(lock)
-            if lock.kind is not LockProblemKind.NOT_CANONICAL or lock.lock is None:
-                return
-            lock = lock.lock  # only the formatting differs, so the digests are still valid
-        for name, image in pinned_images(lock).items():
-            self.pinned.setdefault(name, image)
-        for name, failure in recorded_pull_failures(lock).items():
-            self.failures.setdefault(name, failure)
-
-
-def _damaged_lock_diagnostic(problem: LockProblem[AgentLock]) -> Diagnostic:
-    """Return the diagnostic for an invalid PlatformAgent lock, with a hint on how to restore it.
-
-    A lock written by a newer release keeps its own hint, which is to upgrade kagent-render.
-    """
-    diagnostic = problem.diagnostic
-    return (
-        diagnostic
-        if problem.kind is LockProblemKind.NEWER_SCHEMA
-        else dataclasses.replace(diagnostic, hint=_LOST_PINS_HINT)
-    )
+    conflicts: dict[str, ArtifactError]

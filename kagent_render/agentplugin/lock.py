@@ -468,4 +468,4 @@ def compare_agent_locks(new: AgentLock, old_lock: bytes, path: str) -> LockDiffe
         # A deleted AgentPlugin has no manifest, so point at its entry in the lock.
         entry = old_lock.find(f"  - name: {cause.name}\n".encode())
         causes.append(replace(cause, line=old_lock.count(b"\n", 0, entry + 1) + 1))
-    return LockDifference(causes)
+    return LockDifference(causes, has_other_format=old.schema.version != new.schema.version)

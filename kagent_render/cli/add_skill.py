@@ -36,7 +36,7 @@ from kagent_render.pipeline.options import Options
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.pipeline.working_copy import read_skill_directory
-from kagent_render.project import Project
+from kagent_render.project import Project, select_other_readers
 from kagent_render.sources.files.edits import FileEdit, write_edits
 from kagent_render.sources.files.readers import WorkTree
 from kagent_render.sources.files.rewrite import Replacement, add_styles, format_document, rewrite_documents
@@ -73,6 +73,7 @@ def command(options: CliOptions, source: str, template: str, wanted: tuple[str, 
     else:
         entries, ref = _describe_published(source, ref, wanted, report.project, options)
     edit = _append_skills(report.project.directory, chosen, entries, ref, needs_commit=needs_commit)
+    others = select_other_readers(options, edit.path)
     with ExitStack() as rollback:
         write_edits([edit])
         rollback.callback(write_edits, [FileEdit(edit.path, edit.after or b"", edit.before)])
@@ -81,8 +82,10 @@ def command(options: CliOptions, source: str, template: str, wanted: tuple[str, 
                 result = upgrade_projects(options, [entries[0]["name"]], progress, dry_run=False)
             if result.written:
                 rollback.pop_all()
-            sys.exit(print_upgrade(result, options))
-        reports, stopped = render_projects(options, keep_going=False)
+            status = print_upgrade(result, options)
+            if status or not others:
+                sys.exit(status)
+        reports, stopped = render_projects(options, others=others)
         if not stopped:
             rollback.pop_all()
     print_results(reports, options, stopped=stopped, exit_code=False)

@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kagent_render.pipeline.results import ProjectReport
+    from kagent_render.project import Project
 
 
 _MAX_LISTED_PATHS: Final = 20
@@ -69,9 +70,13 @@ def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty:
 
 
 def render_projects(
-    options: CliOptions, *, keep_going: bool = False, allow_empty: bool = False
+    options: CliOptions,
+    *,
+    keep_going: bool = False,
+    allow_empty: bool = False,
+    others: Sequence[Project] = (),
 ) -> tuple[list[ProjectReport], bool]:
-    """Render the projects at the PATH argument, and return `(reports, stopped)`.
+    """Render the projects at the PATH argument and `others`, and return `(reports, stopped)`.
 
     `stopped` is true if nothing was written, because a project failed and `keep_going` was not set.
     """
@@ -80,7 +85,7 @@ def render_projects(
     with show_progress(options) as progress:
         plans = [
             project.plan(options, keep_going=keep_going, allow_empty=allow_empty, progress=progress)
-            for project in select_projects(options)
+            for project in (*select_projects(options), *others)
         ]
         stopped = not keep_going and not all(plan.writable for plan in plans)
         reports = [

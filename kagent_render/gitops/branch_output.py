@@ -32,11 +32,12 @@ from kagent_render.pipeline.check import plan_and_compare
 from kagent_render.pipeline.compile import compile_project
 from kagent_render.pipeline.guards import empty_output_error, find_removed_agents, removes_everything
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.projects import GitOutputReader, OpenedProject
+from kagent_render.pipeline.projects import GitOutputReader, OpenedProject, open_commit
 from kagent_render.pipeline.render import plan_write
 from kagent_render.pipeline.results import Compilation, ProjectReport
 from kagent_render.pipeline.sync import OutputDiff, compare_output
 from kagent_render.sources.files.checkout import is_within
+from kagent_render.sources.git.repository import query
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +101,10 @@ def plan_branch_update(
     }
     # If a project moved, an agent that fails has no files at the new place to keep.
     keep_going = keep_going and not abandoned
-    reports = [_plan_project(branch, project, options, progress, keep_going) for project in source.projects]
+    reports = [
+        _plan_project(branch, project, source.commit, options, progress, keep_going)
+        for project in source.projects
+    ]
     if any(report.aborted for report in reports):
         return BranchUpdate(reports, {}, (), blocked=True)
     compilations = {
@@ -169,13 +173,22 @@ def _list_managed_directories(branch: Reader, source: SourceCommit) -> Iterator[
 
 
 def _plan_project(
-    branch: Reader, project: OpenedProject, options: RunOptions, progress: Progress, keep_going: bool
+    branch: Reader,
+    project: OpenedProject,
+    commit: str,
+    options: RunOptions,
+    progress: Progress,
+    keep_going: bool,
 ) -> ProjectReport:
     config = project.config
     if config is None:
         return ProjectReport(project, project.diagnostics, aborted=True)
     # The locks on the branch pin the digests of artifacts and plugin images.
     project = dataclasses.replace(project, output_files=Subdirectory(branch, project.repo_path))
+    if not project.output_files.files(config.output).paths:
+        project = dataclasses.replace(
+            project, former_output=_find_former_output(project, commit, config.output)
+        )
     preparation, agents = compile_project(project, config, options, progress)
     progress("Comparing with the branch")
     output = GitOutputReader(project.output_files, config.output)
@@ -186,6 +199,21 @@ def _plan_project(
         strict=options.strict,
     )
     return report
+
+
+def _find_former_output(project: OpenedProject, commit: str, output: str) -> Reader | None:
+    """Return the project's files from when it last had output beside its sources, if it ever had.
+
+    A new output branch takes over that output's pins and skills, whose sources may be gone.
+    """
+    if project.files.files(output).paths:
+        return project.files
+    assert project.repository is not None, "a commit is in a repository"
+    path = output_path(project.repo_path, output)
+    removal = query(project.repository, "rev-list", "-1", "--first-parent", commit, "--", path)
+    if removal and (before := open_commit(project.repository, f"{removal}^")):
+        return Subdirectory(before, project.repo_path)
+    return None
 
 
 def _check_not_emptied(compilations: Mapping[str, Compilation], abandoned: Mapping[str, OutputDiff]) -> None:

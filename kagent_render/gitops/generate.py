@@ -1,6 +1,6 @@
 """Verify the committed output and collect its Kubernetes objects.
 
-The objects are exactly those that `kubectl kustomize` produces from the output directory. PlatformAgent
+The objects are exactly those that `kubectl kustomize` produces from the selected output. PlatformAgent
 output is verified but not included, because it consists of patches that must not be applied as objects.
 """
 
@@ -8,21 +8,26 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Final
 
 from kagent_render.common.console import ExitCode
 from kagent_render.common.diagnostics.model import Diagnostic, PairRef, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.manifests.paths import KUSTOMIZATION
 from kagent_render.pipeline.check import check_project
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.projects import OpenedProject, open_projects, translate_output_errors
 from kagent_render.pipeline.results import Compilation, ProjectReport, exit_code_for
+from kagent_render.pipeline.status import AgentResult
 
 _SEPARATOR: Final = b"---\n"
 _DOCUMENT_START: Final = re.compile(rb"^---\n", re.MULTILINE)
@@ -84,7 +89,11 @@ class GenerateResult:
 
 
 def generate_objects(options: RunOptions) -> GenerateResult:
-    """Verify the output of the projects at `options.path`, and return the objects to deploy."""
+    """Verify the output of the projects at `options.path`, and return the objects to deploy.
+
+    Raises:
+        RenderError: The path is inside a project, but selects none of its agents.
+    """
     reports: list[ProjectReport] = []
     objects: list[CommittedObject] = []
     for project in open_projects(options):
@@ -94,7 +103,9 @@ def generate_objects(options: RunOptions) -> GenerateResult:
         with translate_output_errors(project):
             report = check_project(project, options, no_progress, deploying=True)
         reports.append(report)
-        objects += _committed_objects(report.compilation) if report.compilation is not None else ()
+        if report.compilation is not None and report.ok:
+            agents = _select_agents(report.compilation, options.path)
+            objects += _committed_objects(report.compilation, agents)
     objects.sort(key=lambda entry: entry.identity)
     duplicates = list(_find_duplicates(objects))
     if duplicates:
@@ -103,11 +114,37 @@ def generate_objects(options: RunOptions) -> GenerateResult:
     return GenerateResult(reports, objects if status is ExitCode.CLEAN else (), status)
 
 
-def _committed_objects(compilation: Compilation) -> Iterator[CommittedObject]:
-    for agent in () if compilation.config.locks_only else compilation.agents:
-        pair = agent.ref
-        if not isinstance(pair, PairRef) or agent.revision is None:
-            continue
+def _select_agents(compilation: Compilation, path: Path) -> list[AgentResult]:
+    """Return the agents that an Application at `path` deploys. It must never get another team's agents."""
+    if compilation.config.locks_only:
+        return []
+    agents = [agent for agent in compilation.agents if isinstance(agent.ref, PairRef)]
+    project, directory = compilation.project.directory, path.resolve()
+    output = project / compilation.config.output
+    if output.is_relative_to(directory):
+        return agents
+
+    selected = []
+    for agent in agents:
+        # These are the directories whose generated kustomizations lead to the agent.
+        is_listed = directory in (output / agent.pair.namespace, output / str(agent.pair))
+        compiled = agent.outcome.compiled
+        assert isinstance(compiled, CompiledPair), "the project has passed its check"
+        manifest = Path(os.path.normpath(project / compiled.nodes[0].owner.document.path))
+        if is_listed or manifest.is_relative_to(directory):
+            selected.append(agent)
+    if not selected:
+        raise RenderError(
+            f"`{printable(os.path.relpath(directory, project))}` has neither the manifests of an agent,"
+            " nor a generated kustomization that lists one",
+            f"use the project's directory, `{compilation.config.output}/NAMESPACE` or one agent's output",
+        )
+    return selected
+
+
+def _committed_objects(compilation: Compilation, agents: Iterable[AgentResult]) -> Iterator[CommittedObject]:
+    for agent in agents:
+        pair = agent.pair
         for file in agent.files.keys() - {KUSTOMIZATION}:
             path = f"{compilation.config.output}/{pair}/{file}"
             for text in _DOCUMENT_START.split(agent.files[file]):

@@ -1,18 +1,45 @@
-"""Give the compiler of AgentPlugins the project's locks and registries, to resolve images."""
+"""Decide which digests a project's locks pin for the images of AgentPlugins, and resolve the others.
+
+The digest of a tag is the one pin that exists only in the output, so a merge must not lose it.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import os
+import shlex
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
 
 from kagent_render.agentplugin.images import LockedImages, select_images
-from kagent_render.agentplugin.model import ResolvedImages
-from kagent_render.common.diagnostics.model import PlatformAgentRef
+from kagent_render.agentplugin.lock import AgentLock, pinned_images, read_agent_lock, recorded_pull_failures
+from kagent_render.agentplugin.model import PluginImage, PullFailure, ResolvedImages
+from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.manifests.config import RenderConfig
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import OutputReader
+from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
+from kagent_render.manifests.config import RenderConfig, output_path
+from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.pipeline.fetch import build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.projects import OpenedProject, open_outputs
+from kagent_render.pipeline.projects import GitOutputReader, OpenedProject, open_output, open_project_merge
 from kagent_render.pipeline.sync import MAX_LOCK_BYTES, find_locks
+from kagent_render.sources.git.repository import query
+
+_LOST_PINS_HINT: Final = (
+    "restore the lock from Git to keep its image digests, or run"
+    " `kagent-render render --update-images` to resolve the tags again"
+)
+_OTHER_CHOICES: Final = (
+    "add `@DIGEST` to `spec.image`, or run `kagent-render render --update-images` for the tag's current image"
+)
+
+_Pins = dict[str, PluginImage]
+"""What locks pin for one image reference, by each lock's path in the project."""
 
 
 def resolve_plugin_images(
@@ -27,8 +54,11 @@ def resolve_plugin_images(
         return ResolvedImages()
     progress(f"Resolving {plural(len(references), 'plugin image')}")
     locks = _read_locks(project, config)
-    context = build_fetch_context(project, config, options, progress)
-    return select_images(references, locks, options, context)
+    updated = references if options.update_images else options.unlocked_images
+    conflicts = {reference: error for reference, error in locks.conflicts.items() if reference not in updated}
+    others = [reference for reference in references if reference not in conflicts]
+    resolved = select_images(others, locks, options, build_fetch_context(project, config, options, progress))
+    return replace(resolved, selected={**resolved.selected, **conflicts})
 
 
 def read_locked_digests(project: OpenedProject, config: RenderConfig) -> dict[str, str]:
@@ -36,17 +66,139 @@ def read_locked_digests(project: OpenedProject, config: RenderConfig) -> dict[st
     return {name: image.digest for name, image in _read_locks(project, config).pinned.items()}
 
 
-def _read_locks(project: OpenedProject, config: RenderConfig) -> LockedImages:
-    """Collect the plugin image digests and pull errors that the PlatformAgent locks record.
+class _Locks:
+    """The PlatformAgent locks in one version of an output directory.
 
-    If two locks record different digests for an image, the lock whose path sorts first is used. During a
-    Git merge, a lock may contain conflict markers, so the locks of both branches are read too.
+    Attributes:
+        pins: The pins of each image reference.
+        failures: The recorded pull errors, by image reference.
+        revisions: The revision of each usable lock, by its path in the project.
+        problems: What is wrong with each invalid lock.
     """
-    locks = LockedImages({}, {}, {})
-    with open_outputs(project, config.output) as outputs:
-        for output in outputs:
-            for ref, path in find_locks(output):
-                if isinstance(ref, PlatformAgentRef):
-                    text = output.read(path, MAX_LOCK_BYTES)
-                    locks.add(ref, text, f"{config.output}/{path}", merging=len(outputs) > 1)
+
+    def __init__(self, output: OutputReader, directory: str) -> None:
+        self.pins: dict[str, _Pins] = {}
+        self.failures: dict[str, PullFailure] = {}
+        self.revisions: dict[str, str] = {}
+        self.problems: dict[PlatformAgentRef, LockProblem[AgentLock]] = {}
+        for ref, path in find_locks(output):
+            if isinstance(ref, PlatformAgentRef):
+                self._add(ref, output.read(path, MAX_LOCK_BYTES), f"{directory}/{path}")
+
+    def _add(self, ref: PlatformAgentRef, text: bytes, path: str) -> None:
+        lock = read_agent_lock(text, path)
+        if isinstance(lock, LockProblem):
+            self.problems[ref] = lock
+            if lock.kind is not LockProblemKind.NOT_CANONICAL or lock.lock is None:
+                return
+            lock = lock.lock  # Only the formatting differs, so the digests are still valid.
+        self.revisions[path] = lock.revision
+        for reference, image in pinned_images(lock).items():
+            self.pins.setdefault(reference, {})[path] = image
+        self.failures = recorded_pull_failures(lock) | self.failures
+
+
+def _read_locks(project: OpenedProject, config: RenderConfig) -> LockedImages:
+    """Choose one digest for each image reference that a lock pins, or report that the user must choose."""
+    directory = config.output
+    with open_output(project, directory) as output:
+        current = _Locks(output, directory)
+    if project.former_output is not None and not current.revisions and not current.problems:
+        current = _Locks(GitOutputReader(project.former_output, directory), directory)
+
+    chosen: dict[str, PluginImage | ArtifactError] = {}
+    failures, problems = current.failures, current.problems
+    if merge := open_project_merge(project):
+        base, ours, theirs = (_Locks(GitOutputReader(side, directory), directory) for side in merge)
+        for reference in {**current.pins, **ours.pins, **theirs.pins}:
+            chosen[reference] = _merge_pins(project, reference, current, base, ours, theirs)
+        failures = theirs.failures | ours.failures | failures
+        # Both sides were read, so whatever Git or an editor made of their locks has lost nothing.
+        problems = theirs.problems | ours.problems
+    else:
+        for reference, pins in current.pins.items():
+            chosen[reference] = _choose_pin(project, reference, pins)
+
+    locks = LockedImages(
+        {}, failures, {ref: _report_damage(problem) for ref, problem in problems.items()}, {}
+    )
+    for reference, choice in chosen.items():
+        if isinstance(choice, PluginImage):
+            locks.pinned[reference] = choice
+        else:
+            locks.conflicts[reference] = choice
     return locks
+
+
+def _merge_pins(
+    project: OpenedProject, reference: str, current: _Locks, base: _Locks, ours: _Locks, theirs: _Locks
+) -> PluginImage | ArtifactError:
+    """Choose the digest of an image during a merge. The side that changed it wins."""
+    current_pins, base_pins, our_pins, their_pins = (
+        version.pins.get(reference, {}) for version in (current, base, ours, theirs)
+    )
+    # A lock that neither side has was rendered during this merge, perhaps with `--update-images`.
+    for path, image in current_pins.items():
+        if current.revisions[path] not in (ours.revisions.get(path), theirs.revisions.get(path)):
+            return image
+
+    if not our_pins or _list_digests(our_pins) == _list_digests(base_pins):
+        return _choose_pin(project, reference, their_pins or our_pins)
+    if not their_pins or _list_digests(their_pins) in (_list_digests(base_pins), _list_digests(our_pins)):
+        return _choose_pin(project, reference, our_pins)
+
+    # Both sides changed it. If no conflict is left in their locks, the user has checked out one side.
+    paths = sorted(our_pins.keys() & their_pins.keys())
+    if paths and all(path in current_pins for path in paths):
+        return _choose_pin(project, reference, {path: current_pins[path] for path in paths})
+    hint = _OTHER_CHOICES
+    if paths:
+        locks = shlex.join(os.path.relpath(project.directory / path) for path in paths)
+        hint = f"run `git checkout --ours {locks}`, or with `--theirs`, and render again; or {hint}"
+    return ArtifactError(
+        Reason.LOCK_CONFLICT,
+        f"both sides of the merge changed the digest of `{sanitize_text(reference)}`:"
+        f" ours is `{min(_list_digests(our_pins))}`, and theirs is `{min(_list_digests(their_pins))}`",
+        hint,
+    )
+
+
+def _choose_pin(project: OpenedProject, reference: str, pins: _Pins) -> PluginImage | ArtifactError:
+    """Choose among the locks of one version, which normally agree."""
+    if len(_list_digests(pins)) == 1:
+        return next(iter(pins.values()))
+
+    # One branch updated the tag while another gave it to a new agent, which Git merges without a conflict.
+    # The update is in the lock that used to have the other digests.
+    updated: _Pins = {}
+    for path, image in pins.items():
+        if all(_once_had(project, path, digest) for digest in _list_digests(pins) - {image.digest}):
+            updated[path] = image
+    if len(_list_digests(updated)) == 1:
+        return next(iter(updated.values()))
+    listed = " and ".join(f"`{image.digest}` in `{path}`" for path, image in pins.items())
+    return ArtifactError(
+        Reason.LOCK_CONFLICT,
+        f"the locks pin `{sanitize_text(reference)}` to different digests: {listed}",
+        _OTHER_CHOICES,
+    )
+
+
+def _list_digests(pins: Mapping[str, PluginImage]) -> set[str]:
+    return {image.digest for image in pins.values()}
+
+
+def _once_had(project: OpenedProject, path: str, digest: str) -> bool:
+    """Return whether the Git history of a lock has a digest. False if the history cannot be read."""
+    if project.repository is not None:
+        with suppress(RenderError):
+            search = "log", "-1", "--format=%H", "--no-textconv", f"-S{digest}"
+            return bool(query(project.repository, *search, "--", output_path(project.repo_path, path)))
+    return False
+
+
+def _report_damage(problem: LockProblem[AgentLock]) -> Diagnostic:
+    # A lock from a newer release keeps its own hint, which is to upgrade kagent-render.
+    if problem.kind is LockProblemKind.NEWER_SCHEMA:
+        return problem.diagnostic
+    return replace(problem.diagnostic, hint=_LOST_PINS_HINT)

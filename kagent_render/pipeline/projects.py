@@ -48,12 +48,18 @@ from kagent_render.manifests.renderconfig import read_config
 from kagent_render.pipeline.disk import DiskOutput
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.sources.files.checkout import Checkout
-from kagent_render.sources.files.readers import GitIndex, GitRevision, SparseWorkTree, WorkTree, is_sparse
+from kagent_render.sources.files.merges import Merge, open_merge
+from kagent_render.sources.files.readers import (
+    GitIndex,
+    GitRevision,
+    GitWorkTree,
+    SparseWorkTree,
+    WorkTree,
+    is_sparse,
+)
 from kagent_render.sources.git.repository import (
     RepositoryError,
     find_work_tree_root,
-    head_commit,
-    read_commit_ids,
 )
 
 EMPTY_TREE: Final = "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
@@ -64,8 +70,6 @@ _MAX_NAMED_PROJECTS: Final = 5
 _CONFLICT_MARKER: Final = b"<<<<<<< "
 
 _REVIEW_SETTINGS: Final = frozenset({"sources", "entrypoints", "namespace", "artifacts"})
-
-_MERGE_HEADS: Final = ("MERGE_HEAD", "CHERRY_PICK_HEAD", "REVERT_HEAD", "REBASE_HEAD")
 
 
 class GivenObjects(Protocol):
@@ -94,9 +98,10 @@ class OpenedProject:
         repo_path: The path of the project inside the repository.
         config: The RenderConfig, or None if it is missing or invalid.
         diagnostics: The problems found in the RenderConfig.
-        merge_sides: The files of the project on each side of an unfinished merge, rebase or cherry-pick.
+        is_checked_out: True for the working tree or the index, which can be in the middle of a merge.
         top: Outside Git, the directory in `repository_files` to which builds are confined.
         inferred: Set if the project has no `kagent-render.yaml`. It then consists of these objects.
+        former_output: The files of the project from before its output moved to a branch of its own.
     """
 
     directory: Path
@@ -109,9 +114,10 @@ class OpenedProject:
     repo_path: str
     config: RenderConfig | None
     diagnostics: tuple[Diagnostic, ...]
-    merge_sides: tuple[Reader, ...] = ()
+    is_checked_out: bool = False
     top: str = ""
     inferred: GivenObjects | None = None
+    former_output: Reader | None = None
 
     @property
     def is_review_only(self) -> bool:
@@ -279,7 +285,7 @@ def _open_reader(options: RunOptions, base: Path) -> Reader:
             return SparseWorkTree(base, offline=options.offline)
     except (RepositoryError, ReadError) as error:
         raise RenderError(str(error), error.hint) from None
-    return WorkTree(base, options.edits)
+    return GitWorkTree(base, options.edits)
 
 
 def _open_project(
@@ -287,7 +293,7 @@ def _open_project(
 ) -> OpenedProject:
     directory = base / repo_path
     on_disk = isinstance(reader, WorkTree)
-    files: Reader = WorkTree(directory, options.edits) if on_disk else Subdirectory(reader, repo_path)
+    files: Reader = GitWorkTree(directory, options.edits) if on_disk else Subdirectory(reader, repo_path)
     manifests = files if options.stdin is None else StandardInput(files, options.stdin)
     config, diagnostics = read_config(manifests, config_path(""))
     if config and options.namespace:
@@ -305,16 +311,16 @@ def _open_project(
         repo_path,
         config,
         tuple(diagnostics),
-        _open_merge_sides(repository, repo_path) if options.revision is None else (),
+        options.revision is None,
         "/".join(top.relative_to(base).parts),
     )
 
 
-def _open_merge_sides(repository: Path | None, repo_path: str) -> tuple[Reader, ...]:
-    if repository is None:
-        return ()
-    opened = (open_commit(repository, commit) for commit in _find_merge_sides(repository))
-    return tuple(Subdirectory(files, repo_path) for files in opened if files is not None)
+def open_project_merge(project: OpenedProject) -> Merge | None:
+    """Return the project's files in each version that an unfinished merge combines, if there is one."""
+    if project.is_checked_out and project.repository and (merge := open_merge(project.repository)):
+        return Merge(*(Subdirectory(side, project.repo_path) for side in merge))
+    return None
 
 
 @value_class
@@ -366,9 +372,14 @@ def open_output(project: OpenedProject, output: str) -> Iterator[OutputReader]:
 
 @contextmanager
 def open_outputs(project: OpenedProject, output: str) -> Iterator[list[OutputReader]]:
-    """Open the existing output directory and, during a Git merge, its version in each commit being merged."""
+    """Open the existing output directory, followed by the other versions of it that may hold its skills."""
+    others = []
+    if merge := open_project_merge(project):
+        others += [merge.ours, merge.theirs]
+    if project.former_output is not None:
+        others.append(project.former_output)
     with open_output(project, output) as directory:
-        yield [directory, *(GitOutputReader(side, output) for side in project.merge_sides)]
+        yield [directory, *(GitOutputReader(files, output) for files in others)]
 
 
 @contextmanager
@@ -379,13 +390,6 @@ def translate_output_errors(project: OpenedProject) -> Iterator[None]:
     except OutputError as error:
         path = printable(os.path.relpath(project.directory / error.path))
         raise RenderError(f"`{path}` {error.problem}", error.hint) from None
-
-
-def _find_merge_sides(repository: Path) -> tuple[str, ...]:
-    """Return HEAD and the other commits of an unfinished merge, cherry-pick, revert or rebase, if any."""
-    others = [commit for file in _MERGE_HEADS for commit in read_commit_ids(repository, file)]
-    head = head_commit(repository) if others else None
-    return tuple(dict.fromkeys((head, *others))) if head else ()
 
 
 def open_commit(repository: Path, commit: str) -> GitRevision | None:

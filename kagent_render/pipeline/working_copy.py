@@ -218,22 +218,13 @@ class WorkingCopy:
             if isinstance(self._files, WorkTree):
                 paths = self._own.select_publishable(directory, paths)
             names = {path: path.removeprefix(f"{directory}/") for path in paths}
-            files = {names[path]: self._read_as_committed(path) for path in paths if path not in links}
+            files = {names[path]: _read_file(self._files, path) for path in paths if path not in links}
             return _build_package(
                 directory, files, {names[path]: links[path] for path in paths if path in links}
             )
         except (ReadError, ArchiveError) as error:
             self.problems[directory] = error.message
             return None
-
-    def _read_as_committed(self, path: str) -> PackageFile:
-        from kagent_render.sources.git.work_tree import convert_line_endings
-
-        file = _read_file(self._files, path)
-        # One lock must fit the index, and every clone whatever its line endings.
-        if isinstance(self._files, WorkTree) and self._project.repository:
-            return replace(file, data=convert_line_endings(self._project.repository, path, file.data))
-        return file
 
 
 class LocalSkills:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -13,8 +14,9 @@ from kagent_render.gitops.branch import SOURCE_TRAILER
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 from tests.render.gitops.branches import isolate_git
-from tests.render.sources.git_repositories import ENVIRONMENT
+from tests.render.sources.git_repositories import ENVIRONMENT, git, stage_files
 from tests.running import run
+from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/branches.md")
 
@@ -69,3 +71,34 @@ def test_merge_example(tmp_path: Path, environment: dict[str, str]) -> None:
     for command, output in console_commands(_PAGE, "merging"):
         real = shell(command)
         assert matches_output(output, real), real
+
+
+@pytest.fixture
+def oncall(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Commit a rendered project that has a remote skill, with an empty cache and a bare remote."""
+    isolate_git(monkeypatch)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    project = shutil.copytree(REPOSITORY / "examples/oncall", tmp_path / "project")
+    stage_files(project, {})
+    git(project, "commit", "--quiet", "--message", "agents")
+    git(tmp_path, "clone", "--quiet", "--bare", "project", "remote")
+    git(project, "remote", "add", "origin", str(tmp_path / "remote"))
+    return project
+
+
+def test_team_recipe(oncall: Path) -> None:
+    first = git(oncall, "rev-parse", "HEAD:rendered")
+    for command, output in console_commands(_PAGE, "team"):
+        status, real = run_command(command, oncall)
+        assert status == 0, real
+        assert matches_output(output, real), real
+    remote = oncall.with_name("remote")
+    moved, edited, reverted = (git(remote, "rev-parse", f"deploy~{age}:rendered") for age in (2, 1, 0))
+    assert first == moved == reverted != edited
+
+
+def test_branch_takes_over_output_that_was_already_removed(oncall: Path) -> None:
+    git(oncall, "rm", "-r", "--quiet", "rendered")
+    git(oncall, "commit", "--quiet", "--message", "remove the output")
+    assert run("commit", "--branch", "deploy", "--offline", cwd=oncall).status == 0
+    assert git(oncall, "rev-parse", "deploy:rendered") == git(oncall, "rev-parse", "HEAD~:rendered")

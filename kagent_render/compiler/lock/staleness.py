@@ -337,9 +337,11 @@ class LockDifference:
         errors: What is wrong with the committed lock, or with an artifact that it pins.
         blocking: The errors that forbid overwriting the agent's files.
         is_equivalent: True if a newer, compatible release wrote the lock and only added fields.
+        has_other_format: True if the committed lock has another schema version.
     """
 
     causes: Sequence[StaleCause] = ()
     errors: Sequence[Diagnostic] = ()
     blocking: Sequence[Diagnostic] = ()
     is_equivalent: bool = False
+    has_other_format: bool = False

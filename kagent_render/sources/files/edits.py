@@ -94,10 +94,7 @@ def write_edits(edits: Sequence[FileEdit], recovery_file: Path | None = None) ->
             for edit in edits:
                 if edit.path.resolve() != edit.path:  # A link in a cloned repository can lead anywhere.
                     raise OSError(0, "its path contains a symbolic link")
-                if edit.path.read_bytes() != edit.before:
-                    message = f"`{os.path.relpath(edit.path)}` changed while the command was running"
-                    raise RenderError(message, "nothing was written; run the command again")
-                staged.append([_stage(edit.path, data or b"", cleanup) for data in (edit.before, edit.after)])
+                staged.append([_stage(edit.path, data, cleanup) for data in _match_disk(edit)])
             if recovery_file:
                 _write_recovery_file(recovery_file, edits, staged, cleanup)
             for edit, (backup, new) in zip(edits, staged, strict=True):
@@ -109,6 +106,18 @@ def write_edits(edits: Sequence[FileEdit], recovery_file: Path | None = None) ->
         except OSError as error:
             raise _write_error(edit.path, error) from None
         rollback.pop_all()
+
+
+def _match_disk(edit: FileEdit) -> tuple[bytes, bytes]:
+    """Return a file's content on disk and after an edit. Raise RenderError if someone else changed it."""
+    on_disk, after = edit.path.read_bytes(), edit.after or b""
+    if on_disk == edit.before:
+        return on_disk, after
+    # The file was read as Git stores it, but it must keep the line endings of this clone.
+    if on_disk.replace(b"\r\n", b"\n") == edit.before:
+        return on_disk, after.replace(b"\n", b"\r\n")
+    message = f"`{os.path.relpath(edit.path)}` changed while the command was running"
+    raise RenderError(message, "nothing was written; run the command again")
 
 
 def _write_recovery_file(

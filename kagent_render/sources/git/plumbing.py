@@ -33,12 +33,20 @@ _idle_processes: OrderedDict[object, subprocess.Popen[bytes]] = OrderedDict()
 
 
 class IndexEntry(NamedTuple):
-    """A staged file. `is_sparse` says that a sparse checkout leaves it out."""
+    """A staged file. `is_sparse` says that a sparse checkout leaves it out.
+
+    `stage` is 0, unless the file has a merge conflict. Then 1 is the base, 2 is ours and 3 is theirs.
+    """
 
     path: str
     entry: TreeEntry
-    has_conflict: bool
+    stage: int
     is_sparse: bool
+
+
+def has_conflicts(repository: Path) -> bool:
+    """Return whether the index has unresolved merge conflicts."""
+    return bool(query(repository, *_NO_MONITOR, "ls-files", "--unmerged"))
 
 
 def list_index(repository: Path, index: Path | None = None, *, offline: bool = True) -> list[IndexEntry]:
@@ -51,7 +59,7 @@ def list_index(repository: Path, index: Path | None = None, *, offline: bool = T
         raise RepositoryError("the Git index cannot be read", "run `git status` to see why")
     entries = []
     for (tag, mode, object_id, stage), path in _split_listing(listing.stdout):
-        entries.append(IndexEntry(path, TreeEntry(int(mode, 8), object_id), stage != "0", tag == "S"))
+        entries.append(IndexEntry(path, TreeEntry(int(mode, 8), object_id), int(stage), tag == "S"))
     # `git add --intent-to-add` lists a file as empty, but stages no content.
     empty = {compute_object_id("blob", b"", name) for name in ("sha1", "sha256")}
     if any(found.entry.id in empty for found in entries):

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import glob
+import posixpath
+import stat
 import tempfile
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-from kagent_render.sources.git.command import GitRunner
+from kagent_render.common.errors import RenderError
+from kagent_render.sources.git.command import GitCommandError, GitRunner
+from kagent_render.sources.git.plumbing import list_index
 
 _DEFAULT_BRANCHES: Final = ("refs/remotes/origin/HEAD", "refs/heads/main", "refs/heads/master")
 _LIST_FILES: Final = ("-c", "core.fsmonitor=false", "--literal-pathspecs", "ls-files")
@@ -50,11 +55,36 @@ def _select_ignored(git: GitRunner, commit: str, paths: set[str]) -> set[str]:
     return {path.removeprefix("./") for path in ignored.split("\0")}
 
 
-def convert_line_endings(repository: Path, path: str, data: bytes) -> bytes:
-    """Return a file's `data` as Git would store it under `core.autocrlf` and `.gitattributes`."""
-    git, converted = GitRunner(repository), data.replace(b"\r\n", b"\n")
-    # Git leaves a file alone if it was committed with CRLF.
-    if converted == data or git.run(*_LIST_FILES, "--eol", "--", path).text.startswith(("i/crlf", "i/mixed")):
-        return data
-    stored = git.run("hash-object", "--", path).text
-    return converted if stored == git.run("hash-object", "--stdin", stdin=converted).text else data
+def list_converted_files(repository: Path, directory: str) -> set[str]:
+    """Return the files directly in a directory whose CRLF Git stores as LF. Empty if Git cannot tell.
+
+    The rules are those for `text` and `core.autocrlf` in gitattributes(5). Paths start at `repository`.
+    """
+    git = GitRunner(repository)
+    pattern = ":(glob)" + posixpath.join(glob.escape(directory), "*")
+    try:
+        listing = git.run("-c", "core.fsmonitor=false", "ls-files", "--eol", "-zco", "--", pattern).text
+        autocrlf = git.run("config", "--type=bool-or-str", "--default=false", "core.autocrlf").text
+    except GitCommandError:
+        return set()
+    converted = set()
+    for line in listing.split("\0")[:-1]:
+        state, _, path = line.partition("\t")
+        in_index, on_disk, attribute, *_ = state.split()
+        if in_index in ("i/crlf", "i/mixed"):  # Git leaves a file alone if it was committed with CRLF.
+            continue
+        detects_text = attribute == "attr/text=auto" or (attribute == "attr/" and autocrlf != "false")
+        if attribute == "attr/text" or (detects_text and on_disk != "w/-text"):
+            converted.add(path)
+    return converted
+
+
+def list_recorded_executables(repository: Path) -> set[str] | None:
+    """Return the index's executable files if `core.fileMode` is off, or None if Git trusts modes on disk."""
+    try:
+        setting = GitRunner(repository).run("config", "--type=bool", "--default=true", "core.fileMode")
+        if setting.text == "true":
+            return None
+        return {found.path for found in list_index(repository) if found.entry.mode & stat.S_IXUSR}
+    except RenderError:
+        return None

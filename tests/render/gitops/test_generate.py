@@ -91,7 +91,7 @@ ERRORS: dict[str, tuple[Callable[[Path], object], int, str]] = {
     "a prompt was edited": (
         lambda root: edit(root / "lead.yaml", "You lead.", "You decide."),
         1,
-        "LockStale.*`spec.systemPrompt`",
+        "LockStale.*changed: prompt",
     ),
     "a lock is missing": (lambda root: (root / LOCK).unlink(), 1, "LockMissing"),
     "a lock was edited": (
@@ -215,8 +215,8 @@ def test_skills_are_generated_unless_edited(incident: Path) -> None:
     assert [item["spec"]["name"] for item in items if item["kind"] == "PreparedSkill"] == ["code-review"]
     edit(
         next(incident.glob("rendered/*/*/*/skills/code-review.yaml")),
-        "name: code-review\n      desc",
-        "name: x\n      desc",
+        "name: code-review\n          desc",
+        "name: x\n          desc",
     )
     result = generate(incident)
     assert (result.status, result.out) == (1, "")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import shutil
+import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -21,6 +22,7 @@ from kagent_render.common.net import Backoff
 from kagent_render.pipeline.drift import _UPDATE_IMAGES_HINT
 from tests.render.agentplugin.platform import (
     CONFIG,
+    KEEPER,
     LOCK,
     PLATFORM_AGENT,
     STATUS,
@@ -32,6 +34,8 @@ from tests.render.agentplugin.platform import (
 from tests.render.artifacts.messages import normalize
 from tests.render.artifacts.oci.plugin_images import push_image
 from tests.render.artifacts.oci.registry import HTPASSWD, Buildah, RegistryServer, serving_registry
+from tests.render.gitops.branches import isolate_git
+from tests.render.sources.git_repositories import ENVIRONMENT, git, stage_files
 from tests.render.team import edit
 from tests.running import Run, run, tree
 
@@ -442,3 +446,99 @@ def test_verify_detects_forged_image_metadata_in_lock(scenario: Scenario) -> Non
         assert summarize_errors(scenario.run("verify", *flags)) == [
             ("LockStale", "AgentPlugin/stockout", "spec.image")
         ]
+
+
+def publish(scenario: Scenario, *flags: str) -> None:
+    assert scenario.run("render", *flags).status == 0
+    stage_files(scenario.root, {})
+    git(scenario.root, "commit", "--quiet", "--message", "change")
+
+
+def diverge(scenario: Scenario) -> tuple[str, str]:
+    """Update the image on `main`, and switch to `topic`, which is before that. Return both digests."""
+    old = scenario.push(CONTENT)
+    publish(scenario)
+    git(scenario.root, "branch", "topic")
+    new = scenario.push(NEWER)
+    publish(scenario, "--update-images")
+    git(scenario.root, "switch", "--quiet", "topic")
+    return old, new
+
+
+def edit_agent(scenario: Scenario) -> None:
+    edit(scenario.root / "agent.yaml", "us-central1-a", "us-central1-b")
+    publish(scenario)
+
+
+def start_conflict(scenario: Scenario, command: str) -> None:
+    subprocess.run(["git", *command.split()], cwd=scenario.root, env=ENVIRONMENT, capture_output=True)
+    assert "<<<<<<<" in (scenario.root / LOCK).read_text()
+
+
+def render_digest(scenario: Scenario, flag: str = "--offline") -> str:
+    done = scenario.run("render", flag, "--no-cache")
+    assert done.status == 0, done.out
+    assert scenario.run("check", "--frozen").status == 0
+    return volumes(scenario.root)["plugin-stockout"].partition("@")[2]
+
+
+@pytest.mark.parametrize("command", ["merge", "rebase", "cherry-pick", "merge --squash"])
+@pytest.mark.parametrize(("ours", "theirs"), [("topic", "main"), ("main", "topic")])
+def test_side_that_changed_a_pin_wins(scenario: Scenario, command: str, ours: str, theirs: str) -> None:
+    _, new = diverge(scenario)
+    edit_agent(scenario)
+    git(scenario.root, "switch", "--quiet", ours)
+    start_conflict(scenario, f"{command} {theirs}")
+    assert render_digest(scenario) == new
+    for side in ("--ours", "--theirs"):  # People resolve generated files this way before they render.
+        git(scenario.root, "checkout", side, LOCK)
+        assert render_digest(scenario) == new
+
+
+def test_revert_of_an_update_restores_the_old_pin(scenario: Scenario) -> None:
+    old, _ = diverge(scenario)
+    git(scenario.root, "switch", "--quiet", "main")
+    edit_agent(scenario)
+    start_conflict(scenario, "revert HEAD~")
+    assert render_digest(scenario) == old
+
+
+def test_user_chooses_if_both_sides_changed_a_pin(scenario: Scenario) -> None:
+    _, theirs = diverge(scenario)
+    ours = scenario.push(CONTENT | {"ours.txt": ""})
+    publish(scenario, "--update-images")
+    start_conflict(scenario, "merge main")
+    before = scenario.output()
+    (error,) = scenario.run("render").errors
+    assert (error["reason"], error["field"]) == ("LockConflict", "spec.image")
+    assert ours in error["message"]
+    assert theirs in error["message"]
+    assert scenario.output() == before
+
+    newest = scenario.push(CONTENT | {"newest.txt": ""})
+    assert render_digest(scenario, "--update-images") == newest
+    for side, digest in (("--ours", ours), ("--theirs", theirs)):
+        git(scenario.root, "checkout", side, LOCK)
+        assert render_digest(scenario) == digest
+
+
+def test_new_agent_with_the_old_pin_does_not_undo_an_update(scenario: Scenario) -> None:
+    old, new = diverge(scenario)
+    scenario.write("lab.yaml", f"{KEEPER}---\n{plugin('stockout', 'lab', 'keeper', image=scenario.image)}")
+    publish(scenario)
+    git(scenario.root, "merge", "--quiet", "--no-edit", "main")
+    assert scenario.run("check").status == 1
+
+    copy = scenario.root.with_name("without-history")
+    shutil.copytree(scenario.root, copy, ignore=shutil.ignore_patterns(".git"))
+    assert reasons(run("render", "-o", "json", cwd=copy), "error") == {"LockConflict"}
+
+    assert render_digest(scenario) == new
+    assert old.encode() not in b"".join(scenario.output().values())
+
+
+def test_new_output_branch_keeps_the_pin(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:
+    old, _ = diverge(scenario)
+    isolate_git(monkeypatch)
+    assert scenario.run("commit", "--branch", "deploy").status == 0
+    assert old in git(scenario.root, "show", f"deploy:{LOCK}")

@@ -1,0 +1,60 @@
+"""Read the three versions of a repository that an unfinished Git merge is combining."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import NamedTuple
+
+from kagent_render.common.errors import RenderError
+from kagent_render.common.fs import MemoryFiles, Reader
+from kagent_render.sources.files.readers import GitIndex, GitRevision
+from kagent_render.sources.git.plumbing import has_conflicts
+from kagent_render.sources.git.repository import RepositoryError, git_directory, query, read_commit_ids
+
+
+class Merge(NamedTuple):
+    """Git is applying the changes from `base` to `theirs` on top of `ours`."""
+
+    base: Reader
+    ours: Reader
+    theirs: Reader
+
+
+def open_merge(repository: Path) -> Merge | None:
+    """Return the versions of an unfinished merge, rebase, cherry-pick or revert, or None if there is none."""
+    try:
+        if commits := _find_commits(repository):
+            base, theirs = commits
+            return Merge(_open(repository, base), _open(repository, "HEAD"), _open(repository, theirs))
+        # `merge --squash`, `cherry-pick --no-commit` and `stash pop` record their versions only in the index.
+        if has_conflicts(repository):
+            return Merge(*(GitIndex(repository, stage=stage) for stage in (1, 2, 3)))
+    except RenderError:
+        pass  # A working tree is usable without Git. A lock with conflict markers is then an error.
+    return None
+
+
+def _find_commits(repository: Path) -> tuple[str, str] | None:
+    """Return the names of the commits for `Merge.base` and `Merge.theirs`."""
+    if merged := read_commit_ids(repository, "MERGE_HEAD"):
+        return query(repository, "merge-base", "HEAD", merged[0]), merged[0]
+    if reverted := read_commit_ids(repository, "REVERT_HEAD"):
+        return reverted[0], f"{reverted[0]}^"
+    picked = read_commit_ids(repository, "CHERRY_PICK_HEAD")
+    # Git can leave REBASE_HEAD behind when a rebase ends.
+    if not picked and _is_rebasing(repository):
+        picked = read_commit_ids(repository, "REBASE_HEAD")
+    if picked:
+        return f"{picked[0]}^", picked[0]
+    return None
+
+
+def _is_rebasing(repository: Path) -> bool:
+    return any((git_directory(repository) / name).is_dir() for name in ("rebase-merge", "rebase-apply"))
+
+
+def _open(repository: Path, commit: str) -> Reader:
+    try:
+        return GitRevision(repository, commit)
+    except RepositoryError:
+        return MemoryFiles({})  # A first commit has no parent, and unrelated histories have no base.

@@ -1,0 +1,42 @@
+"""Fail if a function is too complex to audit, or if a loop hides a condition in its header.
+
+Ruff's own measure does not count the conditions inside expressions, so this uses radon's.
+"""
+
+from __future__ import annotations
+
+import ast
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from radon.complexity import cc_visit_ast
+
+MAX_COMPLEXITY = 20
+
+
+def find_problems(source: str) -> Iterator[tuple[int, str]]:
+    """Yield the line number and description of each problem in a module's source."""
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+            complexity = cc_visit_ast(node)[0].complexity
+            if complexity > MAX_COMPLEXITY:
+                yield node.lineno, f"`{node.name}` has complexity {complexity}; the limit is {MAX_COMPLEXITY}"
+        elif isinstance(node, ast.For | ast.AsyncFor | ast.comprehension):
+            if any(isinstance(part, ast.IfExp) for part in ast.walk(node.iter)):
+                yield node.iter.lineno, "give the condition in this loop's header its own line"
+
+
+def main(directories: list[str]) -> int:
+    """Print the problems of the Python files in `directories`, and return the exit status."""
+    status = 0
+    for directory in directories:
+        for path in sorted(Path(directory).rglob("*.py")):
+            for line, problem in sorted(find_problems(path.read_text())):
+                print(f"{path}:{line}: {problem}")
+                status = 1
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
