@@ -34,7 +34,6 @@ from kagent_runtime.toolbox import Toolbox
 from kagent_runtime.tools import AgentTool, ToolError, shared_tool
 from kagent_runtime.tracing import span
 
-_CUT_OFF_REASONS: Final = {"length": "MODEL_OUTPUT_LIMIT", "content_filter": "MODEL_REPLY_FILTERED"}
 _TOO_MANY_CALLS: Final = (
     f"This call and all later ones did not run, because a response may have at most {MAX_CALLS_PER_RESPONSE}."
 )
@@ -134,7 +133,7 @@ class _Conversation:
         ]
         silent = agent.create_caller(progress.turn, None)
         self._ladder = Ladder(
-            self._history, self._caller, silent, Compactor(agent.compaction, silent), contexts
+            self._history, self._caller, silent, Compactor(agent.compaction, silent), contexts, agent.binding
         )
 
     async def run(self, prompt: str) -> str:
@@ -169,8 +168,8 @@ class _Conversation:
         history = self._history
         try:
             response = await self._ladder.send()
-            if reason := _CUT_OFF_REASONS.get(response.finish_reason or ""):
-                raise self._error(reason)
+            if response.finish_reason == "length":
+                raise self._error("MODEL_OUTPUT_LIMIT")
         except (TurnError, asyncio.CancelledError):
             if self._caller.text:  # The next message often refers to it: "Shorter, please."
                 history.add_response(ModelResponse([TextPart(self._caller.text)]))

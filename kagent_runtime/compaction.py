@@ -10,6 +10,7 @@ from pydantic_ai.messages import ModelMessage, ModelResponse
 from kagent_runtime.config import Compaction, ModelConfig
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import History, measure, transcript
+from kagent_runtime.model_errors import RATE_LIMITED
 from kagent_runtime.requests import Caller, Context, build_request
 from kagent_runtime.tools import shorten
 
@@ -64,7 +65,7 @@ class Compactor:
             if removed := smaller.remove_oldest(target * 2 // 3):
                 length = min(target // 3, (len(history.summary) + measure(removed)) // 2, _MAX_SUMMARY_LENGTH)
                 summary = await self._summarize(
-                    model, history.summary, removed, history.size * 3 // 4, length
+                    model, history.summary, removed, history.size * 3 // 4, length, is_urgent=True
                 )
                 smaller.summary = summary or f"{shorten(history.summary, length)}\n{_DROPPED}".strip()
             else:
@@ -91,9 +92,19 @@ class Compactor:
         return None
 
     async def _summarize(
-        self, model: ModelConfig, summary: str, removed: list[ModelMessage], limit: int, length: int
+        self,
+        model: ModelConfig,
+        summary: str,
+        removed: list[ModelMessage],
+        limit: int,
+        length: int,
+        *,
+        is_urgent: bool = False,
     ) -> str:
-        """Summarize the `removed` messages in at most `length` characters. Return "" on failure."""
+        """Summarize the `removed` messages in at most `length` characters. Return "" on failure.
+
+        If `is_urgent`, the messages are dropped even without a summary. A rate limit then fails the turn.
+        """
         if length <= len(_DROPPED):
             return ""
         template = self.settings.prompt_template or _SUMMARIZE.format(words=min(400, length // 8))
@@ -104,10 +115,14 @@ class Compactor:
                 build_request(prompt, Context(self.settings.model or model))
             )
         except TurnError as error:
+            if is_urgent and error.failure.reason == RATE_LIMITED:
+                raise
             self.summarizer.turn.notify(f"cannot summarize earlier turns: {error.message}")
             return ""
         finally:
             await self.summarizer.close()
+        if response.finish_reason == "content_filter":  # A guardrail's message is no summary.
+            return ""
         return shorten((response.text or "").encode(errors="replace").decode().strip(), length)
 
 

@@ -82,6 +82,11 @@ class ModelConfig(_Connection, Sampling):
     guardrail: dict[str, str] = {}
     read_timeout: float | None = None
     connect_timeout: float | None = None
+    is_basic: bool = False
+    """Whether to leave out what only some models accept, such as the request for encrypted reasoning.
+
+    A private name does not tell which model it is, so the runtime sets this if the model rejects a request.
+    """
 
 
 class ServerParams(_Connection):

@@ -27,7 +27,7 @@ from pydantic_ai.messages import (
 )
 
 from kagent_runtime.engine import TurnError, write_durably
-from kagent_runtime.replay import CONTINUED, PastTurn
+from kagent_runtime.replay import CONTINUED, PastTurn, withdrawn_result
 from kagent_runtime.tools import legal_name, shorten
 
 _MESSAGE: Final = TypeAdapter[ModelMessage](ModelMessage)
@@ -69,7 +69,7 @@ class History(BaseModel):
             message = f"the history file {path.name} is corrupt"
             raise TurnError("STORAGE_FAILED", message, "start a new conversation") from None
         partial = path.with_suffix(_PARTIAL_REPLY)
-        if partial.exists() and isinstance(history.messages[-1], ModelRequest):
+        if partial.exists() and history.messages and isinstance(history.messages[-1], ModelRequest):
             history.add_response(ModelResponse([TextPart(partial.read_text("utf-8", "replace"))]))
         return history
 
@@ -141,10 +141,25 @@ class History(BaseModel):
 
     def withdraw_input(self) -> None:
         """Remove the prompt or tool results that the provider rejected, so that they are not sent again."""
-        for part in self.messages.pop().parts:
-            if isinstance(part, ToolReturnPart):
-                call = ToolCallPart(part.tool_name, tool_call_id=part.tool_call_id)
-                self.add_result(call, "This call ran, but the model provider rejected its result.", "failed")
+        latest = self.messages.pop()
+        if not is_prompt(latest):
+            self.messages.append(_withdraw(latest))
+
+    def withdraw_unanswered(self) -> None:
+        """Remove all input since the model's last response, because any of it may have caused a refusal.
+
+        The record of each tool call stays, so that the model does not repeat the call.
+        """
+        while self.messages and is_prompt(self.messages[-1]):
+            self.messages.pop()
+        if not self.messages or isinstance(self.messages[-1], ModelResponse):
+            return
+        # If withdrawing the last results did not help, the filter objects to something earlier in their turn.
+        is_repeated = "withdrawn" in (self.messages[-1].metadata or {})
+        first = self.turns[-1] if is_repeated else len(self.messages) - 1
+        for index, message in enumerate(self.messages[first:], first):
+            if isinstance(message, ModelRequest):
+                self.messages[index] = _withdraw(message)
 
     def as_text(self, turns: Turns) -> History:
         """Return a copy in which some turns are sent as plain text: without reasoning or structured calls."""
@@ -261,6 +276,17 @@ def part_text(part: Any) -> str:
 def is_prompt(message: ModelMessage) -> bool:
     """Return whether a message is from the user."""
     return isinstance(message.parts[0], UserPromptPart)
+
+
+def _withdraw(request: ModelMessage) -> ModelRequest:
+    """Replace a message from the user, or the results of tool calls, by notes."""
+    parts: list[Any] = []
+    for part in _parts([request]):
+        if isinstance(part, UserPromptPart):
+            parts.append(UserPromptPart("(The model provider refused this message, so it was removed.)"))
+        else:
+            parts.append(replace(part, content=withdrawn_result(failed=part.outcome != "success")))
+    return ModelRequest(parts, metadata={"withdrawn": True})
 
 
 def _mask(text: str) -> str:

@@ -38,9 +38,11 @@ from kagent_runtime.engine import (
     used_session_file,
     write_durably,
 )
+from kagent_runtime.model_errors import explain_gateway_status, sanitize_error
 from kagent_runtime.pins import Definition, describe_drift, find_invalid, find_undeclared, read_pin
 from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY
 from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
+from kagent_runtime.transport import CheckedTransport
 
 MAX_RESPONSE_BYTES: Final = 16 << 20
 """The size limit for one response of an MCP server, after decompression."""
@@ -175,8 +177,9 @@ class _Server:
                 definitions = read_pin(progress.turn.directory, binding.pin)
                 if is_available:
                     self._report_drift(definitions, binding, progress.turn)
-            for name in self._session.invalid if self._session and not binding.tools else ():
-                progress.turn.notify(describe_invalid(self.name, name))
+            if self._session and not binding.tools:
+                for name in self._session.invalid:
+                    progress.turn.notify(describe_invalid(self.name, name))
             for name in binding.tools or definitions:
                 if is_available and name not in self._offered:
                     near = "".join(
@@ -304,7 +307,7 @@ class _Session:
         self._call_seconds = params.sse_read_timeout or max(self._connect_seconds, _CALL_SECONDS)
         self._closing = asyncio.Event()
         self._terminate = params.terminate_on_close
-        self._status = 0
+        self._status, self._denial = 0, ""
         self._saved = saved
         self.identity = self._session_id = ""
         if saved:
@@ -420,12 +423,15 @@ class _Session:
             self._closing.set()
 
     async def _transport(self, stack: contextlib.AsyncExitStack) -> Any:
-        http = httpx2.AsyncClient(
-            headers=self._headers,
-            timeout=httpx2.Timeout(self._connect_seconds, read=None),
+        network = httpx2.AsyncClient(
             # Close idle connections early. If the server closed one mid-request, the call might have run.
             limits=httpx2.Limits(keepalive_expiry=1.0),
             verify=not self._params.tls_insecure_skip_verify,
+        )
+        http = httpx2.AsyncClient(
+            transport=CheckedTransport(network, _read_limited),
+            headers=self._headers,
+            timeout=httpx2.Timeout(self._connect_seconds, read=None),
             event_hooks={"request": [self._check_request], "response": [self._check_response]},
         )
         if self._sse:
@@ -440,24 +446,27 @@ class _Session:
             raise ConnectionAbortedError("not sending DELETE, so that the MCP session stays open")
 
     async def _check_response(self, response: httpx2.Response) -> None:
-        """Record the HTTP status and session state, which the SDK hides, and limit the body's size."""
+        """Record the HTTP status and session state, which the SDK hides."""
         if response.request.method != "POST" and not self._sse:
             return
         self._status = response.status_code
         _STATUSES.get([]).append(response.status_code)
+        if explain_gateway_status(response.status_code):
+            await response.aread()
+            self._denial = sanitize_error(response.text, is_about_key=True)[:120]
         if "mcp-session-id" in response.headers and response.is_success:
             self.identity = self.identity or uuid4().hex
             self._session_id = response.headers["mcp-session-id"]
         elif self.identity and response.status_code in (400, 404):  # The TypeScript SDK's examples send 400.
             self.has_expired = True
             self._closing.set()
-        if response.request.method == "POST":
-            response.aiter_bytes = partial(_limit_size, response.aiter_bytes)  # type: ignore[method-assign,assignment]
 
     def _unavailable(self, error: BaseException, effect: str = "") -> _UnavailableError:
         error = root_cause(error)
         cause = f"HTTP {self._status}" if self._status >= 300 else str(error) or type(error).__name__
-        if self._status in (401, 403):
+        if denial := explain_gateway_status(self._status):
+            cause += f": {self._denial}; {denial}; otherwise check the server and its `headersFrom`"
+        elif self._status in (401, 403):
             cause += ", check the credentials in its `headersFrom`"
         elif self._status in (400, 404, 405, 406) and not self.identity:
             path = urlsplit(self._params.url).path.rstrip("/")
@@ -547,13 +556,11 @@ async def _call_pinned(
     return await call(arguments)
 
 
-async def _limit_size(
-    read: Callable[..., AsyncIterator[bytes]], *args: Any, **kwargs: Any
-) -> AsyncIterator[bytes]:
-    size = 0
-    async for chunk in read(*args, **kwargs):
+async def _read_limited(response: httpx2.Response) -> AsyncIterator[bytes]:
+    size, lasts_whole_session = 0, response.request.method == "GET" and response.is_success
+    async for chunk in response.aiter_bytes():
         size += len(chunk)
-        if size > MAX_RESPONSE_BYTES:
+        if size > MAX_RESPONSE_BYTES and not lasts_whole_session:
             raise httpx2.StreamError(f"the response is larger than {MAX_RESPONSE_BYTES >> 20} MiB")
         yield chunk
 

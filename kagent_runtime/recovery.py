@@ -8,6 +8,7 @@ finds the cause by experiment:
 3. Halve the conversation, and repeat from step 2.
 
 A smaller conversation replaces the saved one only if size is shown to be the cause. No step runs a tool.
+A rate limit ends the search: it lets small requests through, so every experiment would point to size.
 """
 
 from __future__ import annotations
@@ -21,14 +22,13 @@ from pydantic_ai.messages import ModelResponse
 from kagent_runtime.compaction import Compactor
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import History
+from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, REJECTED, TOO_LARGE, UNAUTHORIZED
+from kagent_runtime.protocol import Activity
+from kagent_runtime.replay import WITHDRAWN
 from kagent_runtime.requests import Caller, Context, build_request
 
 PROBE: Final = "Reply with OK."
 """The message that tests whether a provider answers at all."""
-
-_TOO_LARGE: Final = "MODEL_CONTEXT_EXCEEDED"
-_REJECTED: Final = "MODEL_REQUEST_REJECTED"
-_RATE_LIMITED: Final = "MODEL_RATE_LIMITED"
 
 
 @dataclass(slots=True)
@@ -38,6 +38,7 @@ class Ladder:
     Attributes:
         prober: Sends the experiments, whose responses are discarded.
         contexts: The ways to call the model. The first is the one in use.
+        agent: The name of a Shared agent, or empty for the main agent.
     """
 
     history: History
@@ -45,6 +46,7 @@ class Ladder:
     prober: Caller
     compactor: Compactor
     contexts: Sequence[Context]
+    agent: str
 
     def __post_init__(self) -> None:
         # Start with the API that answered last, so that only a conversation's first request has to search.
@@ -57,14 +59,14 @@ class Ladder:
         outcome = await self._attempt(self.history, retry=True)
         if isinstance(outcome, ModelResponse):
             return outcome
-        if outcome.failure.reason == _TOO_LARGE:  # The provider has named the cause, which saves two steps.
+        if outcome.failure.reason == TOO_LARGE:  # The provider has named the cause, which saves two steps.
             return await self._send_simplified(
                 await self.compactor.shrink(self.history, self.contexts[0].model), outcome
             )
         if await self._accepts_probe(self.contexts[0]):
             return await self._send_simplified(self.history, outcome)
         # A busy provider is no reason to change the API.
-        if outcome.failure.reason == _REJECTED and await self._change_api():
+        if outcome.failure.reason == REJECTED and await self._change_api():
             return await self.send()
         raise outcome
 
@@ -87,7 +89,7 @@ class Ladder:
         while candidate is not None:
             larger_reason = reason
             for plain_turns, form in candidate.forms().items():
-                outcome = await self._attempt(form, retry=cause in (_TOO_LARGE, _REJECTED))
+                outcome = await self._attempt(form, retry=cause in (TOO_LARGE, REJECTED))
                 if isinstance(outcome, ModelResponse):
                     if candidate is self.history:
                         self.history.messages = form.messages
@@ -95,39 +97,56 @@ class Ladder:
                         await self._keep_if_needed(form, larger.as_text(plain_turns), larger_reason)
                     return outcome
                 reason = outcome.failure.reason
-                if reason == _TOO_LARGE:
+                if reason == TOO_LARGE:
                     break
                 if reason != cause and not await self._accepts_probe(self.contexts[0]):
                     raise outcome  # An outage has begun, so further failures would prove nothing.
             larger, candidate = candidate, await self.compactor.shrink(candidate, self.contexts[0].model)
         # Only the latest input is left. If it stayed, every later turn would fail too.
-        if reason == _TOO_LARGE or (reason != _RATE_LIMITED and await self._accepts_probe(self.contexts[0])):
+        if reason == TOO_LARGE or await self._accepts_probe(self.contexts[0]):
             self.history.withdraw_input()
+            self._report_withdrawal()
         raise first_error
+
+    def _report_withdrawal(self) -> None:
+        """Tell the user. An actor that is rebuilt from the task's events also reads this notice."""
+        message = "the input that the provider refused will not be sent to the model again"
+        self.caller.turn.report(Activity("", "notice", WITHDRAWN, "completed", message, self.agent))
 
     async def _keep_if_needed(self, accepted: History, larger: History, reason: str) -> None:
         """Save the `accepted` conversation if `larger`, which failed for `reason`, failed for its size."""
-        # After an outage, or if a filter objected to some words, the same amount of other text is accepted.
-        # A rate limit also lets small requests through, but it is temporary, so the history is kept.
-        is_too_large = reason == _TOO_LARGE or (
-            reason != _RATE_LIMITED
-            and await self._probe(larger.masked(), self.contexts[0], retry=True) == reason
-        )
-        if is_too_large:
+        if reason == TOO_LARGE or await self._fails_for_size(larger, reason):
             self.history.messages, self.history.summary = accepted.messages, accepted.summary
             self.caller.turn.notify("the conversation was shortened to fit the model's context window")
         else:
+            if reason in (
+                REJECTED,
+                UNAUTHORIZED,
+            ):  # A filter may have refused what was cut from a new result.
+                self.history.messages[-1] = accepted.messages[-1]
             self.caller.turn.notify(
                 "the provider rejected the full history, so the model saw only part of it this time"
             )
+
+    async def _fails_for_size(self, history: History, reason: str) -> bool:
+        # After an outage, or if a filter objected to some words, the same amount of other text is accepted.
+        error = await self._probe(history.masked(), self.contexts[0], retry=True)
+        return error is not None and error.failure.reason == reason
 
     async def _attempt(self, history: History, *, retry: bool) -> ModelResponse | TurnError:
         """Send a conversation. Return an error that another form might avoid, and raise any other."""
         request = build_request(history, self.contexts[0])
         try:
             response = await self.caller.send(request, retry=retry)
+            if response.finish_reason == "content_filter":
+                raise self.caller.error(request.context.model, REFUSED, detail=_refusal_cause(response))
         except TurnError as error:
-            if self.caller.text or not error.failure.reason.startswith("MODEL_"):
+            reason = error.failure.reason
+            if reason == REFUSED:  # Filters read the whole conversation, so later turns would be refused too.
+                self.history.withdraw_unanswered()
+                self._report_withdrawal()
+                self.caller.text = ""
+            if self.caller.text or reason in (RATE_LIMITED, REFUSED) or not reason.startswith("MODEL_"):
                 raise
             return error
         prefix = "" if self.caller.has_diverged else request.prefixes[-1]
@@ -136,14 +155,23 @@ class Ladder:
 
     async def _accepts_probe(self, context: Context, *, retry: bool = False) -> bool:
         """Return whether the model accepts the agent's prompt and tools with a trivial conversation."""
-        return not await self._probe(History.of(PROBE), context, retry=retry)
+        error = await self._probe(History.of(PROBE), context, retry=retry)
+        if error and error.failure.reason == RATE_LIMITED:
+            raise error
+        return error is None
 
-    async def _probe(self, history: History, context: Context, *, retry: bool) -> str:
-        """Send an experiment. Return the reason code of its failure, or "" if it is accepted."""
+    async def _probe(self, history: History, context: Context, *, retry: bool) -> TurnError | None:
+        """Send an experiment. Return its error, or None if it is accepted."""
         try:
             await self.prober.send(build_request(history, context), retry=retry)
         except TurnError as error:
-            return error.failure.reason
+            return error
         finally:
             await self.prober.close()
-        return ""
+        return None
+
+
+def _refusal_cause(response: ModelResponse) -> str:
+    """Return the provider's explanation of a refusal, or else its code, such as `guardrail_intervened`."""
+    details = response.provider_details or {}
+    return str(details.get("refusal") or details.get("block_reason") or details.get("finish_reason") or "")

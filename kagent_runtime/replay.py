@@ -19,6 +19,14 @@ CONTINUED: Final = "(The user has decided on the tool calls.)"
 INTERRUPTED: Final = "This call was interrupted. It may or may not have taken effect."
 _NOT_APPROVED: Final = "This call lacks the user's approval and was not completed."
 NO_REPLY: Final = "(This turn ended without a reply.)"
+WITHDRAWN: Final = "input-withdrawn"
+"""The name of the notice that the provider refused an agent's latest input."""
+
+
+def withdrawn_result(*, failed: bool) -> str:
+    """Return the text that replaces a tool's result if the provider refuses it."""
+    outcome = "failed or was denied, and" if failed else "ran, but"
+    return f"This call {outcome} the model provider rejected its result."
 
 
 @dataclass(eq=False, slots=True)
@@ -98,9 +106,12 @@ class _Replay:
             for _, call in self.asked:
                 call.result = INTERRUPTED
         activity = protocol.read_activity(status)
-        if activity is None or activity.kind == "notice":
+        if activity is None:
             return
-        if activity.phase == "started":
+        if activity.kind == "notice":
+            if activity.name == WITHDRAWN:
+                self._withdraw(self._current_turn(activity.agent))
+        elif activity.phase == "started":
             self._running[activity.id] = self._start(activity)
         elif ended := self._running.pop(activity.id, None):
             ended.result, ended.failed = activity.detail, activity.phase == "failed"
@@ -120,6 +131,13 @@ class _Replay:
     def _current_turn(self, agent: str) -> PastTurn:
         # A Shared agent works on one task at a time, in the order of the calls.
         return next((turn for turn in self._delegated.values() if turn.agent == agent), self.turns[0])
+
+    def _withdraw(self, turn: PastTurn) -> None:
+        turn.reply = ""  # A guardrail's own message arrives as a reply.
+        for call in turn.calls:  # Events do not show which results were in the refused request.
+            call.result = withdrawn_result(failed=call.failed)
+        if turn.agent and not turn.calls:
+            self.turns.remove(turn)
 
     def _decide(self, answer: StreamResponse) -> None:
         calls = {request.id: call for request, call in self.asked}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import json
 from abc import ABC, abstractmethod
@@ -23,9 +24,12 @@ from pydantic_ai.messages import (
 from pydantic_ai.tools import ToolDefinition
 
 from kagent_runtime.config import ModelConfig, OutputConfig
-from kagent_runtime.engine import Turn, TurnError
+from kagent_runtime.engine import Turn
 from kagent_runtime.history import History, is_prompt, part_text, read_arguments
-from kagent_runtime.providers import model_error
+from kagent_runtime.model_errors import ModelError, model_error
+from kagent_runtime.protocol import Activity
+from kagent_runtime.providers import endpoint_variables
+from kagent_runtime.rate_limits import QuotaWait
 from kagent_runtime.replay import INTERRUPTED, NO_REPLY
 from kagent_runtime.tools import legal_name
 
@@ -52,7 +56,7 @@ class Context:
     @property
     def origin(self) -> str:
         """A digest of the model and its endpoint. Headers count, because gateways route by them."""
-        return _digest(self.model.model_dump_json())
+        return _digest(self.model.model_dump_json(), *endpoint_variables())
 
 
 @dataclass(slots=True)
@@ -95,13 +99,33 @@ class Caller(ABC):
         self.has_diverged = False
         self._show = show
 
-    @abstractmethod
     async def send(self, request: Request, *, retry: bool = True) -> ModelResponse:
-        """Return the model's response. `retry` asks for retries of temporary failures.
+        """Return the model's response, after waiting out a rate limit. `retry` asks for retries in an outage.
 
         Raises:
             TurnError: The model failed.
         """
+        quota = QuotaWait()
+        while True:
+            try:
+                return await self._send(request, retry=retry)
+            except ModelError as error:
+                # Another attempt would repeat the text that the user has seen.
+                if self.text or (delay := quota.next_delay(error)) is None:
+                    raise
+            self.announce_wait(request.context.model, delay)
+            await asyncio.sleep(delay)
+
+    @abstractmethod
+    async def _send(self, request: Request, *, retry: bool) -> ModelResponse:
+        """Return the model's response, or raise TurnError."""
+
+    def announce_wait(self, model: ModelConfig, seconds: float) -> None:
+        """Tell the user about each wait for a rate limit. The task's notices list only the first."""
+        message = f"waiting for the rate limit of model `{model.model}`"
+        if message not in self.turn.notices:
+            self.turn.notices.append(message)
+        self.turn.report(Activity("", "notice", "", "completed", f"{message}; retrying in {seconds:.0f} s"))
 
     async def close(self) -> None:  # noqa: B027 - optional
         """Stop any process that waits for the next request."""
@@ -112,7 +136,7 @@ class Caller(ABC):
             self._show(text)
             self.text += text
 
-    def error(self, model: ModelConfig, reason: str, status: int = 0, detail: str = "") -> TurnError:
+    def error(self, model: ModelConfig, reason: str, status: int = 0, detail: str = "") -> ModelError:
         """Return the error for a failed request. `status` is the HTTP status, or 0 if there is none."""
         return model_error(reason, model.model, model.base_url or model.endpoint, status, detail)
 

@@ -30,7 +30,9 @@ class Usage:
     def merge(self, payload: object) -> None:
         """Add the token counts from a payload of the usage extension, ignoring anything that is malformed."""
         entries = payload.get("models") if isinstance(payload, Mapping) else None
-        for entry in entries if isinstance(entries, list) else ():
+        if not isinstance(entries, list):
+            return
+        for entry in entries:
             if isinstance(entry, Mapping):
                 counts = {name: entry.get(name) for name in COUNTS}
                 valid = {

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from unittest.mock import patch
 
-from pydantic_ai.exceptions import AgentRunError
+from pydantic_ai.exceptions import AgentRunError, FallbackExceptionGroup
 from pydantic_ai.messages import ModelResponse
 from pydantic_ai.models import Model
 from pydantic_ai.models.fallback import FallbackModel
@@ -49,10 +49,12 @@ from kagent_render.manifests.toolpins import ToolPin
 from kagent_runtime.approvals import Decision, pending_calls
 from kagent_runtime.config import CONFIG_VARIABLE, parse_config
 from kagent_runtime.engine import TurnError
+from kagent_runtime.model_errors import RATE_LIMITED
 from kagent_runtime.pins import find_invalid, find_undeclared
 from kagent_runtime.providers import list_variants
-from kagent_runtime.python.models import create_model, explain_error, is_temporary
-from kagent_runtime.python.requests import RETRY_DELAYS
+from kagent_runtime.python.models import create_model, explain_error
+from kagent_runtime.python.requests import RETRY_DELAYS, retry_delay
+from kagent_runtime.rate_limits import QuotaWait
 
 if TYPE_CHECKING:
     from kagent_render import AgentCase
@@ -211,6 +213,9 @@ class AgentRunner:
             except TurnError as error:
                 message = remove_secrets(f"the judge failed: {error.message}", self._secrets)
                 raise ApplyError(f"{message} ({error.failure.reason})", error.hint) from None
+            except FallbackExceptionGroup as group:  # The model rejected every way to call it.
+                message = remove_secrets(f"the judge failed: {group.exceptions[0]}", self._secrets)
+                raise ApplyError(message, "check the judge's model") from None
             except AgentRunError:
                 hint = "give `LLMJudge` a `model` that can call tools, or use another evaluator"
                 raise ApplyError("the judge did not give a verdict", hint) from None
@@ -278,30 +283,34 @@ class AgentRunner:
             if variable.endswith("_API_KEY") or variable.startswith(_AWS_KEYS)
         }
         with patch.dict(os.environ, inherit_variables(os.environ) | keys | {"HOME": os.devnull}, clear=True):
-            models = [
-                _RetryingModel(create_model(variant, stream=False)) for variant in list_variants(config)
-            ]
+            models = [_RetryingModel(create_model(variant)) for variant in list_variants(config)]
         # The judge answers with a tool call, for which a model may demand another API.
-        return FallbackModel(*models, fallback_on=_demands_responses_api) if models[1:] else models[0]
+        return FallbackModel(*models, fallback_on=_demands_another_variant) if models[1:] else models[0]
 
 
-def _demands_responses_api(error: Exception) -> bool:
-    return "/responses" in str(error)
+def _demands_another_variant(error: Exception) -> bool:
+    return any(
+        word in str(error).lower() for word in ("/responses", "encrypted", "cachepoint", "maximum tokens")
+    )
 
 
 class _RetryingModel(WrapperModel):
     """Gives a judge the same retries and error messages as an agent."""
 
     async def request(self, *arguments: Any, **options: Any) -> ModelResponse:
-        delays = iter(RETRY_DELAYS)
+        delays, quota = iter(RETRY_DELAYS), QuotaWait()
         while True:
             try:
                 return await self.wrapped.request(*arguments, **options)
             except Exception as error:
                 explained = explain_error(error, self.wrapped)
-                if not is_temporary(error, explained) or (delay := next(delays, None)) is None:
+                if explained.failure.reason == RATE_LIMITED:
+                    delay = quota.next_delay(explained)
+                else:
+                    delay = retry_delay(explained, delays)
+                if delay is None:
                     raise explained from None
-                await asyncio.sleep(min(getattr(error, "retry_after", None) or delay, 60))
+                await asyncio.sleep(delay)
 
 
 def _require_verdict(turns: Sequence[Mapping[str, Any]]) -> None:

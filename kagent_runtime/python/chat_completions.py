@@ -7,9 +7,12 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from openai import omit
+from openai.types.chat import ChatCompletionMessage
 from openai.types.chat.chat_completion_chunk import ChatCompletionChunk, Choice
-from pydantic_ai.messages import ModelResponseStreamEvent
+from pydantic_ai.messages import ModelResponse, ModelResponseStreamEvent, ThinkingPart
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIStreamedResponse
+
+from kagent_runtime.python.reasoning import MESSAGE_FIELD, GatewayReasoning, add_to_message
 
 ChatCompletionChunk.model_rebuild()  # The SDK would otherwise build this schema during the first reply.
 
@@ -21,10 +24,20 @@ class _Stream(OpenAIStreamedResponse):
     _calls: dict[int, tuple[int, str, str]] = field(default_factory=dict, init=False)
     """The number, ID and name of the latest tool call, for each `index` value that the server has sent."""
     _count: int = field(default=0, init=False)
+    _gateway_reasoning: GatewayReasoning = field(default_factory=GatewayReasoning, init=False)
 
     def __post_init__(self) -> None:
         # A chunk's usage covers the whole response so far. Some servers send it with every chunk.
         self._model_profile = {**self._model_profile, "openai_chat_streaming_repeats_usage_totals": True}
+
+    def get(self) -> ModelResponse:
+        response = super().get()
+        response.parts = [*self._gateway_reasoning.parts(self.provider_name), *response.parts]
+        return response
+
+    def _map_thinking_delta(self, choice: Choice) -> Iterable[ModelResponseStreamEvent]:
+        self._gateway_reasoning.add(choice.delta)
+        return super()._map_thinking_delta(choice)
 
     def _map_tool_call_delta(self, choice: Choice) -> Iterable[ModelResponseStreamEvent]:
         for delta in choice.delta.tool_calls or ():
@@ -42,12 +55,37 @@ class _Stream(OpenAIStreamedResponse):
 
 
 class ChatModel(OpenAIChatModel):
-    """A client that tolerates the streaming quirks of OpenAI-compatible servers."""
+    """A client that tolerates the quirks of OpenAI-compatible servers, and returns their reasoning."""
 
     @property
     def streamed_response_cls(self) -> type[OpenAIStreamedResponse]:
         """The class that reads a streamed response."""
         return _Stream
+
+    def _process_thinking(self, message: ChatCompletionMessage) -> list[ThinkingPart]:
+        reasoning = GatewayReasoning()
+        reasoning.add(message)
+        return [*reasoning.parts(self.system), *(super()._process_thinking(message) or ())]
+
+    def _renders_thinking_as_text(self, message: ModelResponse, part: ThinkingPart) -> bool:
+        is_block = MESSAGE_FIELD in (part.provider_details or {})
+        return not is_block and super()._renders_thinking_as_text(message, part)
+
+    @dataclass
+    class _MapModelResponseContext(OpenAIChatModel._MapModelResponseContext):
+        """pydantic-ai's hook for adding fields to an assistant message."""
+
+        blocks: dict[str, Any] = field(default_factory=dict)
+
+        def _map_response_thinking_part(self, item: ThinkingPart) -> None:
+            if MESSAGE_FIELD in (item.provider_details or {}):
+                add_to_message(self.blocks, item)
+            else:
+                super()._map_response_thinking_part(item)
+
+        def _into_message_param(self) -> Any:
+            message = super()._into_message_param()
+            return message and {**message, **self.blocks}
 
 
 class MistralModel(ChatModel):

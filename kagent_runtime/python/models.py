@@ -8,6 +8,7 @@ instead, so that an option either takes effect or causes an error from the provi
 
 from __future__ import annotations
 
+import math
 import os
 import re
 from collections.abc import AsyncIterator, Callable, Mapping
@@ -22,10 +23,20 @@ from pydantic_ai.models import Model
 from pydantic_ai.settings import ModelSettings
 
 from kagent_runtime.config import ModelConfig, Sampling
-from kagent_runtime.engine import TurnError
-from kagent_runtime.providers import NO_KEY, api_key, model_error
+from kagent_runtime.model_errors import (
+    RATE_LIMITED,
+    REFUSED,
+    REJECTED,
+    TOO_LARGE,
+    UNAUTHORIZED,
+    UNAVAILABLE,
+    ModelError,
+    model_error,
+)
+from kagent_runtime.providers import DEFAULT_CLAUDE_TOKENS, NO_KEY, api_key
+from kagent_runtime.transport import CheckedTransport
 
-_TOO_LARGE: Final = re.compile(
+_OVERFLOW: Final = re.compile(
     r"context[ _](length|window|size|limit)|max(imum)?[ _](model[ _]len|context|(number of )?(input|prompt))"
     r"|(prompt|input|request|payload|message)s?( \w+){0,3}[ _]too[ _](long|large|big)"
     r"|too many (input )?tokens|(input|prompt) (token count|length|tokens)|reduce the (length|number)"
@@ -36,8 +47,6 @@ _TOO_LARGE: Final = re.compile(
 
 _END_OF_STREAM: Final = re.compile(rb'\ndata: ?\[DONE\]|"finish_reason": ?"\w')
 _DEFAULT_TIMEOUT: Final = 600.0
-_UNSTREAMED_MAX_TOKENS: Final = 16_384
-"""Claude's default output token limit if `stream` is false. Without a limit, pydantic-ai streams anyway."""
 
 
 def import_provider(config: ModelConfig) -> None:
@@ -50,13 +59,9 @@ def import_provider(config: ModelConfig) -> None:
             import_module(name)
 
 
-def create_model(config: ModelConfig, *, stream: bool) -> Model:
+def create_model(config: ModelConfig) -> Model:
     """Create a client for the configured model. Raise TurnError if a required API key is not set."""
-    create = _PROVIDERS[config.type][1]
-    model = create(config)
-    if not stream and not config.max_tokens and (maximum := model.profile.get("anthropic_max_output_tokens")):
-        limit = min(cast(int, maximum), _UNSTREAMED_MAX_TOKENS)
-        model = create(config.model_copy(update={"max_tokens": limit}))
+    model = _PROVIDERS[config.type][1](config)
     if hasattr(client := getattr(model, "client", None), "max_retries"):
         cast(Any, client).max_retries = 0  # `requests.py` has one retry policy for all providers.
     return model
@@ -64,10 +69,11 @@ def create_model(config: ModelConfig, *, stream: bool) -> Model:
 
 def _http_client(config: ModelConfig) -> httpx2.AsyncClient:
     timeout = httpx2.Timeout(config.timeout or _DEFAULT_TIMEOUT, connect=10)
+    network = httpx2.AsyncClient(verify=not config.tls_insecure_skip_verify)
     return httpx2.AsyncClient(
-        verify=not config.tls_insecure_skip_verify,
+        transport=CheckedTransport(network, _read_complete_stream),
         timeout=timeout,
-        event_hooks={"request": [_add_trace_headers], "response": [_require_complete_stream]},
+        event_hooks={"request": [_add_trace_headers]},
     )
 
 
@@ -75,26 +81,20 @@ async def _add_trace_headers(request: httpx2.Request) -> None:
     propagate.inject(request.headers)
 
 
-async def _require_complete_stream(response: httpx2.Response) -> None:
-    """Make a Chat Completions stream raise an error if it ends before the response is complete.
+async def _read_complete_stream(response: httpx2.Response) -> AsyncIterator[bytes]:
+    """Yield a response's body. Raise an error if a Chat Completions stream ends before it is complete.
 
     An OpenAI-compatible server may mark the end with only a finish reason or only `[DONE]`. The SDK hides
     `[DONE]`, so this function inspects the raw bytes.
     """
-    read = response.aiter_bytes
-
-    async def read_checked(*args: Any) -> AsyncIterator[bytes]:
-        tail, has_ended = b"", False
-        async for chunk in read(*args):
-            tail = tail[-32:] + chunk
-            has_ended = has_ended or bool(_END_OF_STREAM.search(tail))
-            yield chunk
-        if not has_ended:
-            raise httpx2.RemoteProtocolError("its response was cut off")
-
+    tail, has_ended = b"", False
+    async for chunk in response.aiter_bytes():
+        tail = tail[-32:] + chunk
+        has_ended = has_ended or bool(_END_OF_STREAM.search(tail))
+        yield chunk
     is_stream = response.is_success and "event-stream" in response.headers.get("content-type", "")
-    if is_stream and response.url.path.endswith("/chat/completions"):
-        response.aiter_bytes = read_checked  # type: ignore[method-assign,assignment]
+    if is_stream and response.url.path.endswith("/chat/completions") and not has_ended:
+        raise httpx2.RemoteProtocolError("its response was cut off")
 
 
 def _sampling(config: ModelConfig) -> dict[str, Any]:
@@ -111,9 +111,36 @@ def _settings(config: ModelConfig, **specific: object) -> ModelSettings:
     return cast(ModelSettings, {name: value for name, value in settings.items() if value})
 
 
+def _claude_token_limit(config: ModelConfig, profile: Mapping[str, Any] | None) -> int | None:
+    """Return the output limit for a model that may be Claude, or None for the client's small default."""
+    maximum = (profile or {}).get("anthropic_max_output_tokens")
+    return config.max_tokens or (maximum and min(maximum, DEFAULT_CLAUDE_TOKENS))
+
+
+def _responses(config: ModelConfig, provider: Any) -> Model:
+    """Create a client for the Responses API that keeps encrypted reasoning under any model name."""
+    from openai import omit
+    from pydantic_ai.models.openai import OpenAIResponsesModel
+    from pydantic_ai.profiles.openai import OpenAIModelProfile
+
+    body = _sampling(config)
+    if config.is_basic:  # OpenAI's models that do not reason reject the request for it.
+        body["include"] = omit
+    settings = _settings(config, extra_body=body, openai_reasoning_effort=config.reasoning_effort)
+    profile = {
+        **(provider.model_profile(config.model) or {}),
+        "openai_supports_encrypted_reasoning_content": True,
+    }
+    return OpenAIResponsesModel(
+        config.deployment or config.model,
+        provider=provider,
+        settings=cast(ModelSettings, {**settings, "openai_store": False}),
+        profile=cast(OpenAIModelProfile, profile),
+    )
+
+
 def _openai(config: ModelConfig) -> Model:
     from openai import AsyncOpenAI
-    from pydantic_ai.models.openai import OpenAIResponsesModel
     from pydantic_ai.profiles.openai import OpenAIModelProfile
     from pydantic_ai.providers.openai import OpenAIProvider
 
@@ -137,9 +164,7 @@ def _openai(config: ModelConfig) -> Model:
         and sampling.keys() <= {"temperature", "top_p"}
     )
     if config.api_format == "responses" or needs_responses:
-        return OpenAIResponsesModel(
-            config.model, provider=provider, settings=cast(ModelSettings, {**settings, "openai_store": False})
-        )
+        return _responses(config, provider)
     # Leave it to the server whether a model can both reason and call tools.
     profile = OpenAIModelProfile(openai_chat_function_tools_require_reasoning_off=False)
     if client.base_url.host != "api.openai.com":  # Many compatible servers know only `max_tokens`.
@@ -167,8 +192,7 @@ def _mistral(config: ModelConfig) -> Model:
 
 
 def _azure(config: ModelConfig) -> Model:
-    from openai import AsyncAzureOpenAI, AsyncOpenAI
-    from pydantic_ai.models.openai import OpenAIResponsesModel
+    from openai import AsyncAzureOpenAI, AsyncOpenAI, omit
     from pydantic_ai.profiles.openai import OpenAIModelProfile
     from pydantic_ai.providers.azure import AzureProvider
 
@@ -182,14 +206,11 @@ def _azure(config: ModelConfig) -> Model:
     if config.api_format == "responses":
         # Most values of `apiVersion` are older than the Responses API. Azure's `v1` path needs no version.
         url = f"{config.endpoint.rstrip('/')}/openai/v1"
-        unversioned = AsyncOpenAI(
-            base_url=url, api_key=key, default_headers={"api-key": key}, http_client=_http_client(config)
-        )
-        provider = AzureProvider(openai_client=unversioned)
-        settings = cast(ModelSettings, {**settings, "openai_store": False})
-        return OpenAIResponsesModel(
-            name, provider=provider, settings=settings, profile=provider.model_profile(config.model)
-        )
+        unversioned = AsyncOpenAI(base_url=url, api_key=key, http_client=_http_client(config))
+        # Substrate's gateway puts the key only into `api-key`, so a bearer token would be the placeholder.
+        headers: dict[str, Any] = {"api-key": key, "Authorization": omit, **config.headers}
+        config = config.model_copy(update={"headers": headers})
+        return _responses(config, AzureProvider(openai_client=unversioned))
     client = AsyncAzureOpenAI(
         azure_endpoint=config.endpoint,
         api_version=config.api_version,
@@ -227,6 +248,7 @@ def _anthropic(config: ModelConfig) -> Model:
     cache = config.prompt_caching and config.cache_ttl
     settings = _settings(
         config,
+        max_tokens=_claude_token_limit(config, provider.model_profile(config.model)),
         extra_body=sampling,
         extra_headers=version | config.headers,
         anthropic_cache_tool_definitions=cache,
@@ -251,9 +273,9 @@ def _anthropic_vertex(config: ModelConfig) -> Model:
         region=os.environ["GOOGLE_CLOUD_LOCATION"],
         http_client=_http_client(config),
     )
-    return AnthropicModel(
-        config.model, provider=AnthropicProvider(anthropic_client=client), settings=_settings(config)
-    )
+    provider = AnthropicProvider(anthropic_client=client)
+    settings = _settings(config, max_tokens=_claude_token_limit(config, provider.model_profile(config.model)))
+    return AnthropicModel(config.model, provider=provider, settings=settings)
 
 
 def _gemini(config: ModelConfig) -> Model:
@@ -278,7 +300,7 @@ def _gemini_vertex(config: ModelConfig) -> Model:
 
 def _bedrock(config: ModelConfig) -> Model:
     from pydantic_ai.models.bedrock import BedrockConverseModel
-    from pydantic_ai.providers.bedrock import BedrockProvider
+    from pydantic_ai.providers.bedrock import BedrockModelProfile, BedrockProvider
 
     os.environ["AWS_MAX_ATTEMPTS"] = "1"  # `requests.py` has one retry policy for all providers.
     provider = BedrockProvider(
@@ -289,14 +311,32 @@ def _bedrock(config: ModelConfig) -> Model:
     names = {"identifier": "guardrailIdentifier", "version": "guardrailVersion", "trace": "trace"}
     # Some models reject an explicit TTL, so leave out the default.
     cache = config.prompt_caching and (True if config.cache_ttl == "5m" else config.cache_ttl)
+    # pydantic-ai would silently drop reasoning and cache points for a model that it does not know.
+    profile = BedrockModelProfile(
+        bedrock_send_back_thinking_parts=True, bedrock_supports_instruction_caching=True
+    )
+    known = provider.model_profile(config.model)
+    limit = _claude_token_limit(config, known)
+    if known is None and not config.is_basic:  # The ARN of an application profile names no model. Try Claude.
+        profile["bedrock_supports_tool_caching"] = True
+        limit = DEFAULT_CLAUDE_TOKENS
+    fields = dict(config.additional_model_request_fields or {})
+    match fields:
+        case {"max_tokens": int()}:  # Bedrock's settings in a ModelConfig have no `maxTokens`.
+            limit = fields.pop("max_tokens")
+        case {"thinking": {"budget_tokens": int(budget)}} | {
+            "reasoning_config": {"budget_tokens": int(budget)}
+        } if limit:
+            limit += budget  # Claude requires a limit above its budget for thinking.
     settings = _settings(
         config,
-        bedrock_additional_model_requests_fields=config.additional_model_request_fields,
+        max_tokens=limit,
+        bedrock_additional_model_requests_fields=fields,
         bedrock_guardrail_config={names[name]: value for name, value in config.guardrail.items()},
         bedrock_cache_instructions=cache,
         bedrock_cache_tool_definitions=cache,
     )
-    return BedrockConverseModel(config.model, provider=provider, settings=settings)
+    return BedrockConverseModel(config.model, provider=provider, settings=settings, profile=profile)
 
 
 _PROVIDERS: Final[Mapping[str, tuple[str, Callable[[ModelConfig], Model]]]] = {
@@ -313,55 +353,51 @@ _PROVIDERS: Final[Mapping[str, tuple[str, Callable[[ModelConfig], Model]]]] = {
 }
 
 
-def explain_error(error: BaseException, model: Model) -> TurnError:
+def explain_error(error: BaseException, model: Model) -> ModelError:
     """Convert an exception from a model request to an error that names the model and the cause."""
     status = error.status_code if isinstance(error, exceptions.ModelHTTPError) else 0
-    return model_error(
-        _classify(error, status), model.model_name, model.base_url or "", status, _detail(error)
+    explained = model_error(
+        _classify(error, status), model.model_name, model.base_url or "", status, _body(error)
     )
-
-
-def is_temporary(error: BaseException, explained: TurnError) -> bool:
-    """Return whether the same request may succeed a moment later."""
-    is_transient = explained.failure.reason in (
-        "MODEL_UNAVAILABLE",
-        "MODEL_RATE_LIMITED",
-        "MODEL_RESPONSE_INVALID",
-    )
-    return is_transient and not isinstance(error, exceptions.ModelQuotaExceededError)
+    if isinstance(error, exceptions.ModelQuotaExceededError):
+        explained.retry_after = math.inf
+    elif isinstance(error, exceptions.ModelAPIError):
+        explained.retry_after = error.retry_after or 0.0
+    return explained
 
 
 def _classify(error: BaseException, status: int) -> str:
     if status in (401, 403) or isinstance(error, exceptions.ModelAuthenticationError):
-        return "MODEL_AUTHENTICATION_FAILED"
+        return UNAUTHORIZED
     if any("Credential" in type(each).__name__ for each in (error, error.__cause__)):  # botocore, google-auth
         return "MODEL_KEY_MISSING"
-    # An outage or a throttled stream can use the same words: "Too many tokens, please wait".
-    is_too_large = 400 <= status < 500 and _TOO_LARGE.search(str(error))
-    if status == 429 and "request too large" not in str(error).lower():  # OpenAI's limit of tokens per minute
-        return "MODEL_RATE_LIMITED"
-    if status == 413 or is_too_large or isinstance(error, exceptions.ModelContextWindowExceededError):
-        return "MODEL_CONTEXT_EXCEEDED"
-    if isinstance(error, exceptions.ModelRateLimitError | exceptions.ModelQuotaExceededError):
-        return "MODEL_RATE_LIMITED"
-    if (400 <= status < 500 and status not in (408, 409)) or isinstance(
-        error, exceptions.UserError | exceptions.ContentFilterError | exceptions.ModelRequestRejectedError
+    if status == 429 or isinstance(
+        error, exceptions.ModelRateLimitError | exceptions.ModelQuotaExceededError
     ):
-        return "MODEL_REQUEST_REJECTED"
+        return RATE_LIMITED
+    # An outage can use the same words: "Too many tokens".
+    is_too_large = 400 <= status < 500 and _OVERFLOW.search(str(error))
+    if status == 413 or is_too_large or isinstance(error, exceptions.ModelContextWindowExceededError):
+        return TOO_LARGE
+    if isinstance(error, exceptions.ContentFilterError):
+        return REFUSED
+    if (400 <= status < 500 and status not in (408, 409)) or isinstance(
+        error, exceptions.UserError | exceptions.ModelRequestRejectedError
+    ):
+        return REJECTED
     if isinstance(error, exceptions.UnexpectedModelBehavior) or isinstance(error.__cause__, ValueError):
         return "MODEL_RESPONSE_INVALID"
     # An error inside a stream has no status.
     is_outage = isinstance(error, exceptions.ModelAPIError | httpx2.TransportError)
-    return "MODEL_UNAVAILABLE" if is_outage else "MODEL_RESPONSE_INVALID"
+    return UNAVAILABLE if is_outage else "MODEL_RESPONSE_INVALID"
 
 
-def _detail(error: BaseException) -> str:
-    """Return a one-line explanation of a failed model request, using the provider's own text if possible."""
+def _body(error: BaseException) -> object:
+    """Return the provider's own error if there is one, or else the client's explanation."""
     if isinstance(error, TypeError | AttributeError | LookupError):  # the SDKs do not validate responses
         return "it has an unexpected structure"
-    detail = error.body if isinstance(error, exceptions.ModelHTTPError) else error
-    while isinstance(detail, Mapping):
-        detail = next(
-            (value for key, value in detail.items() if key.lower() in ("error", "message", "detail")), ""
-        )
-    return str(detail or "").strip().partition("\n")[0]
+    if isinstance(error, exceptions.UnexpectedModelBehavior):  # Its body is a reply, and not an error.
+        return error.message.partition("\n")[0]
+    if isinstance(error, exceptions.ModelHTTPError):
+        return error.body
+    return getattr(error, "body", None) or str(error)

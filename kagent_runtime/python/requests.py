@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 from pydantic_ai import direct, exceptions, messages
@@ -15,14 +15,23 @@ from pydantic_ai.models.instrumented import InstrumentationSettings
 from pydantic_ai.output import OutputObjectDefinition
 
 from kagent_runtime.engine import Turn, TurnError, root_cause
-from kagent_runtime.python.models import create_model, explain_error, is_temporary
+from kagent_runtime.model_errors import UNAVAILABLE, ModelError
+from kagent_runtime.python.models import create_model, explain_error
 from kagent_runtime.requests import Caller, Context, Request
 from kagent_runtime.tracing import is_exporting
 
 RETRY_DELAYS: Final = (0.5, 1.0, 2.0)
-"""The seconds to wait before each retry of a temporary failure, unless the provider sends `Retry-After`."""
+"""The seconds to wait before each retry after an outage, unless the provider sends `Retry-After`."""
 
 _MAX_RETRY_AFTER_SECONDS: Final = 60.0
+
+
+def retry_delay(error: ModelError, delays: Iterator[float]) -> float | None:
+    """Return the seconds to wait after an outage, or None for other errors and if `delays` is used up."""
+    is_outage = error.failure.reason in (UNAVAILABLE, "MODEL_RESPONSE_INVALID")
+    if not is_outage or error.retry_after > _MAX_RETRY_AFTER_SECONDS or (delay := next(delays, None)) is None:
+        return None
+    return error.retry_after or delay * random.uniform(0.75, 1.0)  # noqa: S311 - jitter
 
 
 class ModelCaller(Caller):
@@ -34,17 +43,12 @@ class ModelCaller(Caller):
         super().__init__(turn, show)
         self._clients, self._stream = clients, stream
 
-    async def send(self, request: Request, *, retry: bool = True) -> ModelResponse:
-        """Return the model's response. Retry temporary failures, unless some text has already been shown.
-
-        Raises:
-            TurnError: The model failed.
-        """
+    async def _send(self, request: Request, *, retry: bool) -> ModelResponse:
         self.text = ""
         # A fork of a memory snapshot must not use the connections of the original.
         origin = f"{self.turn.conversation} {request.context.origin}"
         if origin not in self._clients:
-            self._clients[origin] = create_model(request.context.model, stream=self._stream)
+            self._clients[origin] = create_model(request.context.model)
         model = self._clients[origin]
         parameters = _build_parameters(model, request.context, self.turn)
         delays = iter(RETRY_DELAYS if retry else ())
@@ -56,16 +60,16 @@ class ModelCaller(Caller):
                 if isinstance(error, TurnError) or type(error) is OSError:  # Showing the text failed.
                     raise
                 explained = explain_error(error, model)
-                wait = getattr(error, "retry_after", None) or 0.0
-                can_retry = is_temporary(error, explained) and wait <= _MAX_RETRY_AFTER_SECONDS
-                if self.text or not can_retry or (delay := next(delays, None)) is None:
+                if self.text or (delay := retry_delay(explained, delays)) is None:
                     raise explained from None
-                await asyncio.sleep(wait or delay * random.uniform(0.75, 1.0))  # noqa: S311 - jitter
+                await asyncio.sleep(delay)
 
     async def _attempt(
         self, model: Model, request: list[ModelMessage], parameters: ModelRequestParameters
     ) -> ModelResponse:
         instrument = is_exporting() and InstrumentationSettings(include_content=False)
+        # `direct` skips this step, which flags text that imitates a system message.
+        request = model.prepare_messages(request, parameters)
         if self._stream:
             async with direct.model_request_stream(
                 model, request, model_request_parameters=parameters, instrument=instrument

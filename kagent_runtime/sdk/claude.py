@@ -7,9 +7,10 @@ import contextlib
 import json
 import logging
 import os
+import re
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final, cast
@@ -22,6 +23,7 @@ from claude_agent_sdk import (
     ResultMessage,
     SessionStore,
     StreamEvent,
+    SystemMessage,
 )
 from mcp import types
 from mcp.server import Server
@@ -39,7 +41,8 @@ from pydantic_ai.messages import (
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import is_prompt, part_text, read_arguments
-from kagent_runtime.providers import api_key, reason_for_status
+from kagent_runtime.model_errors import reason_for_status
+from kagent_runtime.providers import DEFAULT_CLAUDE_TOKENS, api_key
 from kagent_runtime.requests import Context, Request
 from kagent_runtime.sdk.session import Exchange, Session, cli_environment, system_prompt
 
@@ -47,6 +50,7 @@ _SERVER: Final = "kagent"
 _CONTINUE: Final = "<system-reminder>Continue from the results of the tool calls.</system-reminder>"
 """Replaces the user message that Claude Code adds when it resumes a turn."""
 
+_LOG: Final = "debug.log"
 _STOP_SECONDS: Final = 5.0
 _INCOMPLETE: Final[dict[str, FinishReason]] = {"max_tokens": "length", "refusal": "content_filter"}
 
@@ -62,6 +66,7 @@ _SETTINGS: Final = {
     "CLAUDE_CODE_DISABLE_LEGACY_MODEL_REMAP": "1",  # do not replace older models with newer ones
     "CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1",
     "CLAUDE_CODE_DISABLE_NONSTREAMING_FALLBACK": "1",
+    "CLAUDE_CODE_DISABLE_REFUSAL_RETRY": "1",
     "CLAUDE_CODE_MAX_MCP_DESCRIPTION_LENGTH": "100000",  # the description of `load_skill` lists all skills
     "CLAUDE_CODE_MAX_RETRIES": "2",
     "CLAUDE_CODE_NO_MODEL_FALLBACK": "1",
@@ -71,6 +76,23 @@ _SETTINGS: Final = {
 }
 
 _logger = logging.getLogger(__name__)
+
+
+@dataclass(slots=True)
+class _Reply:
+    """What has arrived of a streamed response."""
+
+    blocks: list[dict[str, Any]] = field(default_factory=list)
+    usage: dict[str, Any] = field(default_factory=dict)
+    stop_reason: str = ""
+
+    @property
+    def has_calls(self) -> bool:
+        return any(block["type"] == "tool_use" for block in self.blocks)
+
+    def response(self) -> ModelResponse:
+        parts = [_decode(block) for block in self.blocks]
+        return ModelResponse(parts, finish_reason=_INCOMPLETE.get(self.stop_reason))
 
 
 class ClaudeSession(Session):
@@ -95,15 +117,16 @@ class ClaudeSession(Session):
         async with ClaudeSDKClient(options) as client:
             try:
                 if is_prompt(latest):
-                    await client.query(part_text(latest.parts[0]))
-                while True:
-                    results = yield await self._read_response(client)
+                    await client.query(_escaped_text(latest.parts[0]))
+                while isinstance(outcome := await self._read_response(client), ModelResponse):
+                    results = yield outcome
                     for result in results:
                         self._results[result.tool_call_id].put_nowait(result)
             finally:
                 # Otherwise Claude Code would finish its turn before it exits. It may have exited already.
                 with contextlib.suppress(Exception):
                     await asyncio.wait_for(client.interrupt(), _STOP_SECONDS)
+        raise self._explain(outcome, home / _LOG)  # The log is complete only after the process has exited.
 
     def _options(self, home: Path, history: Sequence[ModelMessage]) -> ClaudeAgentOptions:
         prompt_file = home / "prompt.txt"  # other users of the machine could read a command-line argument
@@ -112,7 +135,10 @@ class ClaudeSession(Session):
         return ClaudeAgentOptions(
             model=self._context.model.model,
             system_prompt={"type": "file", "path": str(prompt_file)},
-            extra_args={"system-prompt-snapshot": "off"},  # otherwise an update keeps the old prompt
+            extra_args={
+                "system-prompt-snapshot": "off",  # otherwise an update keeps the old prompt
+                "debug-file": str(home / _LOG),
+            },
             tools=[],
             mcp_servers={_SERVER: {"type": "sdk", "name": _SERVER, "instance": server}},
             strict_mcp_config=True,
@@ -135,37 +161,44 @@ class ClaudeSession(Session):
             stderr=lambda line: _logger.warning("Claude Code: %s", line),
         )
 
-    async def _read_response(self, client: ClaudeSDKClient) -> ModelResponse:
-        """Return the next response that has tool calls, or else the last one."""
-        blocks: list[dict[str, Any]] = []
-        used: dict[str, Any] = {}
-        stop_reason = ""
+    async def _read_response(self, client: ClaudeSDKClient) -> ModelResponse | ResultMessage:
+        """Return the next response that has tool calls, or else the last one, or the result of a failure."""
+        reply = _Reply()
         async for message in client.receive_response():
             match message:
-                case StreamEvent(event={"type": "message_start", "message": start}):
-                    self.has_diverged |= bool(used)
-                    # Claude Code continues a reply that ran out of tokens. Anything else is a retry.
-                    blocks = [block for block in blocks if stop_reason == "max_tokens" and "text" in block]
-                    used, stop_reason = start.get("usage") or {}, ""
-                case StreamEvent(event={"type": "content_block_start", "content_block": block}):
-                    blocks.append(block)
-                case StreamEvent(event={"type": "content_block_delta", "delta": delta}):
-                    self.show(delta.get("text", ""))
-                    for key in delta.keys() & {"text", "thinking", "signature", "partial_json"}:
-                        blocks[-1][key] = blocks[-1].get(key, "") + delta[key]
-                case StreamEvent(event={"type": "message_delta", "delta": delta} as event):
-                    stop_reason = delta.get("stop_reason")
-                    self._count_tokens(used, event.get("usage") or {})
                 case StreamEvent(event={"type": "message_stop"}):
-                    if any(block["type"] == "tool_use" for block in blocks):
-                        break
+                    if reply.has_calls:
+                        return reply.response()
+                case StreamEvent(event=event):
+                    self._apply_event(reply, event)
+                case SystemMessage(subtype="api_retry", data={"error_status": 429, "retry_delay_ms": delay}):
+                    self.announce_wait(self._context.model, delay / 1000)
                 case ResultMessage():
-                    if message.is_error and (message.api_error_status or stop_reason not in _INCOMPLETE):
-                        raise self._explain(message)
-                    break
-        else:
-            raise EOFError("it exited without a result")
-        return ModelResponse([_decode(block) for block in blocks], finish_reason=_INCOMPLETE.get(stop_reason))
+                    if message.is_error and (
+                        message.api_error_status or reply.stop_reason not in _INCOMPLETE
+                    ):
+                        return message
+                    return reply.response()
+        raise EOFError("it exited without a result")
+
+    def _apply_event(self, reply: _Reply, event: dict[str, Any]) -> None:
+        """Add an event of Anthropic's streaming API to the reply."""
+        match event:
+            case {"type": "message_start", "message": start}:
+                self.has_diverged |= bool(reply.usage)
+                # Claude Code continues a reply that ran out of tokens. Anything else is a retry.
+                texts = [block for block in reply.blocks if "text" in block]
+                reply.blocks = texts if reply.stop_reason == "max_tokens" else []
+                reply.usage, reply.stop_reason = start.get("usage") or {}, ""
+            case {"type": "content_block_start", "content_block": block}:
+                reply.blocks.append(block)
+            case {"type": "content_block_delta", "delta": delta}:
+                self.show(delta.get("text", ""))
+                for key in delta.keys() & {"text", "thinking", "signature", "partial_json"}:
+                    reply.blocks[-1][key] = reply.blocks[-1].get(key, "") + delta[key]
+            case {"type": "message_delta", "delta": delta}:
+                reply.stop_reason = delta.get("stop_reason")
+                self._count_tokens(reply.usage, event.get("usage") or {})
 
     def _count_tokens(self, at_start: dict[str, Any], at_end: dict[str, Any]) -> None:
         names = "input_tokens", "cache_creation_input_tokens", "cache_read_input_tokens", "output_tokens"
@@ -189,16 +222,20 @@ class ClaudeSession(Session):
     async def _call_tool(self, _context: object, params: types.CallToolRequestParams) -> types.CallToolResult:
         call_id = cast(dict[str, str], params.meta)["claudecode/toolUseId"]
         result = await self._results[call_id].get()
-        content = types.TextContent(text=part_text(result))
+        content = types.TextContent(text=_escaped_text(result))
         return types.CallToolResult(content=[content], is_error=result.outcome != "success")
 
     async def _allow_tool(self, call: Any, *_: object) -> Any:
         decision = "allow" if any(tool.name == call["tool_name"] for tool in self._context.tools) else "deny"
         return {"hookSpecificOutput": {"hookEventName": "PreToolUse", "permissionDecision": decision}}
 
-    def _explain(self, result: ResultMessage) -> TurnError:
+    def _explain(self, result: ResultMessage, log_file: Path) -> TurnError:
         detail = result.result or "; ".join(result.errors or ())
         status = result.api_error_status or 0
+        # The result has only the outermost message of an error. What a gateway has wrapped is in the log.
+        with contextlib.suppress(OSError, IndexError):
+            log = log_file.read_text("utf-8", "replace")
+            detail = re.findall(rf"\[ERROR\] API error \(attempt \S+ {status} {status} (.+)", log)[-1]
         too_long = result.terminal_reason in ("prompt_too_long", "blocking_limit")
         reason = "MODEL_CONTEXT_EXCEEDED" if too_long else reason_for_status(status)
         return self.error(self._context.model, reason, status, detail)
@@ -237,6 +274,11 @@ def _decode(block: dict[str, Any]) -> ModelResponsePart:
     return ThinkingPart("", provider_details=block)
 
 
+def _escaped_text(part: object) -> str:
+    """Return the text of a message or result, without the tag that Claude Code uses for its own notes."""
+    return re.sub(r"(?i)<(?=[\s/]*system[\s_-]*reminder)", "&lt;", part_text(part))
+
+
 def _encode(part: object) -> object:
     """Convert a part of a message to a content block of Anthropic's Messages API."""
     if isinstance(part, ThinkingPart):
@@ -248,12 +290,12 @@ def _encode(part: object) -> object:
             "name": part.tool_name,
             "input": read_arguments(part),
         }
-    text = {"type": "text", "text": part_text(part)}
+    text = {"type": "text", "text": part.content if isinstance(part, TextPart) else _escaped_text(part)}
     if not isinstance(part, ToolReturnPart):
         return text
     # Claude Code writes results in these two forms. Reasoning stays valid only if they do not change.
     content = (
-        {"content": [text]} if part.outcome == "success" else {"content": part.content, "is_error": True}
+        {"content": [text]} if part.outcome == "success" else {"content": text["text"], "is_error": True}
     )
     return {"type": "tool_result", "tool_use_id": part.tool_call_id, **content}
 
@@ -273,7 +315,6 @@ def _model_variables(model: ModelConfig) -> dict[str, str]:
             "ANTHROPIC_API_KEY": api_key(model, "ANTHROPIC_API_KEY"),
             "ANTHROPIC_BASE_URL": model.base_url or "https://api.anthropic.com",
         }
-    if model.max_tokens:
-        variables["CLAUDE_CODE_MAX_OUTPUT_TOKENS"] = str(model.max_tokens)
+    variables["CLAUDE_CODE_MAX_OUTPUT_TOKENS"] = str(model.max_tokens or DEFAULT_CLAUDE_TOKENS)
     headers = "\n".join(f"{name}: {value}" for name, value in model.headers.items())
     return {**variables, "ANTHROPIC_CUSTOM_HEADERS": headers}

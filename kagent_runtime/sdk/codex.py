@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import math
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -30,7 +31,8 @@ from pydantic_ai.messages import (
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import part_text
-from kagent_runtime.providers import api_key, reason_for_status
+from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, reason_for_status
+from kagent_runtime.providers import api_key
 from kagent_runtime.requests import Context, Request
 from kagent_runtime.sdk.session import Exchange, Session, cli_environment, system_prompt
 
@@ -258,7 +260,11 @@ class _TurnReader:
                 self._has_streamed = True
             case {"method": "rawResponseItem/completed", "params": {"item": item}}:
                 self._record(item)
-            case {"method": "error", "params": {"willRetry": True}}:
+            case {"method": "error", "params": {"willRetry": True, "error": error}}:
+                cause = self._explain({**error, "message": error.get("additionalDetails") or ""})
+                # Codex would send refused input again, and would wait for a rate limit without a word.
+                if cause.failure.reason in (RATE_LIMITED, REFUSED):
+                    raise cause
                 self._session.has_diverged |= bool(self._parts)  # Codex sends the finished items again.
                 self._parts.clear()
                 self._session.text, self._has_streamed = "", False
@@ -297,11 +303,13 @@ class _TurnReader:
         elif detail.startswith("{"):  # Codex reports an HTTP 400 response as just its body
             status = 400
             with contextlib.suppress(ValueError, LookupError, TypeError):
-                body = json.loads(detail)["error"]
-                detail, kind = body["message"], body.get("code")
-        return self._session.error(
-            self._model, _REASONS.get(str(kind)) or reason_for_status(status), status, detail
-        )
+                kind = json.loads(detail)["error"]["code"]
+        detail = detail.partition(", url: ")[0]
+        reason = _REASONS.get(str(kind)) or reason_for_status(status)
+        explained = self._session.error(self._model, reason, status, detail)
+        if kind == "usageLimitExceeded":
+            explained.retry_after = math.inf
+        return explained
 
 
 def _configure(model: ModelConfig, home: Path) -> CodexConfig:

@@ -49,7 +49,7 @@ class Session(Caller):
     def converse(self, request: Request, home: Path) -> Exchange:
         """Run the CLI until the generator is closed. `home` is a temporary directory for its files."""
 
-    async def send(self, request: Request, *, retry: bool = True) -> ModelResponse:  # noqa: ARG002
+    async def _send(self, request: Request, *, retry: bool) -> ModelResponse:  # noqa: ARG002
         """Return the model's response. The CLI always retries temporary failures by itself."""
         self.text = ""
         try:

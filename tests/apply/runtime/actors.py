@@ -111,6 +111,7 @@ def running(env: Mapping[str, str], directory: Path) -> Iterator[Caller]:
         with (
             mock.patch.dict(os.environ, {**NO_CA_BUNDLE, **env, "HOME": str(directory)}, clear=True),
             mock.patch("kagent_runtime.python.requests.RETRY_DELAYS", (0, 0, 0)),
+            mock.patch("kagent_runtime.rate_limits.QUOTA_DELAYS", (0, 0)),
             connect(port) as caller,
         ):
             yield caller

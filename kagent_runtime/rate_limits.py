@@ -1,0 +1,33 @@
+"""Wait for a provider's rate limit to pass."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from kagent_runtime.model_errors import RATE_LIMITED, ModelError
+
+QUOTA_DELAYS: Final = (1.0, 4.0, 10.0, 15.0, 15.0, 20.0)
+"""The seconds to wait before each retry. Quotas are counted per minute, so together they last longer."""
+
+_QUOTA_SECONDS: Final = sum(QUOTA_DELAYS)
+_MAX_RETRY_AFTER_SECONDS: Final = 120.0
+
+
+class QuotaWait:
+    """The retries of one request while the provider limits its rate."""
+
+    def __init__(self) -> None:
+        self._delays = iter(QUOTA_DELAYS)
+        self._deadline: float | None = None
+
+    def next_delay(self, error: ModelError) -> float | None:
+        """Return the seconds to wait after a failure, or None if it is no rate limit or the limit lasts."""
+        if error.failure.reason != RATE_LIMITED or error.retry_after > _MAX_RETRY_AFTER_SECONDS:
+            return None
+        self._deadline = self._deadline or time.monotonic() + _QUOTA_SECONDS
+        delay = next(self._delays, None)
+        if delay is None or time.monotonic() > self._deadline:
+            return None
+        # A shorter `Retry-After` assumes that nobody else uses the quota.
+        return max(delay, error.retry_after)

@@ -1,0 +1,46 @@
+"""Check the bodies of HTTP responses while an SDK reads them."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable
+
+import httpx2
+
+BodyReader = Callable[[httpx2.Response], AsyncIterator[bytes]]
+"""Yields a response's decompressed body, and raises an error if the body is not acceptable."""
+
+
+class CheckedTransport(httpx2.AsyncBaseTransport):
+    """Sends requests through `client`, and reads each response with `read`.
+
+    It wraps a client and not another transport, because only a client applies HTTPS_PROXY and NO_PROXY.
+    """
+
+    def __init__(self, client: httpx2.AsyncClient, read: BodyReader) -> None:
+        self._client, self._read = client, read
+
+    async def handle_async_request(self, request: httpx2.Request) -> httpx2.Response:
+        """Return the response to a request, with its body decompressed."""
+        response = await self._client.send(request, stream=True)
+        headers = response.headers.copy()
+        if headers.pop("content-encoding", None):
+            headers.pop("content-length", None)
+        body = _Body(response, self._read)
+        return httpx2.Response(
+            response.status_code, headers=headers, stream=body, extensions=response.extensions
+        )
+
+    async def aclose(self) -> None:
+        """Close all connections."""
+        await self._client.aclose()
+
+
+class _Body(httpx2.AsyncByteStream):
+    def __init__(self, response: httpx2.Response, read: BodyReader) -> None:
+        self._response, self._read = response, read
+
+    def __aiter__(self) -> AsyncIterator[bytes]:
+        return self._read(self._response)
+
+    async def aclose(self) -> None:
+        await self._response.aclose()
