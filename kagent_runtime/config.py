@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import tomllib
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, Literal
 
@@ -11,6 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from kagent_runtime.errors import ConfigError
 
 CONFIG_VARIABLE: Final = "KAGENT_CONFIG_JSON"
+AGENTS_VARIABLE: Final = "KAGENT_AGENTS_JSON"
 
 
 class _Strict(BaseModel):
@@ -128,6 +130,12 @@ class SkillConfig(_Strict):
     source: Any = None
 
     @property
+    def directory(self) -> str:
+        """The name of the directory in which the skill was published, by which other skills link to it."""
+        path = (self.source or {}).get("path") or self.name
+        return str(path).rpartition("/")[2]
+
+    @property
     def digest(self) -> str:
         """The digest of the skill's files, in the form `sha256:<hex>`."""
         return f"sha256:{self.sha256}"
@@ -160,6 +168,8 @@ class AgentConfig(_Strict):
     model: ModelConfig
     description: str = ""
     instruction: str = ""
+    definition: str = ""
+    """For a Shared agent of a CLI, the entry of KAGENT_AGENTS_JSON that has its description and prompt."""
     http_tools: list[ServerConfig] = []
     sse_tools: list[ServerConfig] = []
     agent_plugins: _Plugins = _Plugins()
@@ -186,7 +196,7 @@ class AgentConfig(_Strict):
 
 
 def parse_config(variables: Mapping[str, str]) -> AgentConfig:
-    """Parse the agent's configuration from the environment variable KAGENT_CONFIG_JSON.
+    """Parse the agent's configuration from the variables KAGENT_CONFIG_JSON and KAGENT_AGENTS_JSON.
 
     Raises ConfigError if it is missing or invalid. The error names the field but never shows its value.
     """
@@ -194,12 +204,32 @@ def parse_config(variables: Mapping[str, str]) -> AgentConfig:
     if CONFIG_VARIABLE not in variables:
         raise ConfigError(f"{CONFIG_VARIABLE} is not set", hint)
     try:
-        return AgentConfig.model_validate_json(variables[CONFIG_VARIABLE])
+        config = AgentConfig.model_validate_json(variables[CONFIG_VARIABLE])
     except ValidationError as error:
         first = error.errors()[0]
         field = ".".join(map(str, (CONFIG_VARIABLE, *first["loc"])))
         problem = "this setting is not supported" if first["type"] == "extra_forbidden" else first["msg"]
         raise ConfigError(f"{field}: {problem}", hint) from None
+    children = []
+    for child in config.sub_agents:
+        try:
+            children.append(_apply_definition(child, config.engine, variables))
+        except (ValueError, LookupError, TypeError):
+            raise ConfigError(f"{AGENTS_VARIABLE} has no valid definition of `{child.name}`", hint) from None
+    return config.model_copy(update={"sub_agents": children})
+
+
+def _apply_definition(child: AgentConfig, engine: str, variables: Mapping[str, str]) -> AgentConfig:
+    """Complete a Shared agent from its entry in Claude Code's `--agents` JSON, or from its Codex file."""
+    if not child.definition:
+        return child
+    definition = json.loads(variables[AGENTS_VARIABLE])[child.definition]
+    if engine == "codex":
+        definition = tomllib.loads(definition)
+        prompt = definition["developer_instructions"]
+    else:
+        prompt = definition["prompt"]
+    return AgentConfig(**{**dict(child), "description": definition["description"], "instruction": prompt})
 
 
 def outline_config(variables: Mapping[str, str]) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from urllib.parse import unquote
 import hashlib
 import json
 import posixpath
@@ -168,12 +169,18 @@ def skill_tool(configs: Sequence[SkillConfig], directory: Path) -> AgentTool:
     supplies cannot reach other files.
     """
     skills = {config.name: _read_verified(config, directory) for config in configs}
+    by_directory = {config.directory: skills[config.name] for config in configs}
 
     async def load(arguments: dict[str, Any]) -> str:
         files = skills.get(str(arguments.get("name")))
         if files is None:
             raise ToolError(f"No such skill. Available skills: {', '.join(skills)}")
-        path = posixpath.normpath(str(arguments.get("path") or _SKILL_FILE))
+        path = str(arguments.get("path") or "")
+        if path not in files:  # The model may have copied a Markdown link.
+            path = posixpath.normpath(unquote(path.partition("#")[0]) or _SKILL_FILE)
+        # Publishers keep their skills side by side, and link them as `../other/SKILL.md`.
+        if path.startswith("../"):
+            files, path = _follow_link(by_directory | skills, path)
         listing = f"Files in this skill: {', '.join(files)}"
         if path not in files:
             raise ToolError(f"No such file. {listing}")
@@ -181,7 +188,10 @@ def skill_tool(configs: Sequence[SkillConfig], directory: Path) -> AgentTool:
             text = files[path].decode()
         except UnicodeDecodeError:
             raise ToolError("This is not a text file.") from None
-        return f"{text}\n\n{listing}" if path == _SKILL_FILE and len(files) > 1 else text
+        with_listing = f"{text}\n\n{listing}"
+        # The list must not push a file over the limit, at which its middle is cut.
+        is_listed = path == _SKILL_FILE and len(files) > 1 and len(with_listing) <= MAX_RESULT_LENGTH
+        return with_listing if is_listed else text
 
     catalog = "".join(f"\n- {name}: {_skill_description(files)}" for name, files in skills.items())
     schema = {
@@ -192,8 +202,22 @@ def skill_tool(configs: Sequence[SkillConfig], directory: Path) -> AgentTool:
         },
         "required": ["name"],
     }
-    description = f"Read a skill's instructions before starting a task that it covers. Skills:{catalog}"
+    description = (
+        "Read a skill's instructions before starting a task that it covers. Skills come with no shell, so"
+        " their scripts can only be read. If a step needs a command that none of your tools can run, say so."
+        f" Skills:{catalog}"
+    )
     return AgentTool("skill", "load_skill", description, schema, load)
+
+
+def _follow_link(skills: Mapping[str, dict[str, bytes]], link: str) -> tuple[dict[str, bytes], str]:
+    """Return the files of the skill that a link such as `../../ops/triage/steps.md` names, and the rest."""
+    segments = link.split("/")
+    for index, segment in enumerate(segments):
+        path = "/".join(segments[index + 1 :]) or _SKILL_FILE
+        if path in skills.get(segment, ()):
+            return skills[segment], path
+    raise ToolError("No such file in any of your skills.")
 
 
 def _read_verified(config: SkillConfig, directory: Path) -> dict[str, bytes]:

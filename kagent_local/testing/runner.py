@@ -47,7 +47,7 @@ from kagent_render.common.diagnostics.wording import format_choices, suggest
 from kagent_render.manifests.agent_tests import CaseInputs, Transcript
 from kagent_render.manifests.toolpins import ToolPin
 from kagent_runtime.approvals import Decision, pending_calls
-from kagent_runtime.config import CONFIG_VARIABLE, parse_config
+from kagent_runtime.config import CONFIG_VARIABLE, AgentConfig
 from kagent_runtime.engine import TurnError
 from kagent_runtime.model_errors import RATE_LIMITED
 from kagent_runtime.pins import find_invalid, find_undeclared
@@ -273,7 +273,7 @@ class AgentRunner:
             if (key := self._secrets.get(namespace, credential))
         }
         variables |= RunOverrides(self._model, self._base_url, os.environ)(member, variables)
-        config = parse_config(variables).model
+        config = AgentConfig.model_validate_json(variables[CONFIG_VARIABLE]).model
         config = config.model_copy(update={"model": name.removeprefix(f"{config.type}:") or config.model})
         # Provider SDKs read keys from the environment. The repository chooses the URL, so they must not
         # find the user's own.

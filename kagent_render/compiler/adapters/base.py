@@ -33,6 +33,11 @@ KeyHeaders = Mapping[str, tuple[tuple[str, str], ...]]
 
 CONFIG_VARIABLE = "KAGENT_CONFIG_JSON"
 CARD_VARIABLE = "KAGENT_AGENT_CARD_JSON"
+AGENTS_VARIABLE = "KAGENT_AGENTS_JSON"
+"""Defines the Shared agents of a CLI: Claude Code's `--agents` JSON, or Codex's agent files by name."""
+
+MEDIA_TYPES = {"image": ("image/png", "image/jpeg", "image/gif", "image/webp"), "pdf": ("application/pdf",)}
+"""The types that an agent card lists for each input modality in a capability record, apart from text."""
 
 INVOKE = "invoke"
 """The MCP tool through which a parent calls a Dedicated agent."""
@@ -117,8 +122,15 @@ def runtime_name(name: str) -> str:
     return name.replace("-", "_").replace(".", "_")
 
 
-def agent_card(agent: AgentConfiguration) -> dict[str, Any]:
+def definition_texts(child: AgentConfiguration) -> tuple[str, str]:
+    """Return a Shared agent's description and prompt for a CLI, which rejects blank ones."""
+    description = child.description if child.description.strip() else child.name
+    return description, child.instruction if child.instruction.strip() else description
+
+
+def agent_card(bundle: Bundle) -> dict[str, Any]:
     """Build the A2A agent card, which advertises one gRPC interface on the loopback address."""
+    agent = bundle.agent
     return {
         "name": runtime_name(agent.name),
         "description": agent.description,
@@ -127,7 +139,7 @@ def agent_card(agent: AgentConfiguration) -> dict[str, Any]:
         ],
         "version": "v1",
         "capabilities": {"streaming": True},
-        "defaultInputModes": ["text"],
+        "defaultInputModes": ["text", *bundle.file_types],
         "defaultOutputModes": ["application/json" if agent.output_schema else "text"],
         "skills": [],
     }

@@ -1,7 +1,7 @@
 """Generate the configuration for a `claude` Harness, whose agents kagent-runtime runs in Claude Code.
 
-The configuration has the same format as for the `python` runtime. This module adds checks for the model
-settings that Claude Code would silently drop or change.
+The configuration has the same format as for the `python` runtime. This module adds the `--agents` JSON of
+Shared agents, and checks for the model settings that Claude Code would silently drop or change.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from collections.abc import Iterator
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders
+from kagent_render.compiler.adapters.base import INVOKE, AdapterOutput, KeyHeaders, definition_texts, runtime_name
 from kagent_render.compiler.adapters.checks import check_model_headers, check_providers
 from kagent_render.compiler.adapters.python import CREDENTIAL_PREFIX, build_output
-from kagent_render.compiler.model.bundle import Bundle, Requirement
+from kagent_render.compiler.model.bundle import AgentConfiguration, DedicatedTool, Bundle, Requirement
 from kagent_render.compiler.model.connections import Provider
 from kagent_render.compiler.model.policy import Policy
 
@@ -30,7 +30,7 @@ __all__ = [
 ]
 
 NAME = "claude"
-FORMAT = 2
+FORMAT = 3
 KEY_HEADERS: KeyHeaders = {
     "ANTHROPIC_API_KEY": (("x-api-key", ""),),
     "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
@@ -96,9 +96,37 @@ _MULTI_REGIONS = ("eu", "us")
 
 def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
     """Build a sandbox's configuration, and report the model settings that Claude Code cannot apply."""
-    return build_output(
-        bundle, policy, NAME, FORMAT, check_providers(bundle.agent, "Claude Code", _PROVIDERS, _check_model)
-    )
+    problems = check_providers(bundle.agent, "Claude Code", _PROVIDERS, _check_model)
+    agents = {runtime_name(child.name): _define_agent(child) for child in bundle.agent.children}
+    return build_output(bundle, policy, NAME, FORMAT, problems, agents)
+
+
+def _define_agent(child: AgentConfiguration) -> dict[str, object]:
+    """Return a Shared agent's entry in the JSON for `claude --agents`."""
+    description, prompt = definition_texts(child)
+    return {
+        "description": description,
+        "prompt": prompt,
+        "model": child.provider.model.model,
+        "tools": sorted(set(_tool_names(child))),  # Without this field, it would get all its parent's tools.
+    }
+
+
+def _tool_names(agent: AgentConfiguration) -> Iterator[str]:
+    """Yield Claude Code's name for each MCP tool that an agent selects."""
+    for tool in agent.tools:
+        if isinstance(tool, DedicatedTool):
+            yield _mcp_name(tool.name, INVOKE)
+        elif tool.tools:
+            yield from (_mcp_name(tool.server.server.name, name) for name in tool.tools)
+        elif tool.server.pin:
+            yield from (_mcp_name(tool.server.server.name, name) for name in tool.server.pin.tools)
+        else:  # The binding selects whatever the server offers.
+            yield _mcp_name(tool.server.server.name, "") + "*"
+
+
+def _mcp_name(server: str, tool: str) -> str:
+    return re.sub("[^A-Za-z0-9_-]", "_", f"mcp__{server}__{tool}")
 
 
 def can_express(requirement: Requirement) -> bool:

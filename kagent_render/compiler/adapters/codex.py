@@ -1,7 +1,7 @@
 """Generate the configuration for a `codex` Harness, whose agents kagent-runtime runs in Codex.
 
-The configuration has the same format as for the `python` runtime. This module adds checks for the model
-settings that Codex would silently drop or change.
+The configuration has the same format as for the `python` runtime. This module adds the custom-agent files of
+Shared agents, and checks for the model settings that Codex would silently drop or change.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from collections.abc import Iterator
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders
+from kagent_render.compiler.adapters.base import AdapterOutput, KeyHeaders, definition_texts, runtime_name
 from kagent_render.compiler.adapters.checks import check_model_headers, check_providers, is_header_value
 from kagent_render.compiler.adapters.python import CREDENTIAL_PREFIX, build_output
-from kagent_render.compiler.model.bundle import Bundle, Requirement
+from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle, Requirement
 from kagent_render.compiler.model.connections import Provider
 from kagent_render.compiler.model.policy import Policy
 
@@ -30,7 +30,7 @@ __all__ = [
 ]
 
 NAME = "codex"
-FORMAT = 2
+FORMAT = 3
 KEY_HEADERS: KeyHeaders = {
     "OPENAI_API_KEY": (("authorization", "Bearer "),),
     "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
@@ -74,9 +74,25 @@ _BEDROCK_REGIONS = (
 
 def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
     """Build a sandbox's configuration, and report the model settings that Codex cannot apply."""
-    return build_output(
-        bundle, policy, NAME, FORMAT, check_providers(bundle.agent, "Codex", _PROVIDERS, _check_model)
-    )
+    problems = check_providers(bundle.agent, "Codex", _PROVIDERS, _check_model)
+    files = {f"{runtime_name(child.name)}.toml": _define_agent(child) for child in bundle.agent.children}
+    return build_output(bundle, policy, NAME, FORMAT, problems, files)
+
+
+def _define_agent(child: AgentConfiguration) -> str:
+    """Return a Shared agent's file for `~/.codex/agents`. Codex has no field that limits its tools."""
+    import tomli_w  # Few projects need it.
+
+    description, prompt = definition_texts(child)
+    fields = {
+        "name": runtime_name(child.name),
+        "description": description,
+        "developer_instructions": prompt,
+        "model": child.provider.model.model,
+    }
+    if effort := child.provider.block.get("reasoningEffort"):
+        fields["model_reasoning_effort"] = effort
+    return tomli_w.dumps(fields)
 
 
 def can_express(requirement: Requirement) -> bool:

@@ -13,6 +13,7 @@ from typing import Any
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.adapters.base import (
+    AGENTS_VARIABLE,
     CARD_VARIABLE,
     CONFIG_VARIABLE,
     INVOKE,
@@ -56,7 +57,7 @@ __all__ = [
 ]
 
 NAME = "python"
-FORMAT = 1
+FORMAT = 2
 
 _VARIABLE_SYNTAX = "__KAGENT_ENV[{}]__"
 _SESSION_DATABASE = "sqlite+aiosqlite:////data/sessions.db"
@@ -76,12 +77,13 @@ def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
 
 
 def build_output(
-    bundle: Bundle, policy: Policy, engine: str, version: int, problems: Iterable[Diagnostic]
+    bundle: Bundle, policy: Policy, engine: str, version: int, problems: Iterable[Diagnostic], definitions: Mapping[str, object] | None = None
 ) -> AdapterOutput:
     """Build the configuration for one of kagent-runtime's engines: `python`, `claude` or `codex`.
 
     `version` is the output format version of the calling adapter module. `problems` holds the diagnostics
-    that the caller has already found.
+    that the caller has already found. `definitions` has an entry for each Shared agent, in order, in the
+    format of the engine's CLI.
     """
     diagnostics = list(problems)
     config = _agent_config(bundle.agent, bundle, policy, diagnostics)
@@ -89,6 +91,13 @@ def build_output(
         config["compaction"] = _compaction_config(bundle.harness.compaction, bundle, diagnostics)
     if engine != NAME:
         config["engine"] = engine
+    documents: dict[str, Mapping[str, Any]] = {CONFIG_VARIABLE: config, CARD_VARIABLE: agent_card(bundle)}
+    if definitions:
+        documents[AGENTS_VARIABLE] = definitions
+        for child, key in zip(config["sub_agents"], definitions, strict=False):  # Equal names are an error.
+            del child["instruction"], child["description"]
+            # A runtime that does not know this key refuses to start, and so runs no agent without its prompt.
+            child["definition"] = key
     for member in bundle.agent.members():
         diagnostics += check_tool_names(member, bundle)
         if bundle.on_kagent_runtime:
@@ -99,10 +108,16 @@ def build_output(
         models=model_variables(bundle),
         servers=tuple(variable for tool in bundle.mcp_tools for variable in credential_env(tool.server)),
         documents=document_variables(
-            bundle, {CONFIG_VARIABLE: config, CARD_VARIABLE: agent_card(bundle.agent)}
+            bundle, documents
         ),
-        diagnostics=tuple(diagnostics),
+        diagnostics=_without_overruled_warnings(diagnostics),
     )
+
+
+def _without_overruled_warnings(diagnostics: list[Diagnostic]) -> tuple[Diagnostic, ...]:
+    """Drop the warning that a field is ignored if an error rejects that field."""
+    rejected = {(found.object, found.field) for found in diagnostics if found.is_error}
+    return tuple(found for found in diagnostics if found.is_error or (found.object, found.field) not in rejected)
 
 
 def model_variables(bundle: Bundle) -> tuple[ModelVariable, ...]:

@@ -5,6 +5,7 @@ Most of these checks depend on a field's value, so a runtime's list of supported
 
 from __future__ import annotations
 
+from kagent_render.manifests.providers import PROVIDERS
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final
@@ -29,6 +30,9 @@ _OLLAMA_OPTIONS: Final[Mapping[str, type]] = {
     "top_p": float,
 }
 """The options that Ollama's OpenAI-compatible API accepts."""
+
+_BEDROCK_MODEL_ID: Final = re.compile(r"(?:^|/)(?:[a-z-]+\.)?(?P<vendor>[a-z][a-z0-9]*)\.[a-z][^/]*$")
+"""Matches `[REGION.]VENDOR.MODEL`, alone or at the end of an ARN."""
 
 _SYSTEM_CAS: Final[_Problem] = (
     ("tls", "disableSystemCAs"),
@@ -85,13 +89,12 @@ def _model_problems(provider: Provider, engine: str) -> Iterator[_Problem]:
         yield _SYSTEM_CAS
     if spec.get("stream") is False and engine != "python":
         yield ("stream",), f"`stream: false` on the `{engine}` variant", "remove the field"
+    yield from _dropped_options(provider)
     match provider.model.provider:
         case "SAPAICore":
             yield ("provider",), "SAP AI Core", "use another provider, or an OpenAI-compatible proxy"
-        case "Bedrock" if tls.get("disableVerify"):
-            yield ("tls", "disableVerify"), "`disableVerify` for Bedrock", "remove it"
-        case "AzureOpenAI" if provider.block.get("apiFormat") == "responses":
-            yield ("azureOpenAI", "apiFormat"), "Azure's Responses API", "set `apiFormat: chatCompletions`"
+        case "Bedrock":
+            yield from _bedrock_problems(provider)
         case "Foundry" if provider.block.get("apiFormat") == "Anthropic":
             yield (
                 ("foundry", "apiFormat"),
@@ -108,6 +111,31 @@ def _model_problems(provider: Provider, engine: str) -> Iterator[_Problem]:
             )
         case "Ollama":
             yield from _ollama_problems(provider)
+
+
+def _dropped_options(provider: Provider) -> Iterator[_Problem]:
+    """Report options that have no place in the runtime's configuration, and so could have no effect."""
+    info = PROVIDERS[provider.model.provider]
+    known = {option.field for option in info.options}
+    for name, value in provider.block.items():
+        if value and name not in known:
+            yield (info.block, name), f"`{name}` for provider `{provider.model.provider}`", "remove the field"
+    if provider.block.get("seed") == 0:  # kagent's format cannot tell zero from unset.
+        yield (info.block, "seed"), "`seed: 0`", "use another number"
+
+
+def _bedrock_problems(provider: Provider) -> Iterator[_Problem]:
+    if (provider.model.spec.get("tls") or {}).get("disableVerify"):
+        yield ("tls", "disableVerify"), "`disableVerify` for Bedrock", "remove it"
+    # The ARN of an application profile names no vendor. Its cache points are sent, and Bedrock decides.
+    model = _BEDROCK_MODEL_ID.search(provider.model.model)
+    if not provider.block.get("promptCaching") or model is None or model["vendor"] == "anthropic":
+        return
+    if model["vendor"] != "amazon":
+        hint = "remove it; only Anthropic's and Amazon's models accept cache points"
+        yield ("bedrock", "promptCaching"), f"`promptCaching` for `{model['vendor']}` models on Bedrock", hint
+    elif provider.block.get("cacheTTL") == "1h":
+        yield ("bedrock", "cacheTTL"), "`cacheTTL: 1h` for Amazon's models", "remove the field"
 
 
 def _openai_problems(block: Mapping[str, object]) -> Iterator[_Problem]:

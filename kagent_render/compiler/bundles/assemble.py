@@ -9,6 +9,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, PairRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.adapters import get_adapter
 from kagent_render.compiler.adapters.base import (
+    AGENTS_VARIABLE,
     CARD_VARIABLE,
     CONFIG_VARIABLE,
     Adapter,
@@ -37,7 +38,7 @@ FIXED_NAMES = (
     TOOLS_URL,
 )
 """The variables that the renderer sets, in output order."""
-RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE})
+RESERVED_NAMES = frozenset({*FIXED_NAMES, CONFIG_VARIABLE, CARD_VARIABLE, AGENTS_VARIABLE})
 
 
 def assemble_bundle(

@@ -159,6 +159,8 @@ class Bundle:
     harness_models: tuple[HarnessModel, ...] = ()
     egress_policies: tuple[EgressPolicy, ...] = ()
     stock: bool = False
+    file_types: tuple[str, ...] = ()
+    """The media types of the files that the runtime accepts in a message, by its capability record."""
 
     @property
     def providers(self) -> tuple[Provider, ...]:

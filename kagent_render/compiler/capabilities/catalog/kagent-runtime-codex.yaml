@@ -36,7 +36,7 @@ spec:
       value: true
       evidence: kagent-apply conformance
     inputModalities:
-      value: [text]
+      value: [image, text]
       evidence: kagent-apply conformance
     outputModalities:
       value: [text]

@@ -10,7 +10,7 @@ spec:
     version: 0.1.0
   images: []
   default: true
-  # compile/adapters/python_limits.py rejects the providers and options that are known not to work.
+  # compiler/adapters/python_limits.py rejects the providers and options that are known not to work.
   capabilities:
     nativeAgentTools:
       value: true
@@ -37,7 +37,7 @@ spec:
       value: true
       evidence: kagent-apply conformance
     inputModalities:
-      value: [text]
+      value: [image, pdf, text]
       evidence: kagent-apply conformance
     outputModalities:
       value: [text]
@@ -101,6 +101,7 @@ spec:
       - Anthropic.cacheTTL
       - Anthropic.defaultHeaders
       - Anthropic.tls.disableVerify
+      - AzureOpenAI.apiFormat
       - AzureOpenAI.temperature
       - AzureOpenAI.topP
       - AzureOpenAI.maxTokens
