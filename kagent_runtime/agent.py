@@ -149,6 +149,7 @@ class _Conversation:
             await self._run_calls()
         else:
             history.add_prompt(prompt)
+            history.take_files(prompt, progress.turn.files)
             history.write(self._path)
         reply = ""
         while True:
@@ -243,6 +244,7 @@ class _Conversation:
             except ApprovalRequiredError:
                 return
         self._history.add_result(call, text, outcome)
+        self._history.take_files(text, self._progress.turn.files)
         self._history.write(self._path)
 
     def _error(self, reason: str, detail: str = "") -> TurnError:

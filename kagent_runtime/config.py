@@ -214,7 +214,7 @@ def parse_config(variables: Mapping[str, str]) -> AgentConfig:
     for child in config.sub_agents:
         try:
             children.append(_apply_definition(child, config.engine, variables))
-        except (ValueError, LookupError, TypeError):
+        except (ValueError, LookupError, TypeError, AttributeError):
             raise ConfigError(f"{AGENTS_VARIABLE} has no valid definition of `{child.name}`", hint) from None
     return config.model_copy(update={"sub_agents": children})
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from kagent_runtime.approvals import Decision, ToolCall
+from kagent_runtime.attachments import Files
 from kagent_runtime.errors import ActorError
 from kagent_runtime.protocol import Activity, Failure
 from kagent_runtime.replay import PastTurn
@@ -64,6 +65,7 @@ class Turn:
         usage: The tokens that the task has used so far. The engine adds to it.
         drifted: The names of the MCP servers whose tools differ from the definitions pinned in Git.
         notices: The messages that `notify` has sent during this task.
+        files: The images and PDFs, from the user or a tool, that no agent has added to its history yet.
     """
 
     text: str
@@ -77,6 +79,7 @@ class Turn:
     usage: Usage = field(default_factory=Usage)
     notices: list[str] = field(default_factory=list)
     drifted: set[str] = field(default_factory=set)
+    files: Files = field(default_factory=dict, repr=False)
 
     def notify(self, message: str) -> None:
         """Tell the user, once per task, about a problem that does not stop the turn."""

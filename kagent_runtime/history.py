@@ -14,8 +14,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, Literal
 
-from pydantic import BaseModel, TypeAdapter, ValidationError
+from pydantic import BaseModel, Field, TypeAdapter, ValidationError
 from pydantic_ai.messages import (
+    BinaryContent,
     ModelMessage,
     ModelRequest,
     ModelResponse,
@@ -26,12 +27,17 @@ from pydantic_ai.messages import (
     UserPromptPart,
 )
 
+from kagent_runtime.attachments import MAX_FILES, Files, find_labels
 from kagent_runtime.engine import TurnError, write_durably
 from kagent_runtime.replay import CONTINUED, PastTurn, withdrawn_result
 from kagent_runtime.tools import legal_name, shorten
 
 _MESSAGE: Final = TypeAdapter[ModelMessage](ModelMessage)
 _PARTIAL_REPLY: Final = ".reply"
+_FILES_SUFFIX: Final = ".files"
+_FILES: Final = TypeAdapter(Files, config={"ser_json_bytes": "base64", "val_json_bytes": "base64"})
+_MAX_VISIBLE_BYTES: Final = 8 << 20
+"""The size of the files in one request. In base64, that is well below every provider's limit."""
 
 Outcome = Literal["success", "failed", "denied"]
 Turns = Literal["none", "earlier", "all"]
@@ -45,11 +51,14 @@ class History(BaseModel):
             (see `requests.py`), and `plain` if it must be sent as text.
         summary: The text that replaces the messages that no longer fit the model's context window.
         paused: The IDs of the tool calls that wait for an approval and have not started.
+        files: The images and PDFs that the model still sees. They are saved apart, and only when they change.
     """
 
     messages: list[ModelMessage] = []
     summary: str = ""
     paused: list[str] = []
+    files: Files = Field(default={}, exclude=True, repr=False)
+    _saved_labels: list[str] = []
     _encoded: dict[int, tuple[ModelMessage, bytes]] = {}
     """Each message's JSON, cached by `id()` so that saving does not encode the whole conversation again."""
 
@@ -63,6 +72,9 @@ class History(BaseModel):
         """Read a saved conversation, or return an empty one. Raise TurnError if the file is corrupt."""
         try:
             history = cls.model_validate_json(path.read_bytes())
+            if (files := path.with_suffix(_FILES_SUFFIX)).exists():
+                history.files = _FILES.validate_json(files.read_bytes())
+                history._saved_labels = list(history.files)
         except FileNotFoundError:
             return cls()
         except ValidationError:
@@ -75,6 +87,9 @@ class History(BaseModel):
 
     def write(self, path: Path) -> None:
         """Save the conversation durably."""
+        if list(self.files) != self._saved_labels:
+            write_durably(path.with_suffix(_FILES_SUFFIX), _FILES.dump_json(self.files))
+            self._saved_labels = list(self.files)
         known = self._encoded
         encoded = [
             known.get(id(message)) or (message, _MESSAGE.dump_json(message)) for message in self.messages
@@ -95,6 +110,25 @@ class History(BaseModel):
                 self.add_result(call, "This call lacks the user's approval and was not completed.", "denied")
         self.paused = []
         self.messages.append(ModelRequest([UserPromptPart(text)]))
+
+    def take_files(self, text: str, offered: Files) -> None:
+        """Move the files that `text` refers to out of `offered`, and forget the oldest above the limits."""
+        files = dict(self.files)
+        for label in find_labels(text):
+            if label in offered:
+                files.pop(label, None)
+                files[label] = offered.pop(label)
+        while len(files) > MAX_FILES or sum(map(len, files.values())) > _MAX_VISIBLE_BYTES:
+            del files[next(iter(files))]
+        self.files = files
+
+    def files_in(self, messages: Sequence[ModelMessage]) -> Files:
+        """Return the files that the prompts and results among `messages` refer to."""
+        if not self.files:
+            return {}
+        requests = [message for message in messages if isinstance(message, ModelRequest)]
+        labels = find_labels("\n".join(map(part_text, _parts(requests))))
+        return {label: data for label, data in self.files.items() if label in labels}
 
     def add_response(self, response: ModelResponse) -> None:
         """Add a model response, repairing invalid Unicode and missing or duplicate tool call IDs."""
@@ -123,6 +157,7 @@ class History(BaseModel):
             for waiting in self.open_calls():
                 self.add_result(waiting, "This call was paused. Its outcome follows.", "success")
         self.add_prompt(past.prompt)
+        self.take_files(past.prompt, past.files)
         parts = [ToolCallPart(legal_name(call.name), call.arguments, call.id) for call in past.calls]
         self.add_response(ModelResponse(parts))
         for call, part in zip(past.calls, parts, strict=True):
@@ -270,7 +305,13 @@ def part_text(part: Any) -> str:
     """Return the text of a part of a message. For a tool call, that is its name and arguments."""
     if isinstance(part, ToolCallPart):
         return f"{part.tool_name} {part.args}"
-    return str(getattr(part, "content", ""))
+    content = getattr(part, "content", "")
+    return str(content[0] if isinstance(content, list) else content)
+
+
+def part_files(part: Any) -> list[BinaryContent]:
+    """Return the images and PDFs that `build_request` has put after the text of a prompt or result."""
+    return part.content[1:] if isinstance(part.content, list) else []
 
 
 def is_prompt(message: ModelMessage) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import contextlib
 import contextvars
 import hashlib
@@ -28,6 +29,7 @@ from mcp.types.version import MODERN_PROTOCOL_VERSIONS
 from pydantic import BaseModel, ValidationError
 
 from kagent_runtime import usage
+from kagent_runtime.attachments import MAX_FILE_BYTES, label, media_type
 from kagent_runtime.config import AgentConfig, ServerConfig, ServerParams
 from kagent_runtime.engine import (
     Progress,
@@ -259,7 +261,7 @@ class _Server:
             if progress.requests < known.since_request:
                 break
             try:
-                return _result_text(await session.call(name, arguments))
+                return _result_text(await session.call(name, arguments), progress.turn)
             except _ExpiredError:
                 continue
             finally:
@@ -565,9 +567,31 @@ async def _read_limited(response: httpx2.Response) -> AsyncIterator[bytes]:
         yield chunk
 
 
-def _result_text(result: types.CallToolResult) -> str:
-    """Return a tool result as text, including any structured content. Raise ToolError if the call failed."""
-    texts = [_content_text(content) for content in result.content]
+def _result_text(result: types.CallToolResult, turn: Turn) -> str:
+    """Return a tool result as text, including any structured content. Raise ToolError if the call failed.
+
+    The text has a label for each image, whose bytes are added to `turn.files`.
+    """
+    texts = []
+    for content in result.content:
+        if (text := _content_text(content)) is not None:
+            texts.append(text)
+        elif not result.is_error and (image := _read_image(content)):  # Anthropic allows only text in errors.
+            texts.append(label(image, "tool result"))
+            turn.files[texts[-1]] = image
+        else:
+            limit = f"it can hold text, and images of up to {MAX_FILE_BYTES >> 20} MiB unless a call fails"
+            texts.append(f"[{content.type} content omitted: {limit}]")
+            turn.notify(f"{content.type} content was left out of a tool's result: {limit}")
+    if (data := _unrepeated_data(result, texts)) is not None:
+        texts.append(json.dumps(data, ensure_ascii=False))
+    if result.is_error:
+        raise ToolError("\n".join(texts))
+    return "\n".join(texts)
+
+
+def _unrepeated_data(result: types.CallToolResult, texts: list[str]) -> object:
+    """Return what a result's structured content adds to its other content, or None."""
     data = result.structured_content
     parsed = [_parse_json(text) for text in texts]
     blocks = [content.model_dump(by_alias=True, exclude_none=True, mode="json") for content in result.content]
@@ -576,11 +600,7 @@ def _result_text(result: types.CallToolResult) -> str:
     if isinstance(data, dict) and data not in copies:
         repeated = {key: "(see above)" for key, value in data.items() if value in copies}
         data = None if repeated.keys() == data.keys() else data | repeated
-    if data is not None and data not in copies:
-        texts.append(json.dumps(data, ensure_ascii=False))
-    if result.is_error:
-        raise ToolError("\n".join(texts))
-    return "\n".join(texts)
+    return None if data in copies else data
 
 
 def _parse_json(text: str) -> object:
@@ -590,7 +610,7 @@ def _parse_json(text: str) -> object:
         return text
 
 
-def _content_text(content: types.ContentBlock) -> str:
+def _content_text(content: types.ContentBlock) -> str | None:
     if isinstance(content, types.TextContent):
         return content.text
     if isinstance(content, types.EmbeddedResource) and isinstance(
@@ -599,7 +619,20 @@ def _content_text(content: types.ContentBlock) -> str:
         return content.resource.text
     if isinstance(content, types.ResourceLink):
         return str(content.uri)
-    return f"[{content.type} content omitted: this agent reads only text]"
+    return None
+
+
+def _read_image(content: types.ContentBlock) -> bytes | None:
+    match content:
+        case (
+            types.ImageContent(data=encoded)
+            | types.EmbeddedResource(resource=types.BlobResourceContents(blob=encoded))
+        ):
+            with contextlib.suppress(ValueError):
+                data = base64.b64decode(encoded)
+                if media_type(data).startswith("image/") and len(data) <= MAX_FILE_BYTES:
+                    return data
+    return None
 
 
 class _DedicatedAgent:
@@ -634,7 +667,7 @@ class _DedicatedAgent:
         self._turn.usage.merge((result.meta or {}).get(usage.EXTENSION))
         for notice in (result.meta or {}).get(NOTICES_KEY, ()):
             self._turn.notify(f"sub-agent `{self._name}`: {notice}")
-        return _result_text(result)
+        return _result_text(result, self._turn)
 
     async def _retry(
         self, action: Callable[[_Session], Awaitable[_Result]], *, long_running: bool

@@ -4,8 +4,9 @@ Providers and gateways report the same problem with any status and in any words.
 finds the cause by experiment:
 
 1. Send a trivial conversation. If that fails too, try the model's other APIs, and otherwise give up.
-2. Send the history as plain text: first the earlier turns, then the current one too.
-3. Halve the conversation, and repeat from step 2.
+2. Send fewer images and PDFs, and then none.
+3. Send the history as plain text: first the earlier turns, then the current one too.
+4. Halve the conversation, and repeat from step 3.
 
 A smaller conversation replaces the saved one only if size is shown to be the cause. No step runs a tool.
 A rate limit ends the search: it lets small requests through, so every experiment would point to size.
@@ -19,6 +20,7 @@ from typing import Final
 
 from pydantic_ai.messages import ModelResponse
 
+from kagent_runtime.attachments import Files
 from kagent_runtime.compaction import Compactor
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import History
@@ -56,15 +58,12 @@ class Ladder:
     async def send(self) -> ModelResponse:
         """Return the model's next response. Raise TurnError if no form of the conversation is accepted."""
         await self.compactor.compact_if_due(self.history, self.contexts[0].model)
+        self.history.files = self.history.files_in(self.history.messages)
         outcome = await self._attempt(self.history, retry=True)
         if isinstance(outcome, ModelResponse):
             return outcome
-        if outcome.failure.reason == TOO_LARGE:  # The provider has named the cause, which saves two steps.
-            return await self._send_simplified(
-                await self.compactor.shrink(self.history, self.contexts[0].model), outcome
-            )
-        if await self._accepts_probe(self.contexts[0]):
-            return await self._send_simplified(self.history, outcome)
+        if outcome.failure.reason == TOO_LARGE or await self._accepts_probe(self.contexts[0]):
+            return await self._send_reduced(outcome)
         # A busy provider is no reason to change the API.
         if outcome.failure.reason == REJECTED and await self._change_api():
             return await self.send()
@@ -82,6 +81,39 @@ class Ladder:
                 return True
         return False
 
+    async def _send_reduced(self, error: TurnError) -> ModelResponse:
+        """Give up files first, and then structure and text."""
+        candidate = self.history.duplicate()
+        for files in self._choose_files(error):
+            candidate.files = files
+            outcome = await self._attempt(candidate, retry=False)
+            if isinstance(outcome, ModelResponse):
+                self._keep_files(files, error)
+                return outcome
+        is_too_large = error.failure.reason == TOO_LARGE  # Then no other form of the same text would help.
+        first = await self.compactor.shrink(candidate, self.contexts[0].model) if is_too_large else candidate
+        response = await self._send_simplified(first, error)
+        self._keep_files({}, error)
+        return response
+
+    def _choose_files(self, error: TurnError) -> list[Files]:
+        """Return the sets of files to try after an error, ending with the empty one."""
+        history = self.history
+        if not history.files:
+            return []
+        if error.failure.reason == TOO_LARGE:  # The files of the current turn matter most.
+            choices, fewer = [], history.files_in(history.messages[history.turns[-1] :])
+        else:  # The error may have passed. If not, the model has accepted all files but the newest.
+            choices, fewer = [history.files], history.files_in(history.messages[:-1])
+        if 0 < len(fewer) < len(history.files):
+            choices.append(fewer)
+        return [*choices, {}]
+
+    def _keep_files(self, accepted: Files, error: TurnError) -> None:
+        if lost := len(self.history.files) - len(accepted):
+            self.history.files = accepted
+            self.caller.turn.notify(f"the model does not see {lost} of the images and PDFs: {error.message}")
+
     async def _send_simplified(self, candidate: History | None, first_error: TurnError) -> ModelResponse:
         """Try `candidate` in each form, and then ever smaller copies of it."""
         cause = reason = first_error.failure.reason
@@ -91,7 +123,10 @@ class Ladder:
             for plain_turns, form in candidate.forms().items():
                 outcome = await self._attempt(form, retry=cause in (TOO_LARGE, REJECTED))
                 if isinstance(outcome, ModelResponse):
-                    if candidate is self.history:
+                    if (candidate.messages, candidate.summary) == (
+                        self.history.messages,
+                        self.history.summary,
+                    ):
                         self.history.messages = form.messages
                     else:
                         await self._keep_if_needed(form, larger.as_text(plain_turns), larger_reason)

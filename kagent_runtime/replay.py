@@ -14,6 +14,7 @@ from typing import Any, Final
 from a2a.types.a2a_pb2 import StreamResponse
 
 from kagent_runtime import approvals, protocol
+from kagent_runtime.attachments import Files, read_prompt
 
 CONTINUED: Final = "(The user has decided on the tool calls.)"
 INTERRUPTED: Final = "This call was interrupted. It may or may not have taken effect."
@@ -56,11 +57,13 @@ class PastTurn:
     prompt: str
     calls: list[PastCall] = field(default_factory=list)
     reply: str = ""
+    files: Files = field(default_factory=dict, repr=False)
 
 
 def read_turns(events: Sequence[StreamResponse], known: int) -> list[PastTurn]:
     """Return the turns of a task's agents, without what the actor knows from the first `known` events."""
-    main = PastTurn("", "\n".join(part.text for part in events[0].task.history[0].parts))
+    prompt, files = read_prompt(events[0].task.history[0])
+    main = PastTurn("", prompt, files=files)
     replay = _Replay(main)
     for event in events[:known]:
         replay.apply(event)

@@ -18,6 +18,7 @@ from typing import Final
 from a2a.types import a2a_pb2
 
 from kagent_runtime import approvals, protocol, usage
+from kagent_runtime.attachments import MAX_INPUT_BYTES, media_type, read_prompt, remove_bytes, text_size
 from kagent_runtime.engine import (
     ApprovalRequiredError,
     Engine,
@@ -32,7 +33,6 @@ from kagent_runtime.engine import (
 from kagent_runtime.protocol import Activity, Failure
 from kagent_runtime.replay import read_turns
 
-MAX_INPUT_BYTES: Final = 1 << 20
 MAX_REPLY_BYTES: Final = 2 << 20
 """The size limit for a reply. A Task holds both message and reply, and must fit gRPC's 4 MiB limit."""
 
@@ -177,9 +177,9 @@ class _Run:
     ) -> None:
         self.log = log
         self._actor = actor
-        text = "" if decisions else "\n".join(part.text for part in message.parts)
+        text, files = ("", {}) if decisions else read_prompt(message)
         task = log.task()
-        self.turn = Turn(text, actor.directory, self._write, self._report, token, decisions)
+        self.turn = Turn(text, actor.directory, self._write, self._report, token, decisions, files=files)
         self.turn.conversation, self.turn.usage = task.context_id, usage.read_usage(task.metadata)
         if protocol.NOTICES_KEY in task.metadata:
             notices = task.metadata.fields[protocol.NOTICES_KEY].list_value.values
@@ -293,8 +293,9 @@ class Actor:
             task = a2a_pb2.Task(id=message.task_id, context_id=message.context_id)
             task.status.state = a2a_pb2.TASK_STATE_WORKING
             task.status.timestamp.GetCurrentTime()
-            fits = message.ByteSize() <= MAX_INPUT_BYTES
+            fits = text_size(message) <= MAX_INPUT_BYTES
             task.history.append(message if fits else a2a_pb2.Message(message_id=message.message_id))
+            remove_bytes(task)
             is_ahead = self._is_ahead_of(previous)
             write_durably(self.directory / _LAST_TASK, task.id.encode())
             log = EventLog(self._path(task.id))
@@ -327,6 +328,7 @@ class Actor:
                 used = used_session_file(self.directory, call.session)
                 if lost_session_marker(self.directory, call.server).exists() and not used.exists():
                     write_durably(used, b"")
+            remove_bytes(events[0].task)
             write_durably(self._path(task_id), b"".join(map(_encode, events)))
             write_durably(self.directory / _LAST_TASK, task_id.encode())
             write_durably(self.directory / _RESTORED_CONVERSATION, events[0].task.context_id.encode())
@@ -404,15 +406,15 @@ def _add_totals(event: a2a_pb2.StreamResponse, turn: Turn | None) -> a2a_pb2.Str
 
 
 def _check_input(message: a2a_pb2.Message) -> None:
-    if message.ByteSize() > MAX_INPUT_BYTES:
+    if text_size(message) > MAX_INPUT_BYTES:
         raise TurnError(
             "MESSAGE_TOO_LARGE",
             f"the message is larger than {MAX_INPUT_BYTES >> 20} MiB",
             "send a shorter message",
         )
-    if not all(part.HasField("text") for part in message.parts):
+    if not all(part.HasField("text") or media_type(part.raw) for part in message.parts):
         raise TurnError(
-            "CONTENT_UNSUPPORTED", "the agent accepts only text parts", "send files and data as text"
+            "CONTENT_UNSUPPORTED", "the agent accepts only text, images and PDFs", "send other files as text"
         )
 
 

@@ -25,6 +25,7 @@ from kagent_apply.conversations import errors
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.conversations.log import EventLog, TaskCallback, build_task, status_of
+from kagent_apply.conversations.parts import check_size, convert_parts, has_attachments
 from kagent_apply.conversations.reader import OpenTask, TaskLimits
 from kagent_apply.conversations.scheduler import Scheduler
 from kagent_apply.conversations.transcript import describe_turn
@@ -50,6 +51,7 @@ from kagent_apply.store.tasks import (
     TaskStore,
 )
 from kagent_runtime.approvals import EXTENSION, InvalidAnswerError, pending_calls, read_decisions
+from kagent_runtime.attachments import remove_bytes
 from kagent_runtime.protocol import (
     TERMINAL_STATES,
     WAITING_STATES,
@@ -131,11 +133,12 @@ class Conversations:
         If the exception `refusal` is given, a new message or answer raises it, but a repeated one still
         returns its task.
         """
+        digest = hashlib.sha256(Message(parts=message.parts).SerializeToString(deterministic=True)).digest()
+        await self._convert_attachments(instance, path, message)
         validate_message(message, instance.id)
         if message.task_id:
             return await asyncio.shield(self._answer(instance, path, message, refusal))
         first = _first_event(instance, message)
-        digest = hashlib.sha256(Message(parts=message.parts).SerializeToString(deterministic=True)).digest()
         new = NewTask(
             id=first.task.id,
             instance=instance.id,
@@ -149,6 +152,7 @@ class Conversations:
             revision=instance.revision,
             refused=refusal is not None,
         )
+        remove_bytes(first.task)
         while True:
             # If the client disconnects during the commit, the task must still start.
             match await asyncio.shield(self._admit(instance, new)):
@@ -194,6 +198,11 @@ class Conversations:
                 return
             after = event_number(current)
         async with aclosing(self._log.follow(stored, max(after, 0))) as events:
+            if after <= 0:
+                first = copy.deepcopy(await anext(events))
+                remove_bytes(first.task)
+                _set_context_id(first.task, instance.id)
+                yield first
             async for event in events:
                 # Inherited tasks have always ended, so the events of an open task need no change.
                 yield _in_context(event, instance.id) if instance.forked_from and stored.result else event
@@ -320,6 +329,11 @@ class Conversations:
         digest = member_token_digest(token)
         return None if digest is None else await asyncio.to_thread(self._tasks.find_by_token, digest)
 
+    async def _convert_attachments(self, instance: Instance, path: str, message: Message) -> None:
+        if has_attachments(message):
+            card = await self.card(instance, path=path)
+            await asyncio.to_thread(convert_parts, message, card.default_input_modes)
+
     async def _admit(self, instance: Instance, new: NewTask) -> StoredTask | Conflict | LifecycleStatus:
         if self._log.closed:
             raise errors.server_stopping()
@@ -374,6 +388,7 @@ class Conversations:
             task = Task.FromString(stored.result)
         elif events := self._tasks.events(stored.key):
             task = build_task(events)
+            remove_bytes(task)
         else:
             raise errors.instance_not_found()
         if instance and task.context_id != instance.id:
@@ -420,17 +435,15 @@ def read_card(revision: PreparedRevision, path: str = "") -> AgentCard:
 
 
 def validate_message(message: Message, instance_id: str = "") -> None:
-    """Raise ConversationError unless `message` is a user's text for that instance, or for a new one."""
+    """Raise ConversationError unless a message from `convert_parts` suits that instance, or a new one."""
     if not message.message_id:
         raise _invalid("`message.message_id` is required", "use a new UUID for each message")
     if message.role != a2a_pb2.ROLE_USER:
         raise _invalid("`message.role` is not `ROLE_USER`", "set it to `ROLE_USER`")
     if message.context_id not in {"", instance_id}:
         raise _invalid("`message.context_id` is not the instance's ID", "omit it, or use the instance's ID")
-    if not all(part.HasField("text") for part in message.parts):
-        problem = "`message.parts` contains a part that is not text"
-        raise ConversationError(Reason.UNSUPPORTED_CONTENT, problem, "send only text parts")
-    if not any(part.text.strip() for part in message.parts):
+    check_size(message)
+    if not any(part.text.strip() or part.raw for part in message.parts):
         raise _invalid("the message is empty", "send some text")
     # protobuf writes values that it cannot read back. One such stored event would break every task list.
     try:

@@ -20,6 +20,7 @@ from kagent_apply.conversations import errors
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.interface import LeaseRequest, StoreFullError
 from kagent_apply.store.tasks import Event, Status, StoredTask, TaskStore
+from kagent_runtime.attachments import remove_bytes
 from kagent_runtime.protocol import NUMBER_KEY, is_final, replay_events
 
 _PAGE_EVENTS: Final = 64
@@ -151,6 +152,7 @@ class EventLog:
             if not is_final(event):
                 return self.tasks.pause(self.lease.holder, last, status_of(event))
             task = build_task([*self.tasks.events(appender.key), last.data])
+            remove_bytes(task)
             stored = self.tasks.finish(
                 self.lease.holder, last, status_of(event), task.SerializeToString(), retryable=retryable
             )

@@ -36,6 +36,7 @@ from kagent_apply.store.interface import StoreError
 from kagent_apply.store.tasks import Stop, StoredTask
 from kagent_render.common.net import Backoff
 from kagent_runtime import approvals, protocol
+from kagent_runtime.attachments import list_omissions, remove_bytes
 from kagent_runtime.protocol import ActorClient, Failure
 
 _LOGGER: Final = logging.getLogger(__name__)
@@ -201,10 +202,7 @@ class TaskReader:
                 _LOGGER.exception("cannot run a task", extra={"instance": self._instance.id})
                 final = self._failed(_INTERNAL)
             self.finishing = True
-            if self._lost_turns:
-                notice = f"the agent forgot {self._lost_turns} turn(s) in a crash, and cannot restore them"
-                update = final.task if final.HasField("task") else final.status_update
-                update.metadata[protocol.NOTICES_KEY] = [notice]
+            self._add_notices(final)
             protocol.set_event_number(final, self._appender.last + 1)
             retryable = self._is_retryable(final)
             await self._log.finish(
@@ -218,6 +216,18 @@ class TaskReader:
             self._appender.closed = True
             if self._ticket:
                 self._workers.leave(self._ticket)
+
+    def _add_notices(self, final: StreamResponse) -> None:
+        """Put the server's notices before the actor's, in the event that ends or pauses the task."""
+        notices = [notice for message in self._history for notice in list_omissions(message)]
+        if self._lost_turns:
+            notices.append(f"the agent forgot {self._lost_turns} turn(s) in a crash, and cannot restore them")
+        if notices:
+            metadata = (final.task if final.HasField("task") else final.status_update).metadata
+            notices += (
+                value.string_value for value in metadata.fields[protocol.NOTICES_KEY].list_value.values
+            )
+            metadata[protocol.NOTICES_KEY] = list(dict.fromkeys(notices))
 
     async def _prepare(self) -> None:
         """Wait until no replica is suspending the instance, and look up the task before this one."""
@@ -451,6 +461,7 @@ class TaskReader:
             event.task.id, event.task.context_id = ids
             del event.task.history[:]
             event.task.history.extend(self._history)
+            remove_bytes(event.task)
             status = event.task.status
         else:
             event.status_update.task_id, event.status_update.context_id = ids

@@ -16,6 +16,7 @@ from google.protobuf.json_format import MessageToDict
 
 from kagent_apply.store.tasks import StoredTask, TaskStore
 from kagent_runtime import approvals, protocol, usage
+from kagent_runtime.attachments import describe
 
 Json = dict[str, Any]
 
@@ -56,7 +57,7 @@ def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
         "id": task.id,
         "revision": stored.revision,
         "state": a2a_pb2.TaskState.Name(task.status.state).removeprefix("TASK_STATE_"),
-        "message": "\n".join(part.text for message in task.history[:1] for part in message.parts),
+        "message": "\n".join(describe(part) for message in task.history[:1] for part in message.parts),
         "calls": calls,
         "reply": protocol.reply_text(task),
         "answer": protocol.reply_text(task).removeprefix(preamble).strip(),

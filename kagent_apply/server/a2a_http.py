@@ -67,6 +67,7 @@ _HTTP_STATUSES: Final = {
     "DEADLINE_EXCEEDED": 504,
 }
 _OLD_VERSION_HEADERS: Final = (("a2a-version", "0.3"), ("a2a-version", "0.3.0"))
+_MAX_JSON_VALUES: Final = 1 << 19
 _JSON_TYPES: Final = ("application/json", "application/a2a+json")
 _STREAM_HEADERS: Final = (
     (b"content-type", b"text/event-stream"),
@@ -211,6 +212,9 @@ async def _read_json(request: Request, max_bytes: int) -> Any:
         body += chunk
         if len(body) > max_bytes:
             raise RpcError(_TOO_LARGE)
+    # Decoding takes time for each value. The size limit is meant for files, and each of them is one value.
+    if sum(map(body.count, b",[{")) > _MAX_JSON_VALUES:
+        raise RpcError(_TOO_LARGE)
     if not body:
         return {}
     if request.headers.get("content-type", "").partition(";")[0].strip().lower() not in _JSON_TYPES:

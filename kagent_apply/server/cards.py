@@ -49,6 +49,9 @@ class PublicEndpoint:
             card.ClearField(name)
         # The specification requires these fields, but an AgentTemplate does not.
         card.description = card.description or f"The agent {agent.agent_template}."
+        card.default_input_modes.extend(
+            ["text/plain", "application/json"]
+        )  # The server turns these into text.
         if not card.skills:
             card.skills.add(id="conversation", name=card.name, description=card.description, tags=["text"])
         card.capabilities.CopyFrom(

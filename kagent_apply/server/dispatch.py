@@ -45,7 +45,7 @@ class ServerLimits:
     max_concurrent_rpcs: int = 1_000
     max_streams: int = 4_000
     max_connections: int = 10_000
-    max_request_bytes: int = 1 << 20
+    max_request_bytes: int = 5 << 20
     max_rpc_timeout: float = 300
     health_interval: float = 5
 

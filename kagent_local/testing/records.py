@@ -18,6 +18,7 @@ from kagent_render.manifests.agent_tests import Transcript, file_name
 from kagent_render.manifests.credentials import redact_secrets
 from kagent_render.manifests.paths import TEST_DIRECTORY
 from kagent_render.manifests.toolpins import PinnedTool
+from kagent_runtime.attachments import LABEL
 from kagent_runtime.engine import redact
 
 Json = dict[str, Any]
@@ -98,6 +99,8 @@ def save_case(
         raise ConfigError(
             "the chat is empty or the test has no name", "send a message, then type `/save-test NAME`"
         )
+    if any(LABEL.search(turn["message"]) for turn in turns):
+        raise ConfigError("a test cannot hold an image or PDF", "type `/new`, and describe the file in words")
     checked = kagent_render.Project.open(project).check()
     names, tests = checked.names, checked.tests
     agent = next(

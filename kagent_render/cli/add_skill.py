@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
@@ -22,9 +22,11 @@ from kagent_render.cli.progress import show_progress
 from kagent_render.cli.render import print_results, render_projects
 from kagent_render.cli.upgrade import print_upgrade
 from kagent_render.common.console import Command, path_option
+from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.errors import RenderError
 from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
 from kagent_render.manifests.hub import SAME_COMMIT, AgentBinding, AgentTemplate
 from kagent_render.manifests.index import list_templates
 from kagent_render.manifests.objects import get_field
@@ -89,6 +91,8 @@ def command(options: CliOptions, source: str, template: str, wanted: tuple[str, 
         if not stopped:
             rollback.pop_all()
     print_results(reports, options, stopped=stopped, exit_code=False)
+    if not stopped:
+        _warn_of_unmet_needs(reports, chosen, {entry["name"] for entry in entries})
     sys.exit(exit_code_for(diagnostic for rendered in reports for diagnostic in rendered.diagnostics))
 
 
@@ -108,14 +112,34 @@ def _describe_published(
     return [publication.describe(skills[directory], directory) for directory in chosen], publication.ref
 
 
+def _find_uses(report: ProjectReport, template: AgentTemplate) -> Iterator[tuple[Bundle, AgentConfiguration]]:
+    """Yield each sandbox that runs a template, with the template's agent in it."""
+    for agent in report.agents:
+        if not isinstance(compiled := agent.outcome.compiled, CompiledPair):
+            continue
+        for boundary, _ in compiled.boundaries:
+            for member in boundary.bundle.agent.members():
+                if member.template.ref == template.ref:
+                    yield boundary.bundle, member
+
+
+def _warn_of_unmet_needs(reports: Sequence[ProjectReport], template: AgentTemplate, added: set[str]) -> None:
+    """Say what the added skills cannot do. It is no diagnostic, because every `check` would repeat that."""
+    needs: dict[str, list[tuple[str, str]]] = {}
+    for report in reports:
+        for bundle, member in _find_uses(report, template):
+            for skill in member.skills:
+                if skill.name in added and not needs.get(skill.name):
+                    needs[skill.name] = bundle.unmet_needs(skill)
+    for name, problems in needs.items():
+        for problem, hint in problems:
+            click.echo(printable(f"warning: the skill `{name}` {problem}") + f"\n  hint: {hint}", err=True)
+
+
 def _clones_skills(report: ProjectReport, template: AgentTemplate) -> bool:
     """Return whether a template runs on a runtime that clones its skills, and so needs them committed."""
-    for agent in report.agents:
-        compiled = agent.outcome.compiled
-        for boundary, _ in compiled.boundaries if isinstance(compiled, CompiledPair) else ():
-            templates = [member.template.ref for member in boundary.bundle.agent.members()]
-            if template.ref in templates and not boundary.bundle.on_kagent_runtime:
-                return True
+    if any(not bundle.on_kagent_runtime for bundle, _ in _find_uses(report, template)):
+        return True
     return bool(report.project.config and report.project.config.locks_only)
 
 

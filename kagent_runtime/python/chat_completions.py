@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from openai import omit
-from openai.types.chat import ChatCompletionMessage
+from openai.types.chat import ChatCompletion, ChatCompletionMessage
 from openai.types.chat.chat_completion_chunk import ChatCompletionChunk, Choice
 from pydantic_ai.messages import ModelResponse, ModelResponseStreamEvent, ThinkingPart
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIStreamedResponse
@@ -61,6 +61,21 @@ class ChatModel(OpenAIChatModel):
     def streamed_response_cls(self) -> type[OpenAIStreamedResponse]:
         """The class that reads a streamed response."""
         return _Stream
+
+    def validate_completion(self, response: ChatCompletion) -> Any:
+        """Ignore annotations. OpenRouter adds a kind of its own after it has read a PDF."""
+        for choice in response.choices or ():
+            choice.message.annotations = None
+        return super().validate_completion(response)
+
+    async def _map_messages(self, *arguments: Any, **options: Any) -> list[Any]:
+        messages: list[Any] = []
+        for message in await super()._map_messages(*arguments, **options):
+            # A tool's images travel in a user message, and Mistral's templates require a reply before that.
+            if message["role"] == "user" and messages and messages[-1]["role"] == "tool":
+                messages.append({"role": "assistant", "content": "(The rest of the results follows.)"})
+            messages.append(message)
+        return messages
 
     def _process_thinking(self, message: ChatCompletionMessage) -> list[ThinkingPart]:
         reasoning = GatewayReasoning()

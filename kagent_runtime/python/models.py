@@ -320,6 +320,9 @@ def _bedrock(config: ModelConfig) -> Model:
     if known is None and not config.is_basic:  # The ARN of an application profile names no model. Try Claude.
         profile["bedrock_supports_tool_caching"] = True
         limit = DEFAULT_CLAUDE_TOKENS
+    if known is None or known.get("anthropic_binds_thinking_blocks"):
+        # If pydantic-ai's preamble came only with a tool's first image, it would invalidate signed reasoning.
+        profile["default_framing_announcement"] = "always"
     fields = dict(config.additional_model_request_fields or {})
     match fields:
         case {"max_tokens": int()}:  # Bedrock's settings in a ModelConfig have no `maxTokens`.

@@ -67,7 +67,9 @@ class ModelCaller(Caller):
     async def _attempt(
         self, model: Model, request: list[ModelMessage], parameters: ModelRequestParameters
     ) -> ModelResponse:
-        instrument = is_exporting() and InstrumentationSettings(include_content=False)
+        instrument = is_exporting() and InstrumentationSettings(
+            include_content=False, include_binary_content=False
+        )
         # `direct` skips this step, which flags text that imitates a system message.
         request = model.prepare_messages(request, parameters)
         if self._stream:

@@ -9,7 +9,7 @@ import logging
 import os
 import re
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
@@ -17,6 +17,7 @@ from typing import Any, Final, cast
 from uuid import uuid4
 
 from claude_agent_sdk import (
+    AssistantMessage,
     ClaudeAgentOptions,
     ClaudeSDKClient,
     HookMatcher,
@@ -24,6 +25,7 @@ from claude_agent_sdk import (
     SessionStore,
     StreamEvent,
     SystemMessage,
+    TextBlock,
 )
 from mcp import types
 from mcp.server import Server
@@ -40,8 +42,8 @@ from pydantic_ai.messages import (
 
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError
-from kagent_runtime.history import is_prompt, part_text, read_arguments
-from kagent_runtime.model_errors import reason_for_status
+from kagent_runtime.history import is_prompt, part_files, part_text, read_arguments
+from kagent_runtime.model_errors import REJECTED, TOO_LARGE, reason_for_status
 from kagent_runtime.providers import DEFAULT_CLAUDE_TOKENS, api_key
 from kagent_runtime.requests import Context, Request
 from kagent_runtime.sdk.session import Exchange, Session, cli_environment, system_prompt
@@ -95,6 +97,22 @@ class _Reply:
         return ModelResponse(parts, finish_reason=_INCOMPLETE.get(self.stop_reason))
 
 
+@dataclass(frozen=True, slots=True)
+class _Failure:
+    """What Claude Code reports of a failed request."""
+
+    reason: str
+    status: int
+    detail: str
+
+    @classmethod
+    def of(cls, result: ResultMessage) -> _Failure:
+        status = result.api_error_status or 0
+        too_long = result.terminal_reason in ("prompt_too_long", "blocking_limit")
+        reason = TOO_LARGE if too_long else reason_for_status(status)
+        return cls(reason, status, result.result or "; ".join(result.errors or ()))
+
+
 class ClaudeSession(Session):
     """Calls a model through Claude Code."""
 
@@ -108,6 +126,8 @@ class ClaudeSession(Session):
         self._context, self._results = request.context, defaultdict(asyncio.Queue)
         *earlier, latest = request.messages
         options = self._options(home, earlier if is_prompt(latest) else request.messages)
+        # Claude Code may resize a new image, while the saved conversation has the original.
+        self.has_diverged = _has_images(latest.parts)
         if not is_prompt(latest):
             self.has_diverged = True
             options.env |= {
@@ -117,9 +137,10 @@ class ClaudeSession(Session):
         async with ClaudeSDKClient(options) as client:
             try:
                 if is_prompt(latest):
-                    await client.query(_escaped_text(latest.parts[0]))
+                    await client.query(_user_input(latest.parts[0]))
                 while isinstance(outcome := await self._read_response(client), ModelResponse):
                     results = yield outcome
+                    self.has_diverged |= _has_images(results)
                     for result in results:
                         self._results[result.tool_call_id].put_nowait(result)
             finally:
@@ -161,8 +182,8 @@ class ClaudeSession(Session):
             stderr=lambda line: _logger.warning("Claude Code: %s", line),
         )
 
-    async def _read_response(self, client: ClaudeSDKClient) -> ModelResponse | ResultMessage:
-        """Return the next response that has tool calls, or else the last one, or the result of a failure."""
+    async def _read_response(self, client: ClaudeSDKClient) -> ModelResponse | _Failure:
+        """Return the next response that has tool calls, or else the last one, or why there is none."""
         reply = _Reply()
         async for message in client.receive_response():
             match message:
@@ -173,11 +194,16 @@ class ClaudeSession(Session):
                     self._apply_event(reply, event)
                 case SystemMessage(subtype="api_retry", data={"error_status": 429, "retry_delay_ms": delay}):
                     self.announce_wait(self._context.model, delay / 1000)
+                case AssistantMessage(error="invalid_request", content=[TextBlock(text=text)]) if (
+                    "was removed" in text
+                ):
+                    # Claude Code would go on without a rejected file, and tell nobody.
+                    return _Failure(REJECTED, 400, text)
                 case ResultMessage():
                     if message.is_error and (
                         message.api_error_status or reply.stop_reason not in _INCOMPLETE
                     ):
-                        return message
+                        return _Failure.of(message)
                     return reply.response()
         raise EOFError("it exited without a result")
 
@@ -223,22 +249,22 @@ class ClaudeSession(Session):
         call_id = cast(dict[str, str], params.meta)["claudecode/toolUseId"]
         result = await self._results[call_id].get()
         content = types.TextContent(text=_escaped_text(result))
-        return types.CallToolResult(content=[content], is_error=result.outcome != "success")
+        images = [
+            types.ImageContent(data=file.base64, mime_type=file.media_type) for file in part_files(result)
+        ]
+        return types.CallToolResult(content=[content, *images], is_error=result.outcome != "success")
 
     async def _allow_tool(self, call: Any, *_: object) -> Any:
         decision = "allow" if any(tool.name == call["tool_name"] for tool in self._context.tools) else "deny"
         return {"hookSpecificOutput": {"hookEventName": "PreToolUse", "permissionDecision": decision}}
 
-    def _explain(self, result: ResultMessage, log_file: Path) -> TurnError:
-        detail = result.result or "; ".join(result.errors or ())
-        status = result.api_error_status or 0
+    def _explain(self, failure: _Failure, log_file: Path) -> TurnError:
+        status, detail = failure.status, failure.detail
         # The result has only the outermost message of an error. What a gateway has wrapped is in the log.
         with contextlib.suppress(OSError, IndexError):
             log = log_file.read_text("utf-8", "replace")
-            detail = re.findall(rf"\[ERROR\] API error \(attempt \S+ {status} {status} (.+)", log)[-1]
-        too_long = result.terminal_reason in ("prompt_too_long", "blocking_limit")
-        reason = "MODEL_CONTEXT_EXCEEDED" if too_long else reason_for_status(status)
-        return self.error(self._context.model, reason, status, detail)
+            detail = re.findall(rf"\[ERROR\] API error \(attempt \S+ {status} {status} (.+)", log)[0]
+        return self.error(self._context.model, failure.reason, status, detail)
 
 
 @dataclass(frozen=True, slots=True)
@@ -253,6 +279,8 @@ class _Transcript:
         lines: list[dict[str, Any]] = []
         for message in self.messages:
             body: dict[str, Any] = {"role": "user", "content": [_encode(part) for part in message.parts]}
+            if is_prompt(message):
+                body["content"] += _encode_files(message.parts[0])
             if isinstance(message, ModelResponse):
                 body |= {"role": "assistant", "id": f"msg_{len(lines)}", "model": self.model}
             links = {"uuid": str(uuid4()), "parentUuid": lines[-1]["uuid"] if lines else None}
@@ -279,6 +307,24 @@ def _escaped_text(part: object) -> str:
     return re.sub(r"(?i)<(?=[\s/]*system[\s_-]*reminder)", "&lt;", part_text(part))
 
 
+async def _user_input(prompt: object) -> AsyncIterator[dict[str, Any]]:
+    files = _encode_files(prompt)
+    content = [_encode(prompt), *files] if files else _escaped_text(prompt)
+    yield {"type": "user", "message": {"role": "user", "content": content}, "parent_tool_use_id": None}
+
+
+def _has_images(parts: Sequence[object]) -> bool:
+    return any(file.is_image for part in parts for file in part_files(part))
+
+
+def _encode_files(part: object) -> list[object]:
+    blocks: list[object] = []
+    for file in part_files(part):
+        source = {"type": "base64", "media_type": file.media_type, "data": file.base64}
+        blocks.append({"type": "image" if file.is_image else "document", "source": source})
+    return blocks
+
+
 def _encode(part: object) -> object:
     """Convert a part of a message to a content block of Anthropic's Messages API."""
     if isinstance(part, ThinkingPart):
@@ -295,7 +341,9 @@ def _encode(part: object) -> object:
         return text
     # Claude Code writes results in these two forms. Reasoning stays valid only if they do not change.
     content = (
-        {"content": [text]} if part.outcome == "success" else {"content": text["text"], "is_error": True}
+        {"content": [text, *_encode_files(part)]}
+        if part.outcome == "success"
+        else {"content": text["text"], "is_error": True}
     )
     return {"type": "tool_result", "tool_use_id": part.tool_call_id, **content}
 

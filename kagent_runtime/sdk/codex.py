@@ -30,7 +30,7 @@ from pydantic_ai.messages import (
 
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError
-from kagent_runtime.history import part_text
+from kagent_runtime.history import part_files, part_text
 from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, reason_for_status
 from kagent_runtime.providers import api_key
 from kagent_runtime.requests import Context, Request
@@ -87,6 +87,10 @@ _SETTINGS: Final = {
 _INCOMPLETE: Final[dict[str, FinishReason]] = {
     "content_filter": "content_filter",
     "max_output_tokens": "length",
+}
+_UNREADABLE_IMAGE: Final = {
+    "type": "input_text",
+    "text": "image content omitted because it could not be processed",
 }
 _REASONS: Final = {
     "badRequest": "MODEL_REQUEST_REJECTED",
@@ -156,14 +160,21 @@ class CodexSession(Session):
             output = context.output  # Codex always asks the provider to enforce a schema strictly
             schema = output.json_schema if output and output.strict else None
             await client.call("turn/start", {**thread, "input": [], "outputSchema": schema})
-            while (await client.receive())["method"] != "turn/started":
-                pass  # Codex first repeats the saved conversation
+            while (message := await client.receive())["method"] != "turn/started":
+                # Codex first repeats the saved conversation.
+                self.report_unreadable_images(message.get("params", {}).get("item", {}))
             reader = _TurnReader(self, client, context.model)
             while True:
                 results = yield await reader.read_response()
                 reader.results |= {result.tool_call_id: result for result in results}
         finally:
             await asyncio.shield(asyncio.to_thread(client.close))
+
+    def report_unreadable_images(self, item: dict[str, Any]) -> None:
+        """Notify the user if Codex has replaced an image in an input item by its own note."""
+        blocks = item.get("content") or item.get("output")
+        if isinstance(blocks, list) and _UNREADABLE_IMAGE in blocks:
+            self.turn.notify("the model does not see an image, because Codex cannot decode it")
 
 
 async def _start_thread(client: _Client, context: Context) -> str:
@@ -200,7 +211,11 @@ def _encode(messages: Sequence[ModelMessage]) -> Iterator[dict[str, Any]]:
                 }
                 yield {**details, "type": "function_call", **call}
             elif isinstance(part, ToolReturnPart):
-                yield {"type": "function_call_output", "call_id": part.tool_call_id, "output": part.content}
+                images = _encode_files(part)
+                output = (
+                    [{"type": "input_text", "text": part_text(part)}, *images] if images else part.content
+                )
+                yield {"type": "function_call_output", "call_id": part.tool_call_id, "output": output}
             else:
                 role, kind = (
                     ("assistant", "output_text") if isinstance(part, TextPart) else ("user", "input_text")
@@ -209,8 +224,18 @@ def _encode(messages: Sequence[ModelMessage]) -> Iterator[dict[str, Any]]:
                     **details,
                     "type": "message",
                     "role": role,
-                    "content": [{"type": kind, "text": part_text(part)}],
+                    "content": [{"type": kind, "text": part_text(part)}, *_encode_files(part)],
                 }
+
+
+def _encode_files(part: object) -> list[dict[str, str]]:
+    blocks = []
+    for file in part_files(part):
+        if file.is_image:
+            blocks.append({"type": "input_image", "image_url": file.data_uri})
+        else:  # The conversation began on another engine. Codex would fail this and every later turn.
+            blocks.append({"type": "input_text", "text": "(You cannot see this PDF.)"})
+    return blocks
 
 
 class _TurnReader:
@@ -234,7 +259,8 @@ class _TurnReader:
         while True:
             for call_id in self._requests.keys() & self.results.keys():
                 result = self.results.pop(call_id)
-                content = [{"type": "inputText", "text": result.content}]
+                content = [{"type": "inputText", "text": part_text(result)}]
+                content += ({"type": "inputImage", "imageUrl": file.data_uri} for file in part_files(result))
                 answer = {"contentItems": content, "success": result.outcome == "success"}
                 self._client.respond(self._requests.pop(call_id), result=answer)
             try:
@@ -259,6 +285,7 @@ class _TurnReader:
                 self._session.show(text)
                 self._has_streamed = True
             case {"method": "rawResponseItem/completed", "params": {"item": item}}:
+                self._session.report_unreadable_images(item)
                 self._record(item)
             case {"method": "error", "params": {"willRetry": True, "error": error}}:
                 cause = self._explain({**error, "message": error.get("additionalDetails") or ""})
@@ -343,7 +370,7 @@ def _configure(model: ModelConfig, home: Path) -> CodexConfig:
 
 
 def _catalog_entry(model: ModelConfig) -> dict[str, Any]:
-    """Describe a model as text-only, with no built-in tools.
+    """Describe a model as having no built-in tools.
 
     Codex gives shell and file-editing tools to the models in its built-in catalog, so we supply our own.
     The entry has no `context_window`, so Codex never summarizes the conversation.
@@ -360,6 +387,6 @@ def _catalog_entry(model: ModelConfig) -> dict[str, Any]:
         "base_instructions": "",
         "support_verbosity": False,
         "truncation_policy": {"mode": "tokens", "limit": 1_000_000},
-        "input_modalities": ["text"],
+        "input_modalities": ["text", "image"],
         "experimental_supported_tools": [],
     }

@@ -57,7 +57,7 @@ __all__ = [
 ]
 
 NAME = "python"
-FORMAT = 2
+FORMAT = 1
 
 _VARIABLE_SYNTAX = "__KAGENT_ENV[{}]__"
 _SESSION_DATABASE = "sqlite+aiosqlite:////data/sessions.db"
@@ -77,7 +77,12 @@ def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
 
 
 def build_output(
-    bundle: Bundle, policy: Policy, engine: str, version: int, problems: Iterable[Diagnostic], definitions: Mapping[str, object] | None = None
+    bundle: Bundle,
+    policy: Policy,
+    engine: str,
+    version: int,
+    problems: Iterable[Diagnostic],
+    definitions: Mapping[str, object] | None = None,
 ) -> AdapterOutput:
     """Build the configuration for one of kagent-runtime's engines: `python`, `claude` or `codex`.
 
@@ -107,9 +112,7 @@ def build_output(
         version,
         models=model_variables(bundle),
         servers=tuple(variable for tool in bundle.mcp_tools for variable in credential_env(tool.server)),
-        documents=document_variables(
-            bundle, documents
-        ),
+        documents=document_variables(bundle, documents),
         diagnostics=_without_overruled_warnings(diagnostics),
     )
 
@@ -117,7 +120,9 @@ def build_output(
 def _without_overruled_warnings(diagnostics: list[Diagnostic]) -> tuple[Diagnostic, ...]:
     """Drop the warning that a field is ignored if an error rejects that field."""
     rejected = {(found.object, found.field) for found in diagnostics if found.is_error}
-    return tuple(found for found in diagnostics if found.is_error or (found.object, found.field) not in rejected)
+    return tuple(
+        found for found in diagnostics if found.is_error or (found.object, found.field) not in rejected
+    )
 
 
 def model_variables(bundle: Bundle) -> tuple[ModelVariable, ...]:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import value_class
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.adapters.base import Adapter, AdapterOutput
+from kagent_render.compiler.adapters.base import MEDIA_TYPES, Adapter, AdapterOutput
 from kagent_render.compiler.bundles.assemble import (
     RESERVED_NAMES,
     check_collisions,
@@ -55,6 +56,7 @@ def compile_boundary(
 ) -> tuple[CompiledBoundary, list[Diagnostic]]:
     """Have the runtime's adapter compile a bundle, and check its capabilities, variables and credentials."""
     adapter = get_adapter(bundle.harness.variant, stock=bundle.stock)
+    bundle = replace(bundle, file_types=tuple(_file_types(record)))
     output = adapter.adapt(bundle, policy)
     harness_env = harness_variables(bundle.harness)
     if bundle.stock:
@@ -88,6 +90,14 @@ def compile_boundary(
         *_drop_already_reported(output.diagnostics if bundle.stock else (), gateway_diagnostics),
     ]
     return CompiledBoundary(bundle, output, env, bindings), diagnostics
+
+
+def _file_types(record: CapabilityRecord) -> Iterator[str]:
+    """Yield the media types that a runtime is known to accept. An untested modality is not advertised."""
+    supported = record.capability("inputModalities").value
+    for modality, media_types in MEDIA_TYPES.items():
+        if supported is True or (isinstance(supported, tuple) and modality in supported):
+            yield from media_types
 
 
 def _bind_and_check_egress(

@@ -184,6 +184,14 @@ class Bundle:
             return tuple(skill for skill in member.skills if not isinstance(skill.source.origin, OciSource))
         return () if self.on_kagent_runtime else member.skills
 
+    def unmet_needs(self, skill: ResolvedSkill) -> list[tuple[str, str]]:
+        """Return (problem, hint) for whatever a skill expects that kagent-runtime lacks, if that runs it."""
+        from kagent_render.manifests.packages.needs import find_unmet_needs  # `check` does not need it.
+
+        if not self.on_kagent_runtime or skill.content is None:
+            return []
+        return list(find_unmet_needs({path: file.data for path, file in skill.content.skill.files.items()}))
+
     def public_model_origins(self) -> Iterator[tuple[str, Provider]]:
         """Yield the model providers' public API addresses, which kagent allows even if `baseUrl` is set."""
         if self.stock and self.harness.variant in (Variant.KAGENT, Variant.BYO):

@@ -80,7 +80,7 @@ async def test_invalid_requests_are_rejected(h: Harness) -> None:
         (message("a", message_id=""), "INVALID_REQUEST"),
         (message("a", role=a2a_pb2.ROLE_AGENT), "INVALID_REQUEST"),
         (message("a", context_id="other"), "INVALID_REQUEST"),
-        (message("", parts=[a2a_pb2.Part(raw=b"a")]), "UNSUPPORTED_CONTENT"),
+        (message("", parts=[a2a_pb2.Part(raw=b"\0")]), "UNSUPPORTED_CONTENT"),
         (message("a", task_id="\0"), "TASK_NOT_FOUND"),
         (message("a", task_id=done.id), "TASK_FINISHED"),
     ]:

@@ -189,7 +189,7 @@ def test_only_its_gateway_gets_reasoning_back(
 ) -> None:
     field, pieces, whole = GATEWAYS[gateway]
     message = {"role": "assistant", "content": "Hi", field: whole}
-    choice = {"index": 0, "message": message, "finish_reason": "stop"}
+    choice = {"index": 0, "message": {**message, "annotations": [{"type": "file"}]}, "finish_reason": "stop"}
     reply = Raw(200, json.dumps({"id": "1", "object": "chat.completion", "model": "m", "choices": [choice]}))
     if stream:
         deltas = [{field: [piece]} for piece in pieces] or [{field: whole}]

@@ -19,9 +19,10 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.loop import run_on_loop
 from kagent_local.conformance.model import Call, ModelRequest, Raw, Reply, ScriptedModel, scripted_model
+from kagent_runtime.attachments import MAX_INPUT_BYTES
 from kagent_runtime.engine import EchoEngine, Turn
 from kagent_runtime.protocol import event_number
-from kagent_runtime.tasks import MAX_INPUT_BYTES, MAX_REPLY_BYTES, Actor
+from kagent_runtime.tasks import MAX_REPLY_BYTES, Actor
 from tests.apply.runtime.actors import Caller, Outcome, connect, message, running
 from tests.ports import free_port
 from tests.support import REPOSITORY
@@ -209,7 +210,7 @@ def test_model_failure_is_named_and_next_message_works(
 def test_unusable_messages_do_not_reach_the_model(actor: Caller, model: ScriptedModel) -> None:
     assert actor.ask("x" * (MAX_INPUT_BYTES + 1)).failure.reason == "MESSAGE_TOO_LARGE"
     with_file = message("See the file.")
-    with_file.parts.add(raw=b"\x89PNG")
+    with_file.parts.add(raw=b"PK\3\4")
     assert Outcome(actor.send(with_file)).failure.reason == "CONTENT_UNSUPPORTED"
     actor.reply("next")
     assert [request.texts("user") for request in model.requests] == [["next"]]

@@ -229,7 +229,7 @@ def test_ignores_other_unknown_fields(client: Client) -> None:
 
 
 def test_rejects_oversized_request(client: Client) -> None:
-    data = text(1, "payments") + entry(2, "a", "b" * (1 << 20))
+    data = text(1, "payments") + entry(2, "a", "b" * (5 << 20))
     assert client.send("ListAgentInstances", data).code == "RESOURCE_EXHAUSTED"
 
 

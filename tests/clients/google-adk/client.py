@@ -30,13 +30,13 @@ class Desk(BaseLlm):
         yield LlmResponse(content=types.ModelContent([types.Part(text="approve"), handover]))
 
 
-async def converse(agent):
+async def converse(agent, attachment=None):
     runner, replies = InMemoryRunner(agent), []
     session = await runner.session_service.create_session(app_name=runner.app_name, user_id="ann")
     for text in sys.argv[1:]:
-        reply = ""
+        reply, parts = "", [text, attachment] if attachment and not replies else [text]
         async for event in runner.run_async(
-            user_id="ann", session_id=session.id, new_message=types.UserContent(text)
+            user_id="ann", session_id=session.id, new_message=types.UserContent(parts)
         ):
             if event.error_message:
                 reply = f"error: {event.error_message}"
@@ -51,7 +51,8 @@ async def converse(agent):
 async def main():
     snippet = {}
     exec(sys.stdin.read(), snippet)
-    await converse(snippet["assistant"])
+    # ADK would send a refused file again with every later message.
+    await converse(snippet["assistant"], types.Part.from_bytes(data=b"PK\3\4\0", mime_type="application/zip"))
     await converse(LlmAgent(name="parent", model=Delegator(model="delegator"), tools=[snippet["tool"]]))
     await converse(LlmAgent(name="desk", model=Desk(model="desk"), sub_agents=[snippet["assistant"]]))
 

@@ -76,6 +76,8 @@ def test_message_and_continue(project: Path, tmp_path: Path, monkeypatch: pytest
     with scripted_model(script) as model:
         first = _run("--base-url", model.url, "--model", "tiny", "--skill", f"oncall={skill}", "-m", "one")
         assert (first.returncode, first.stdout) == (0, "Re: one\n"), first.stderr
+        (tmp_path / "pod.log").write_text("killed: quince")
+        assert "quince" in _run("--continue", f"--file={tmp_path}/pod.log", "-m", "Why?").stdout
         second = _run("--continue", stdin="fail\n\n/help\ntwo\n")
 
     assert (second.returncode, second.stdout) == (1, "Re: two\n"), second.stderr

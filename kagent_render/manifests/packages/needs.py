@@ -1,0 +1,51 @@
+"""Find what a skill expects that kagent-runtime does not provide."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Final
+
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.manifests.packages.published import read_front_matter
+from kagent_render.manifests.packages.skill import SKILL_FILE
+
+MAX_LOADED_LENGTH: Final = 100_000
+"""The characters that the model gets of one file. It is kagent-runtime's limit for any tool's result."""
+
+_SCRIPT_SUFFIX: Final = re.compile(r"\.(py|(ba|z)?sh|[cm]?js|ts|ps1|rb|pl)$")
+_SHELL_TOOL: Final = re.compile(r"(?i)\b(bash|(power)?shell)\b")
+_COMMAND_BLOCK: Final = re.compile(r"(?im)^[ \t>]*(```|~~~) ?(bash|z?sh|(power)?shell|console)\b")
+
+
+def find_unmet_needs(files: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
+    """Yield (problem, hint) for a valid skill's files, by path. Each problem continues "the skill ..."."""
+    texts = {}
+    for path, data in files.items():
+        with suppress(UnicodeDecodeError):
+            texts[path] = data.decode()
+    if evidence := _find_use_of_shell(texts):
+        hint = (
+            "the model can read commands but not run them; give the agent an MCP server that does this work"
+        )
+        yield f"{evidence}, but kagent-runtime has no shell", hint
+    for path, text in texts.items():
+        if len(text) > MAX_LOADED_LENGTH:
+            yield (
+                f"has {len(text):,} characters in `{sanitize_text(path)}`, but the model gets only"
+                f" {MAX_LOADED_LENGTH:,}",
+                "the middle is left out; split the file into smaller ones",
+            )
+
+
+def _find_use_of_shell(texts: Mapping[str, str]) -> str:
+    instructions = "\n".join(text for path, text in texts.items() if path.endswith(".md"))
+    for path, text in texts.items():
+        is_script = _SCRIPT_SUFFIX.search(path) or text.startswith("#!")
+        # A script that no instruction names is usually the publisher's own tooling.
+        if is_script and path.rpartition("/")[2] in instructions:
+            return f"uses the script `{sanitize_text(path)}`"
+    if _SHELL_TOOL.search(str(read_front_matter(texts[SKILL_FILE].encode()).get("allowed-tools"))):
+        return "lists a shell under `allowed-tools`"
+    return "has shell commands" if _COMMAND_BLOCK.search(texts[SKILL_FILE]) else ""

@@ -1,0 +1,83 @@
+"""Recognize and label the images and PDFs in a message. Nothing here fetches a URL or decodes a file.
+
+A conversation stays text. An image or PDF is a label in that text, and its bytes are kept beside it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from typing import Final
+
+from a2a.types.a2a_pb2 import Message, Part, Task
+
+MAX_INPUT_BYTES: Final = 1 << 20
+"""The size limit for a message, without its images and PDFs."""
+MAX_FILE_BYTES: Final = 3 << 20
+"""The size limit for all images and PDFs of a message, and for one image from a tool."""
+MAX_FILES: Final = 20
+
+OMITTED_KEY: Final = "kagent.dev/omitted"
+"""The metadata key that marks the note which replaces an attachment that could not be delivered."""
+LABEL: Final = re.compile(r"\[file [0-9a-f]{12}: [^\]\n]{1,160}\]")
+
+Files = dict[str, bytes]
+"""Images and PDFs by label, oldest first."""
+
+_SIGNATURES: Final = {
+    "image/png": rb"\x89PNG",
+    "image/jpeg": rb"\xff\xd8\xff",
+    "image/gif": rb"GIF8[79]a",
+    "image/webp": rb"(?s)RIFF....WEBP",
+    "application/pdf": rb"%PDF-",
+}
+
+
+def media_type(data: bytes) -> str:
+    """Return the type of an image or PDF by its first bytes, or "". Providers reject a type that is wrong."""
+    return next((name for name, start in _SIGNATURES.items() if re.match(start, data)), "")
+
+
+def safe_name(filename: str) -> str:
+    """Return a file's name in a form that cannot break out of a label, a note or a log line."""
+    return re.sub(r"[^\w. -]", "_", filename[:80]) or "unnamed"
+
+
+def label(data: bytes, filename: str) -> str:
+    """Return the text that stands for an image or PDF in conversations and transcripts."""
+    digest = hashlib.sha256(data).hexdigest()[:12]
+    return f"[file {digest}: {safe_name(filename)}, {media_type(data)}, {len(data)} bytes]"
+
+
+def find_labels(text: str) -> list[str]:
+    """Return the distinct labels in a text, in order."""
+    return list(dict.fromkeys(LABEL.findall(text)))
+
+
+def describe(part: Part) -> str:
+    """Return the text of a part, or the label of a file."""
+    return label(part.raw, part.filename) if part.HasField("raw") else part.text
+
+
+def read_prompt(message: Message) -> tuple[str, Files]:
+    """Return the text of a message, and the files that its labels refer to."""
+    files = {describe(part): part.raw for part in message.parts if part.HasField("raw")}
+    return "\n".join(map(describe, message.parts)), files
+
+
+def text_size(message: Message) -> int:
+    """Return the size of a message in bytes, without the content of its images and PDFs."""
+    return message.ByteSize() - sum(len(part.raw) for part in message.parts)
+
+
+def list_omissions(message: Message) -> list[str]:
+    """Return a notice for each attachment that was left out of a message, up to `MAX_FILES`."""
+    return [part.text.strip("()") for part in message.parts if OMITTED_KEY in part.metadata][:MAX_FILES]
+
+
+def remove_bytes(task: Task) -> None:
+    """Replace the files in a task's messages by their labels. Only its first stored event keeps the bytes."""
+    for message in task.history:
+        for part in message.parts:
+            if part.HasField("raw"):
+                part.text, part.media_type = describe(part), ""
