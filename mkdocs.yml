@@ -54,6 +54,7 @@ nav:
   - guides/serving.md
   - guides/frameworks.md
   - guides/approvals.md
+  - guides/attachments.md
   - guides/checkpoints.md
   - guides/trial.md
   - guides/operating.md

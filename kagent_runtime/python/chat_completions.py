@@ -11,6 +11,7 @@ from openai.types.chat import ChatCompletion, ChatCompletionMessage
 from openai.types.chat.chat_completion_chunk import ChatCompletionChunk, Choice
 from pydantic_ai.messages import ModelResponse, ModelResponseStreamEvent, ThinkingPart
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIStreamedResponse
+from pydantic_ai.profiles.openai import OpenAIModelProfile
 
 from kagent_runtime.python.reasoning import MESSAGE_FIELD, GatewayReasoning, add_to_message
 
@@ -56,6 +57,13 @@ class _Stream(OpenAIStreamedResponse):
 
 class ChatModel(OpenAIChatModel):
     """A client that tolerates the quirks of OpenAI-compatible servers, and returns their reasoning."""
+
+    def __init__(self, name: str, *, profile: OpenAIModelProfile | None = None, **options: Any) -> None:
+        # Many chat templates allow only one system message, so pydantic-ai's preamble must join the prompt.
+        strict = OpenAIModelProfile(
+            supports_inline_system_prompts=False, openai_chat_supports_multiple_system_messages=False
+        )
+        super().__init__(name, profile=strict | (profile or OpenAIModelProfile()), **options)
 
     @property
     def streamed_response_cls(self) -> type[OpenAIStreamedResponse]:

@@ -147,6 +147,7 @@ class ClaudeSession(Session):
                 # Otherwise Claude Code would finish its turn before it exits. It may have exited already.
                 with contextlib.suppress(Exception):
                     await asyncio.wait_for(client.interrupt(), _STOP_SECONDS)
+        assert isinstance(outcome, _Failure)
         raise self._explain(outcome, home / _LOG)  # The log is complete only after the process has exited.
 
     def _options(self, home: Path, history: Sequence[ModelMessage]) -> ClaudeAgentOptions:

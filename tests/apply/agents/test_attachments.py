@@ -36,7 +36,7 @@ def test_image_survives_suspend_fork_update_and_a_lost_actor(
         settings = Settings(
             repo=str(tmp_path / "repo"),
             state=tmp_path / "state",
-            database=postgresql_server.fresh_database(),
+            store=postgresql_server.fresh_database(),
             secrets=tmp_path / "secrets.yaml",
             listen="127.0.0.1:0",
             http_listen=http,
