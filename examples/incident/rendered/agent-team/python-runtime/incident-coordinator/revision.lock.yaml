@@ -126,7 +126,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -143,8 +143,8 @@ spec:
         - outputModalities=text
         - privateDedicatedTools
         - skills
-      actorTemplate: incident-coordinator-python-runtime-efb3ac366d57
-      specDigest: sha256:5ab29d4edc9fecea02d9aaa290741ceec2d591472c52cebdf333f47055ff060a
+      actorTemplate: incident-coordinator-python-runtime-b492bd2b5381
+      specDigest: sha256:ada764ba5a2e07801fd36510bd6ada04e74a580a4f58ee63f937cca5ec8baa49
       manifest: actortemplates/_top.yaml
     - path: reviewer
       adapter:
@@ -154,10 +154,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-coordinator-python-runtime-reviewer-65c7f058e1dc
-      specDigest: sha256:11e03dd530d326e964cd1967705bb31877af873ca8c1cbccb0723db5e729953a
+      actorTemplate: incident-coordinator-python-runtime-reviewer-0b88f95d822f
+      specDigest: sha256:b4bb64d82e4d868a6f1f28368c69b7f3df419ff82a874482294eddb816fee510
       manifest: actortemplates/reviewer.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:484cae90d2df6cc9cda2ccc5060156f0ba3228ce9f4c21b1efcf06f663a7af4c
+  revision: sha256:d7dc7a14ac033b15dae9d48e3538e47007414b87769261f6ec323796be6e4c85

@@ -55,7 +55,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -65,10 +65,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-researcher-python-runtime-8c711879a018
-      specDigest: sha256:19d9fa0eace09f7889aace3b7a7c860b4b3678644fb57445f8271c1fcf07f014
+      actorTemplate: incident-researcher-python-runtime-d2e5c8bd636d
+      specDigest: sha256:05b54fc98140f4042eef189ab332a37256f338f2f08e1c9370881fcf9cfa1bb0
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:b291044ed1e3d5355708ee0452691c2113f25c5ec97851c590de02b14e37ecc1
+  revision: sha256:b672c0217806152cab4202a7af19a40dc3d7584a97db7633cce430e4d242d864

@@ -170,7 +170,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -185,8 +185,8 @@ spec:
         - modelProviders=OpenAI
         - outputModalities=text
         - skills
-      actorTemplate: assistant-python-runtime-62cc29e18fe4
-      specDigest: sha256:306ea00d83a6e4aede4be7b8b5bea60f6aa31c8594a7fb0bb716def4df4bfd78
+      actorTemplate: assistant-python-runtime-df0c156dd15d
+      specDigest: sha256:fee6a69e3e8a0970ced9ef93cceeab85f2f683a8d641f6e25c0f2711d7e3e29f
       manifest: actortemplates/_top.yaml
     - path: writer
       adapter:
@@ -196,10 +196,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: assistant-python-runtime-writer-6d4b2d09352e
-      specDigest: sha256:787cf90aa70619153380972d2f952f5a070ae56432bb3c110b7e6fc10f105689
+      actorTemplate: assistant-python-runtime-writer-418d749cdfea
+      specDigest: sha256:a4b2cbd7d0d4f67096f3f1cc038b4dd2268416e8f7c11bc32884b0cffceb725f
       manifest: actortemplates/writer.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:460672eb830aef9459c8c3ed27fb8017f8d3a19d6634b6ed39ffb4a060cf903d
+  revision: sha256:77cbfefc36f5e8cbe19bd919fceca6eae8216eb0d9e12d1bf274e22ad691024e

@@ -166,7 +166,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -183,8 +183,8 @@ spec:
         - outputModalities=text
         - privateDedicatedTools
         - skills
-      actorTemplate: incident-coordinator-python-runtime-e72fbfa415e5
-      specDigest: sha256:3a8622be6eca6837105560754a44d10dc90aa625428b98620f375fd2ff69a8f3
+      actorTemplate: incident-coordinator-python-runtime-669581b7be84
+      specDigest: sha256:e8fbb1657fd950df17303c61f6459354e1c9b1af644f6fb5edbbefc63a30e6ed
       manifest: actortemplates/_top.yaml
     - path: reviewer
       adapter:
@@ -194,10 +194,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-coordinator-python-runtime-reviewer-28f180c82975
-      specDigest: sha256:c0d4b3bd5f7ab69b645e516e0e7e9be92de4d28300eee9a2a2ac0d5b3d810399
+      actorTemplate: incident-coordinator-python-runtime-reviewer-ec229c5cbe5a
+      specDigest: sha256:07a2aa063629b6d7ee4bafd61e4bc0fe63c296f674701bef1df6dfa416ccd25e
       manifest: actortemplates/reviewer.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:88f26d6937038c2da37024cd881d8836944d4fd6de566835304319d90a5ab2ce
+  revision: sha256:39d4e3e63769eaa3faed467d8905d85282339f19eb888151023f1ac43170732a

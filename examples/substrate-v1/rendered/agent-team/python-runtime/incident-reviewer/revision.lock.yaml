@@ -73,7 +73,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -83,10 +83,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-reviewer-python-runtime-c52006515134
-      specDigest: sha256:6dae78f6795f3723fb54e36f9d5af455fee7b533572b553711efbefb019b5fa5
+      actorTemplate: incident-reviewer-python-runtime-6e05ff437ae4
+      specDigest: sha256:9adf51c7c76e0b23fb623734f1090c5f960ac5b94c297f61ba9ae3cdc750c43d
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:dddb74c770088aa57f046663c3fa8f1b46686c34120b5af90a3969dff1cd1017
+  revision: sha256:6fea465677991ec84306e372659acadf165b9e798f073401c4d7a0c18397f783

@@ -75,7 +75,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -85,10 +85,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: assistant-runtime-813bda2acbad
-      specDigest: sha256:6786b87a66b7d69a4c6658a40dc7218956b75bef3c0e78ce66a50c906892fea2
+      actorTemplate: assistant-runtime-634fb3ed08b9
+      specDigest: sha256:bab178d07991910e7cb679417a8b2c6e034e22fddecdb8505afb3f7bfe5209cf
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:2cf743fdebecfea9ea526c472dba6d68d0d135df484b723d3ae0b4716c81e4cd
+  revision: sha256:108fb84cb89b5bcb26c99db73459279b8211e9e5df79a43af3a9ec207c13422f

@@ -80,7 +80,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -90,10 +90,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: clerk-runtime-288e6d57f3a9
-      specDigest: sha256:ecbb2701a518663c38424b089eb88d83c3d8ad0c72d0a15adae87291b0957e7d
+      actorTemplate: clerk-runtime-16389b1d7999
+      specDigest: sha256:f4eb55b2707cc87e0c015b99b397d833837b9525ce73e05fffeaf98903d77213
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:6bf1b7fd6f81054b8bb720234b7183827d607faa98854c9e13effc6d69a29931
+  revision: sha256:7bce254d330afd84e0dfcf37bbf308dd6e81241034a0731b7de96b8445336c63

@@ -80,7 +80,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -90,10 +90,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: clerk-runtime-2f059f2adf1d
-      specDigest: sha256:bef5a2186097e29e0ed14414038a83c04497375c58b6b6120004cd7bd0bdc3ad
+      actorTemplate: clerk-runtime-d43235847190
+      specDigest: sha256:e140fe0e1ec000c56fc00bda80338118640522d8db709296f5277cb6d3d2a3c6
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:dcb789094387a2c35908ef5a000291c388a33b82108444faf35ec3a7160b714f
+  revision: sha256:8c93726c88378faa555697fa013c200c66868e06d503358a0f210249a565f2c5

@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-efb3ac366d57
+  name: incident-coordinator-python-runtime-b492bd2b5381
   namespace: agent-team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: incident-coordinator
     kagent.dev/harness: python-runtime
-    kagent.dev/revision: efb3ac366d57 # pragma: allowlist secret
+    kagent.dev/revision: b492bd2b5381 # pragma: allowlist secret
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -45,7 +45,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Coordinate the incident investigation.","http_tools":[{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"agent_plugins":{"skills":[{"name":"code-review","source":{"s3":{"endpoint":"https://s3.eu-central-1.amazonaws.com","bucket":"agent-content","key":"plugins/repository-practices.zip","versionId":"3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY","region":"eu-central-1"},"path":"skills/code-review"},"sha256":"5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c"}]},"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_coordinator","sub_agents":[{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Research the available evidence before conclusions are drawn.","instruction":"Investigate the available evidence.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"researcher"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"incident_coordinator","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"incident_coordinator","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-researcher-python-runtime-8c711879a018
+  name: incident-researcher-python-runtime-d2e5c8bd636d
   namespace: agent-team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: incident-researcher
     kagent.dev/harness: python-runtime
-    kagent.dev/revision: 8c711879a018 # pragma: allowlist secret
+    kagent.dev/revision: d2e5c8bd636d # pragma: allowlist secret
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -43,7 +43,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Investigate the available evidence.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_researcher"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"incident_researcher","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"incident_researcher","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

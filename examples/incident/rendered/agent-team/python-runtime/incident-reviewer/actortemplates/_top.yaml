@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-reviewer-python-runtime-aa51ed7f8004
+  name: incident-reviewer-python-runtime-d82eb5259f59
   namespace: agent-team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: incident-reviewer
     kagent.dev/harness: python-runtime
-    kagent.dev/revision: aa51ed7f8004 # pragma: allowlist secret
+    kagent.dev/revision: d82eb5259f59 # pragma: allowlist secret
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -43,7 +43,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_reviewer"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"incident_reviewer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"incident_reviewer","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

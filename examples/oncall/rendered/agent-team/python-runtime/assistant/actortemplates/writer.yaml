@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-python-runtime-writer-6d4b2d09352e
+  name: assistant-python-runtime-writer-418d749cdfea
   namespace: agent-team
   annotations:
     render.kagent.dev/binding-path: writer
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-python-runtime-writer-6d4b2d09352e
+    name: assistant-python-runtime-writer-418d749cdfea
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: default
@@ -50,7 +50,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Writes a status update.","instruction":"You turn findings into a status update of three sentences.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"writer"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"writer","description":"Writes a status update.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"writer","description":"Writes a status update.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-reviewer-28f180c82975
+  name: incident-coordinator-python-runtime-reviewer-ec229c5cbe5a
   namespace: agent-team
   annotations:
     render.kagent.dev/binding-path: reviewer
 spec:
   metadata:
     atespace: agent-team
-    name: incident-coordinator-python-runtime-reviewer-28f180c82975
+    name: incident-coordinator-python-runtime-reviewer-ec229c5cbe5a
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -50,7 +50,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-researcher-python-runtime-3b9d5220a0e0
+  name: incident-researcher-python-runtime-36b3188f08f9
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: incident-researcher-python-runtime-3b9d5220a0e0
+    name: incident-researcher-python-runtime-36b3188f08f9
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -48,7 +48,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Investigate the available evidence.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_researcher"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"incident_researcher","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"incident_researcher","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

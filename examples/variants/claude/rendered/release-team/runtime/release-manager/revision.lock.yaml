@@ -209,12 +209,12 @@ spec:
   capabilities:
     record: kagent-runtime-claude
     version: "1"
-    digest: sha256:dcb58a624c207eec071e1a6291278fce3b9d8840937261424e32a4c635162072
+    digest: sha256:4e9863617a2a647433a28f12f71da031b3e4d38bbae7b57288bf7d8e6e73e4e9
   boundaries:
     - path: ""
       adapter:
         name: claude
-        format: "2"
+        format: "3"
       requirements:
         - dedicatedAgentTools
         - inputModalities=text
@@ -226,21 +226,21 @@ spec:
         - nativeAgentTools
         - outputModalities=text
         - privateDedicatedTools
-      actorTemplate: release-manager-runtime-ffa662e88778
-      specDigest: sha256:4a93ec6001a5ed7e473c14f6cd4987be688cbfbd84b5b34be2d275f2919d6ab3
+      actorTemplate: release-manager-runtime-e985ae88c09b
+      specDigest: sha256:a557e34779a21d76dbccd6d560f42647537abe53d3c4e11513e3eae0bad8a2aa
       manifest: actortemplates/_top.yaml
     - path: reviewer
       adapter:
         name: claude
-        format: "2"
+        format: "3"
       requirements:
         - inputModalities=text
         - modelProviders=Anthropic
         - outputModalities=text
-      actorTemplate: release-manager-runtime-reviewer-bf3103d694fb
-      specDigest: sha256:cf87b2df509987602d2167b326b8f1002ddf8357cb733604f473d2fd03df2c0a
+      actorTemplate: release-manager-runtime-reviewer-8f7d3f07016c
+      specDigest: sha256:1eaa2f6b9cb96de0f10de9c06190ef3d7918726ada602b3fdd7872b539249e71
       manifest: actortemplates/reviewer.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:dd2b4a2d5c4dadba5587aef698d230a89913e86a61390c48984931ad78541604
+  revision: sha256:ddcb44f1f472f6e8417c5a76e0f4babe38389f5331bc9a89b30a8f2639678a9e

@@ -213,12 +213,12 @@ spec:
   capabilities:
     record: kagent-runtime-codex
     version: "1"
-    digest: sha256:01306d257d04edb959042feb0bf58e15435552413f7c083e22a2c3b88ce0adeb
+    digest: sha256:7ad635b193729c02a9f86d1ceaa848f5aa5bf1ca824542f042ca41bd97d89532
   boundaries:
     - path: ""
       adapter:
         name: codex
-        format: "2"
+        format: "3"
       requirements:
         - dedicatedAgentTools
         - inputModalities=text
@@ -230,21 +230,21 @@ spec:
         - nativeAgentTools
         - outputModalities=text
         - privateDedicatedTools
-      actorTemplate: release-manager-runtime-daad3a092c49
-      specDigest: sha256:d4d12f7891fece4b9d1670611916a8f8a36acaa7072c076871dd7a2257aafe93
+      actorTemplate: release-manager-runtime-c87a76144d1a
+      specDigest: sha256:e636453a65c7728bcd93d32db382f7c8a2d9536f206fc930c3a0a08e743f0400
       manifest: actortemplates/_top.yaml
     - path: reviewer
       adapter:
         name: codex
-        format: "2"
+        format: "3"
       requirements:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: release-manager-runtime-reviewer-a86268c0d466
-      specDigest: sha256:a7032ddd240754358256afb3eff7c096bd26a4804471bfdc73a67c495b417426
+      actorTemplate: release-manager-runtime-reviewer-3336344030dc
+      specDigest: sha256:874c788edf1ed105de1863d8cd957eada66e83fdf83679af23b263817a05df8d
       manifest: actortemplates/reviewer.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:e0b05258c09a859a834a1e14a4d5d2f0d76e77887087ae6eb25ba95729bd4d77
+  revision: sha256:bf49745495f24dd8672381a81bcc374b6ec777fb9c44c6c46e070310467b1bd4

@@ -213,7 +213,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -230,8 +230,8 @@ spec:
         - nativeAgentTools
         - outputModalities=text
         - privateDedicatedTools
-      actorTemplate: release-manager-runtime-a618a83bcb0f
-      specDigest: sha256:eec6ed26c4ff297077cbf34fd0eb97b44d9f894e25e44dd835ba769b6703863c
+      actorTemplate: release-manager-runtime-3e1344ebc687
+      specDigest: sha256:5e14a1e9291afbdd20f8a51943d630a92b0ae01ca62555c64a04a298c4228233
       manifest: actortemplates/_top.yaml
     - path: reviewer
       adapter:
@@ -241,10 +241,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: release-manager-runtime-reviewer-bfd6edaac244
-      specDigest: sha256:6104153c0ee7facedd9fdb2e47d75e1f208c184af63762f9bae1c46a5dc7e5c4
+      actorTemplate: release-manager-runtime-reviewer-d50b378c9793
+      specDigest: sha256:93c996afeb78b33ff9cf17c37f6692972e288f9eec443523fba0474d4ba4a311
       manifest: actortemplates/reviewer.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:85c34aab4ee1c4a98d1cfda36b0b8e58bf41aa432bf0c9b7e6f890666770b067
+  revision: sha256:929670ef4efa777d811496c687b06a248f2be5f2da9463d863c2e912ee01113b

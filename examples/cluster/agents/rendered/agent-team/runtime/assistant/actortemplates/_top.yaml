@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-runtime-813bda2acbad
+  name: assistant-runtime-634fb3ed08b9
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-runtime-813bda2acbad
+    name: assistant-runtime-634fb3ed08b9
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -48,7 +48,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Answers questions about the team''s services.","instruction":"You answer questions about the team''s services.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"assistant"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"assistant","description":"Answers questions about the team''s services.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"assistant","description":"Answers questions about the team''s services.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

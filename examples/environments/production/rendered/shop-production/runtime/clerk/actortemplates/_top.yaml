@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: clerk-runtime-288e6d57f3a9
+  name: clerk-runtime-16389b1d7999
   namespace: shop-production
 spec:
   metadata:
     atespace: shop-production
-    name: clerk-runtime-288e6d57f3a9
+    name: clerk-runtime-16389b1d7999
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: agents
@@ -48,7 +48,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5","base_url":""},"description":"","instruction":"Help with orders.\n","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"clerk"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"clerk","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"clerk","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

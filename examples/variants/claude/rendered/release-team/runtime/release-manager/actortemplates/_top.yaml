@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: release-manager-runtime-ffa662e88778
+  name: release-manager-runtime-e985ae88c09b
   namespace: release-team
 spec:
   metadata:
     atespace: release-team
-    name: release-manager-runtime-ffa662e88778
+    name: release-manager-runtime-e985ae88c09b
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -50,9 +50,11 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"Decides whether a release may go out.","instruction":"You decide whether a release may go out. Have the changes summarized and the risks assessed,\nthen let the conclusion be reviewed before you answer.\n","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"},{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"release_manager","sub_agents":[{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"Summarize what changed since the last release.","instruction":"Summarize changes for somebody who did not write them.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"summarizer"},{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"Assess what a set of changes may break.","instruction":"Say what the changes may break, and how one would notice.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"assessor"}],"engine":"claude"}'
+          value: '{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"description":"Decides whether a release may go out.","instruction":"You decide whether a release may go out. Have the changes summarized and the risks assessed,\nthen let the conclusion be reviewed before you answer.\n","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"},{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"release_manager","sub_agents":[{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"summarizer","definition":"summarizer"},{"model":{"type":"anthropic","model":"claude-sonnet-5-5"},"http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"assessor","definition":"assessor"}],"engine":"claude"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"release_manager","description":"Decides whether a release may go out.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"release_manager","description":"Decides whether a release may go out.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
+        - name: KAGENT_AGENTS_JSON
+          value: '{"summarizer":{"description":"Summarize what changed since the last release.","prompt":"Summarize changes for somebody who did not write them.","model":"claude-sonnet-5-5","tools":["mcp__repository__list_commits","mcp__repository__read_file"]},"assessor":{"description":"Assess what a set of changes may break.","prompt":"Say what the changes may break, and how one would notice.","model":"claude-sonnet-5-5","tools":["mcp__repository__list_commits","mcp__repository__read_file"]}}'
       wakeupProbe:
         httpGet:
           path: /readyz

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: release-manager-runtime-a618a83bcb0f
+  name: release-manager-runtime-3e1344ebc687
   namespace: release-team
 spec:
   metadata:
     atespace: release-team
-    name: release-manager-runtime-a618a83bcb0f
+    name: release-manager-runtime-3e1344ebc687
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -52,7 +52,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Decides whether a release may go out.","instruction":"You decide whether a release may go out. Have the changes summarized and the risks assessed,\nthen let the conclusion be reviewed before you answer.\n","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"},{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"release_manager","sub_agents":[{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Summarize what changed since the last release.","instruction":"Summarize changes for somebody who did not write them.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"summarizer"},{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Assess what a set of changes may break.","instruction":"Say what the changes may break, and how one would notice.","http_tools":[{"params":{"url":"https://repository-tools.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_74079E65FEE32ADD]__"},"timeout":30,"terminate_on_close":true},"tools":["list_commits","read_file"],"name":"repository"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"assessor"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"release_manager","description":"Decides whether a release may go out.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"release_manager","description":"Decides whether a release may go out.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: release-manager-runtime-reviewer-bfd6edaac244
+  name: release-manager-runtime-reviewer-d50b378c9793
   namespace: release-team
   annotations:
     render.kagent.dev/binding-path: reviewer
 spec:
   metadata:
     atespace: release-team
-    name: release-manager-runtime-reviewer-bfd6edaac244
+    name: release-manager-runtime-reviewer-d50b378c9793
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -50,7 +50,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a conclusion for claims that the evidence does not support.","instruction":"Name every claim that the evidence does not support.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"reviewer","description":"Review a conclusion for claims that the evidence does not support.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"reviewer","description":"Review a conclusion for claims that the evidence does not support.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

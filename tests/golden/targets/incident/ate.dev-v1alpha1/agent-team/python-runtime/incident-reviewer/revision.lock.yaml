@@ -55,7 +55,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -65,10 +65,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-reviewer-python-runtime-aa51ed7f8004
-      specDigest: sha256:e6e0333741de01d6083788690d40f60b55f8b12e111a26b87df18125460fed2e
+      actorTemplate: incident-reviewer-python-runtime-d82eb5259f59
+      specDigest: sha256:958b4b5d71ef63e177be99089b4f18e53ba9865c3485ca0bbbe0224c26c267be
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:dcbcb6c4d4c29a308ace27c9e3c92d9a955a1db52ad2ececb4444caa638aff1c
+  revision: sha256:e5a6d6304b24bdaab0852e0babd1b3e64c0fb97423bc55ac197a930ba06c1024

@@ -73,7 +73,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -83,10 +83,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-researcher-python-runtime-3b9d5220a0e0
-      specDigest: sha256:38b90e4015a772e1dc370a87bb73a56b8134840b005d0fcfe7bcd52f8fea4348
+      actorTemplate: incident-researcher-python-runtime-36b3188f08f9
+      specDigest: sha256:e79edc9cb9d4d7febcb6a5dc736aad600854c3394d40a97977a9900d196854c1
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:beea868f5a23082b9cb454dd74e8dfd72813931669f458eac84200c2345d80b4
+  revision: sha256:a53a0d2a01ef57e2a5a889edfeb52d99144669c37f4b8ba0adb83d3da64b30f6

@@ -96,7 +96,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -109,8 +109,8 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: aide-runtime-49ac99143540
-      specDigest: sha256:d9b13ef1b3e5f2871143a429701b7e24cd041227a148ff60df61f7f87858da2f
+      actorTemplate: aide-runtime-a2bc9e3d951c
+      specDigest: sha256:ea532d90c8fc393e0759d522f7ead7b03307554faa8a530864218f9ed2aeef0d
       manifest: actortemplates/_top.yaml
     - path: judge
       adapter:
@@ -122,10 +122,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: aide-runtime-judge-f8086331043c
-      specDigest: sha256:da4151587e1843f1d920bc9d2858fb828b3a53be0a2c21953712a574122e4869
+      actorTemplate: aide-runtime-judge-e3cf344d095c
+      specDigest: sha256:87abec8b941b9d973ec4b33b476a76720e037adbe2dd91373ff76477b1f5506a
       manifest: actortemplates/judge.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:6fcd79893db9f8bfb0dd13e4174b90d605385d1392fa842c8dba99d18d3ea5bf
+  revision: sha256:edad098b1fd5a9f965bacaa00fae137ebaad540f5bc2cbe931966aa6b7457c27

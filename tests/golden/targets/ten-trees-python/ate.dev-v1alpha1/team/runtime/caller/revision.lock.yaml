@@ -96,7 +96,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -109,8 +109,8 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: caller-runtime-94d629bc70d2
-      specDigest: sha256:72b4bf5c12b227b7fd36736bcca3187305efd9a6cb8fd477db5caac3a0f60b59
+      actorTemplate: caller-runtime-59d049e2e140
+      specDigest: sha256:dedf2fd6a5445e21e9c6f83bb927984085066933aab72d3858412a50cbc856a4
       manifest: actortemplates/_top.yaml
     - path: judge
       adapter:
@@ -122,10 +122,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: caller-runtime-judge-5f7bbab0f38b
-      specDigest: sha256:5bd2fdd4f3c0f0673f9b323a4b7bfd70165e5c4384a590b758a942c74ca76969
+      actorTemplate: caller-runtime-judge-6bb5c67fcbaf
+      specDigest: sha256:b234e192bbe26a935ec89a1557c139735e82a504ee14954c1f025e73f84c90b9
       manifest: actortemplates/judge.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:20e790571ac08fd9331405631a5251a39ae9c4fc7dd88164e1f7b71e47531e95
+  revision: sha256:903f58e35bfdd97d3d587574ee1b92ad64c1e885f554ac87b2284c18ba41d1a2

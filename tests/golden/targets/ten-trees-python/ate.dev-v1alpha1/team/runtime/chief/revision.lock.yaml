@@ -169,7 +169,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -186,8 +186,8 @@ spec:
         - nativeAgentTools
         - outputModalities=text
         - privateDedicatedTools
-      actorTemplate: chief-runtime-432da397e0bb
-      specDigest: sha256:63d69d985b04fbdb8f6130f7c3ae43f7c411d539a0e66e9855d01df799d0beb6
+      actorTemplate: chief-runtime-08b64fbf76bc
+      specDigest: sha256:7a252d4ddbe300e68f70fde4213d6a25f0a43c60060f8d3899740bc1a5f6ec61
       manifest: actortemplates/_top.yaml
     - path: aide/judge
       adapter:
@@ -199,8 +199,8 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: chief-runtime-aide-judge-c87ccb96cb2c
-      specDigest: sha256:52f33a4e63f11168f85b1daefa3e93d1ce4e33c7cb3dae3bc52bd2ffda277b58
+      actorTemplate: chief-runtime-aide-judge-a292dd208baf
+      specDigest: sha256:0406d6f008a9fadb7185a959c23b8dec787ab589399627e6206a5356954af23e
       manifest: actortemplates/aide.judge.yaml
     - path: team
       adapter:
@@ -215,10 +215,10 @@ spec:
         - modelProviders=OpenAI
         - nativeAgentTools
         - outputModalities=text
-      actorTemplate: chief-runtime-team-59c3c22a3bfb
-      specDigest: sha256:7166d39e11d2792c7d2fb75ac0a00459cb73daf9f2d6d11e8581a72e67ec1586
+      actorTemplate: chief-runtime-team-123ba193ce05
+      specDigest: sha256:5ba37b707fe69a87a9648119f1affc3613c3db4b9bf56dee4e606d656d829835
       manifest: actortemplates/team.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:88d65a6e26cc91dde491d7346a5b8999025fe9dcab2982743d88d8b3d27db70c
+  revision: sha256:66a2e37fbc3d898103e91b00991a81603c047a53d2e29a0c0c3ebfba99e06295

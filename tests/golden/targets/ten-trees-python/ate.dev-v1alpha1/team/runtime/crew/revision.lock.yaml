@@ -86,7 +86,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -101,10 +101,10 @@ spec:
         - modelProviders=OpenAI
         - nativeAgentTools
         - outputModalities=text
-      actorTemplate: crew-runtime-10ab9fba3b86
-      specDigest: sha256:a939f76b3825ff8e77611063d06c8f824d18ec8848aa64a3a3e37e3ddb32fb0c
+      actorTemplate: crew-runtime-ce525bcf156a
+      specDigest: sha256:9cb4d9980a09e7eddf69f2b6e4771d29af8563f8a6e652686f48e5e57029dc8e
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:9971ee2e077158d83a12fe2f5323572f94323029ff37a3933766324acbf9660b
+  revision: sha256:bf5209540febcce2798ddee36cd5be4f26db85169677b85f7fdce9c8e9dd7460

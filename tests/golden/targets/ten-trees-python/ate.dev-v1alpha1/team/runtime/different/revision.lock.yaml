@@ -137,7 +137,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -157,10 +157,10 @@ spec:
         - modelProviders=OpenAI
         - nativeAgentTools
         - outputModalities=text
-      actorTemplate: different-runtime-54983f4c280e
-      specDigest: sha256:39a60b7cb53068be7966f894011a3c24ecf1f1c090178e93a51b674a87df35ac
+      actorTemplate: different-runtime-4bc6f8931afd
+      specDigest: sha256:3c208af3223625bfe934fc7bad6727e86217a2868d4d2ad7ba998c3e7b5b212b
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:0e883371abe76d02eb5f660f4d7845a81157f5b10d950a263b0eb5e9c3a71ec8
+  revision: sha256:51a5335704e8c654584742df5ce9ce1ab3ea36c6d6616b7bebc4bdad22c4bff8

@@ -73,7 +73,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -86,10 +86,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: headers-runtime-418e1b0ad33e
-      specDigest: sha256:c2a671f66c69698c28c82059d75745020ab3bc55444e2e6e3a43310576a09cfd
+      actorTemplate: headers-runtime-9cc53b596a44
+      specDigest: sha256:f0c711d1481fcc6aa8fe437455cca5ddefaa98ec5c1e082a6f190db29c46564e
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:91e5ea5010b766918ebc52ad2315f7efb5038f6bff24c5bedf21e0bccde08978
+  revision: sha256:1fe34f7e8ee44faec08a69bc1924f334de05126637a0eb498201c1836ec38ba6

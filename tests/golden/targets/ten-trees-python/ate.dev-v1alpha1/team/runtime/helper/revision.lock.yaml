@@ -54,7 +54,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -64,10 +64,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: helper-runtime-cadea5d33753
-      specDigest: sha256:761098d470ef3dfb303cc666daaacbf97f30442b94ca4f9429464501ff5b540c
+      actorTemplate: helper-runtime-1e483b65be00
+      specDigest: sha256:73f2325e323d1a0956c84dffdbc2f072f05e78c7d7eeb416f8101193f59953eb
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:35c1b1e4282d939ab512c6e8acf35ff677fb9256a786dcd919cc113c4de7b229
+  revision: sha256:fc469afe96f836ea76952e6806cb7f3893564e9084a4a8d52d703ca1e48de779

@@ -173,7 +173,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -195,8 +195,8 @@ spec:
         - nativeAgentTools
         - outputModalities=text
         - privateDedicatedTools
-      actorTemplate: incident-runtime-2ad2c6a0b851
-      specDigest: sha256:8e63d801d688ba9ab649482dc5881a694b32b17725396e80c9c6aaa81cde0fc1
+      actorTemplate: incident-runtime-0cc7318f080d
+      specDigest: sha256:d5e5599a25970227ae538a5e8d75c0402fc0ac63181ea8eae1d4c8e50644854f
       manifest: actortemplates/_top.yaml
     - path: reviewer
       adapter:
@@ -208,10 +208,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-runtime-reviewer-8b05aa7e6c49
-      specDigest: sha256:8701ef7dc60d5692cad1de3f784bff705b0c2e9a07de4c04d11b0df6600a088a
+      actorTemplate: incident-runtime-reviewer-17866e1a0584
+      specDigest: sha256:0646ad00534df96a0007e8684367b5d6be2f81907876e145f2d397e48ea31376
       manifest: actortemplates/reviewer.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:7443effc010f0e9ebe1582cc8ee63078047ade2fd9dea274478e30c011a207d1
+  revision: sha256:b21edc4ad133682c8c37e4fcfc69591e1972f3f83c365719e7dc368edda26c05

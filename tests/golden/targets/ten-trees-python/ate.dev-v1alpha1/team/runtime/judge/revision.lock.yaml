@@ -64,7 +64,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -76,10 +76,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: judge-runtime-af1ef12b57ae
-      specDigest: sha256:42b0070a450374a50355e084c5daa19e50d6e144008c077a28221398d9fdd6f9
+      actorTemplate: judge-runtime-854330f39029
+      specDigest: sha256:0c8d5eecea5cde7746fe02b8fa104b337c398b2ae95088201d9358a6b0e9813e
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:d76b8cfa768964cea7302e1f2bfd2479fa8fbfb73b128dfb9ef5182bc7d1b917
+  revision: sha256:cf6b979b4f3b36a890ce917d9e485fe07ed0c414cb75127a9b858dca976e065f

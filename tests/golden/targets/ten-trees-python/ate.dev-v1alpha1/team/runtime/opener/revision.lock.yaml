@@ -74,7 +74,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -87,10 +87,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: opener-runtime-d73407d4b41c
-      specDigest: sha256:20b5c5e2444f4d27a7abd4c66a3a1de1a6666e5694d861708dbc39a2b41c3f0b
+      actorTemplate: opener-runtime-ac0d655d8718
+      specDigest: sha256:f56b33a9bb43aa38b740394999ab1210451341f940f2a0b5ddfb78e74d7f0251
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:d2d28bf6c24711cc71011bbe0b6897ae33ba3764339f280777f094eb6d4924df
+  revision: sha256:76d0908b86979b57ce197d4369aeca4eda28f6f982e1c227138c3f898585ade0

@@ -95,7 +95,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -107,10 +107,10 @@ spec:
         - modelProviders=OpenAI
         - nativeAgentTools
         - outputModalities=text
-      actorTemplate: pair-runtime-9c14c8d3d886
-      specDigest: sha256:710d231aaf7c02514701f6b7145d8659ca8df4a05459150111eacb32bbbaf4b2
+      actorTemplate: pair-runtime-92fbbf65a98f
+      specDigest: sha256:b0a2625e814f06243603d603d352a0f4a70736158771c865d6f52dd5fddb5ac6
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:f1fe9adca5e33ffc6470d142720a5659c1c56827b80338f7be6ca8cd7bd4d6a0
+  revision: sha256:00288b78c1b4cf47f5f1c654de63f2167eae2eae7f1038f62dcced16465d7379

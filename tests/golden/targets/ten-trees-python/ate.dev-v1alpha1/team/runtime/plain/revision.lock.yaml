@@ -54,7 +54,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -64,10 +64,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: plain-runtime-578865b9bc21
-      specDigest: sha256:240ed8b09d246074b5e11dd94463a6f5cd34b1346c7744b3f81b2b87e3c14e65
+      actorTemplate: plain-runtime-4e044d69df40
+      specDigest: sha256:e589d3101a9761e92b1eb60820759fb93feefe08ef302d570106c30441f95b04
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:25810926fe47cb465014eabfbaf827b6d71c388faa4b3b92c1c3da39edc52b1a
+  revision: sha256:77f3c4f47b18161ee4251e5981523d8b868d22e76b8729a7997baaba6464f8d1

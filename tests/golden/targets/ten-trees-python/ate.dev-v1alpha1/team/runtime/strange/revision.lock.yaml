@@ -58,7 +58,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -68,10 +68,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: strange-runtime-792297b59ed8
-      specDigest: sha256:dd7e8fd5405316fef455ce0ecc3ab81139ad9adf571bbc832ae76725165a8824
+      actorTemplate: strange-runtime-3fc23bdd96c4
+      specDigest: sha256:065f6b76d76758d01be64abf45c637015c6153a06cc6838d9d3ee96a087e3214
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:dc857424abfd65d22716edefdf97f230f040484fed77f14810133eefebf0aaa2
+  revision: sha256:6c5bdb504dd4d9dbfeba45c012a402e5407b01e590ce5efe4fe20d407671b1af

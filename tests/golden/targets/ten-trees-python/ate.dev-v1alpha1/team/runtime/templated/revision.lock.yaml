@@ -72,7 +72,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -84,10 +84,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: templated-runtime-ec86a70159b5
-      specDigest: sha256:f3afb0551866c8f8a7a94172d7b6c92c5240006de6b385fe37dfb7517a8f2fb2
+      actorTemplate: templated-runtime-481149c7ba85
+      specDigest: sha256:57e312158dfb8d5fdffe655dad0d27fd826a328f353d38f84de21ea4d9d7fb66
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:a7b79c5ee3f4ab6296a8b342450a7ec054b93748a10fcaced0fc9117a6205e2d
+  revision: sha256:c806608a56d068ba61ad2d9798f58db825276037eef361eddb5ba321a5777028

@@ -55,7 +55,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -66,10 +66,10 @@ spec:
         - modelOptions=Anthropic.maxTokens
         - modelProviders=Anthropic
         - outputModalities=text
-      actorTemplate: thinker-runtime-5807d5ab0b60
-      specDigest: sha256:c362b946bfcec488d197470624fa3fd8e4f13231d40d68884756c1797c2e3b62
+      actorTemplate: thinker-runtime-081810c65c68
+      specDigest: sha256:6f38c4cea5a906155945ae603f5046f8487e144a2129f177d709530dd60bda2c
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:5c39a33df91214f2d5c5b0ec768ae48a3b7e6918d8d2926859c58a5581e83752
+  revision: sha256:fd09117bcee82099136232bb1b2654802e9acae64ea5ac1fcf5977ca7f99b729

@@ -85,7 +85,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -98,10 +98,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: twice-runtime-895806a8c168
-      specDigest: sha256:91e1db6753041c1d9b31eb72f9e4a008ff6ce6741ed68ca7b2b40b536947176e
+      actorTemplate: twice-runtime-7322c25b76b5
+      specDigest: sha256:cd263270cfb998bea97a4a14385d96062319f1305ca7d02a18b602fd322eefe7
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:e2298d59a7490bb099def0fbf09e61f27a7c2769d1af71451b1053581036159e
+  revision: sha256:fb935dbba49777c909f266ea13a1d7916f440e02e02fcd7c82084c215fcadfc0

@@ -82,7 +82,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -94,10 +94,10 @@ spec:
         - modelProviders=OpenAI
         - nativeAgentTools
         - outputModalities=text
-      actorTemplate: unusual-runtime-7351a4281fed
-      specDigest: sha256:8e33db0afb7dd185f36f1f75f3b918d2ae6943b8edc86bb290cd8aec20639479
+      actorTemplate: unusual-runtime-b74435db9bad
+      specDigest: sha256:faee8223e16b27d54c77fe55975016055ba748c848cec9bb8d64dc2814068231
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:f974ac9a832197c602da9ca30add0f9fbb86d6ef4465d3e75cc62a1e029f0356
+  revision: sha256:9b43ecfa5263e4b6e433dbda0835c0dc87b49f0aaa356c1e6d179dd88ef873bb

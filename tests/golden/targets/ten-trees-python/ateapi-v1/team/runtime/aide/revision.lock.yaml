@@ -142,7 +142,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -155,8 +155,8 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: aide-runtime-cfc0c69256d3
-      specDigest: sha256:995b55bf8b86a2b7b75273f9e895762677013673b98b2ad28d60064c5186f7a8
+      actorTemplate: aide-runtime-3a0226ef0a6d
+      specDigest: sha256:1029ee7f06e388797259d48e9e59e9452f2c771d92086d86d8fba9ca39357f4c
       manifest: actortemplates/_top.yaml
     - path: judge
       adapter:
@@ -168,10 +168,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: aide-runtime-judge-36fe08e9dec0
-      specDigest: sha256:b1c85e661ec6c88e39f29ec24182c9ed5dc33bf5def28caca15c82400f2484ed
+      actorTemplate: aide-runtime-judge-7a445771a626
+      specDigest: sha256:8f5aa842d9c5ccc17a8c68e8704305640bd6d2e0217d93a491ed7ba63ac7aeb1
       manifest: actortemplates/judge.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:3ff4e008d2c8cd23dbc9128ccee5baee3055cfc25d54724dd9b832169acf78a8
+  revision: sha256:1309d52fdfb892b502c6a0ae1633849be28d8701e617977ec19ba75d6e2497f8

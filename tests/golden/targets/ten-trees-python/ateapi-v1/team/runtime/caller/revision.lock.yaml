@@ -142,7 +142,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -155,8 +155,8 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: caller-runtime-71d762b281ec
-      specDigest: sha256:e08c9000a98ca86bc46bf4138538e6e1c02e8132ac26f0205b46a356e948d6b5
+      actorTemplate: caller-runtime-d5e6561b1c77
+      specDigest: sha256:dbf0ed7238b18840a9dd121c97792ee830cb5e6c401cc075171dbf4bd306cfa4
       manifest: actortemplates/_top.yaml
     - path: judge
       adapter:
@@ -168,10 +168,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: caller-runtime-judge-079f43183fd1
-      specDigest: sha256:604c9120912d8abe2b15bd5624139ebbf85ba915561d668c79670e21f7d83f09
+      actorTemplate: caller-runtime-judge-d032f7abaf9e
+      specDigest: sha256:5b0fd5790780afb9b9806ec657eb30bdb3b9db187f2d4859f3d331fc80dabf87
       manifest: actortemplates/judge.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:5a3f723dc78b803aaf892169152cf4be9f8f1f51a15a9581e63ba32dfe7fb4b4
+  revision: sha256:fa656f3e5f888e6d9531264ff0250b971d9ce7ac9e53ea2f075153fbfa594b1a

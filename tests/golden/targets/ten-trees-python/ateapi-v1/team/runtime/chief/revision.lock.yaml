@@ -237,7 +237,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -254,8 +254,8 @@ spec:
         - nativeAgentTools
         - outputModalities=text
         - privateDedicatedTools
-      actorTemplate: chief-runtime-312167c31724
-      specDigest: sha256:fc44542800339e8a0f6b08a61ae018296a2d2bd2adf2b48f8d7c8210dc9ba462
+      actorTemplate: chief-runtime-e3a8828953ab
+      specDigest: sha256:b98b33904e90a5af1cefd57220a4790b1cf6e048d292f839c5fe3a2bd96d7274
       manifest: actortemplates/_top.yaml
     - path: aide/judge
       adapter:
@@ -267,8 +267,8 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: chief-runtime-aide-judge-331b8e81fa9f
-      specDigest: sha256:b47e5e584644a016ab00c7d96aa8450299fffef52385f9bfe6d3a82238c115d4
+      actorTemplate: chief-runtime-aide-judge-b1b0c2135507
+      specDigest: sha256:2a7ebbaefdada496ace73184c4505c59ee87883fef7a2a8d3524340e68126afc
       manifest: actortemplates/aide.judge.yaml
     - path: team
       adapter:
@@ -283,10 +283,10 @@ spec:
         - modelProviders=OpenAI
         - nativeAgentTools
         - outputModalities=text
-      actorTemplate: chief-runtime-team-6526377d2ab7
-      specDigest: sha256:e959ab1a3483ac51b0cf8037bd32a7913a51be91c077edb779139f2480107685
+      actorTemplate: chief-runtime-team-34ff0c21d43b
+      specDigest: sha256:de4ca0d69f4c6cedb866abe2214f033d65d8145653b78efe8f8c58adbf3f09b4
       manifest: actortemplates/team.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:3baf7827785c446aba1242c9fb643ea1effc6a44bf525e06f5240be98ae3168a
+  revision: sha256:fbc00327771f5f10eca2981e2ed4e3ec5854336898df269688a3b55502035e11

@@ -110,7 +110,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -125,10 +125,10 @@ spec:
         - modelProviders=OpenAI
         - nativeAgentTools
         - outputModalities=text
-      actorTemplate: crew-runtime-dcce3b72bf24
-      specDigest: sha256:2b9971926ec82cb2fcf430d0b060b4e7f3a7d03bd4e67fc656f5da9bcdb88f67
+      actorTemplate: crew-runtime-5367d87c3144
+      specDigest: sha256:a645e8172ee0d1803d3d20ef30a455f2e24fe57aac16c1f2bb9c4252bc72b7e0
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:30a0b489a5a0c2f325cd22f18c83e4745fc287c30bd3bab8e179425e84e086c9
+  revision: sha256:a13f4b863d44627a7ac5ae10ce82d031492a343a89193ada01b325f157f22f5a

@@ -186,7 +186,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -206,10 +206,10 @@ spec:
         - modelProviders=OpenAI
         - nativeAgentTools
         - outputModalities=text
-      actorTemplate: different-runtime-06979c61717c
-      specDigest: sha256:83f8dff04a44ce1d8e98dd34f36d1ea50140a4151346552fd17172f5bd454884
+      actorTemplate: different-runtime-a8068b9f0396
+      specDigest: sha256:86b3ed86b5ef7aa61a9c42029b8c9fd3e3dd7d026f5e8888afd2c87170c7de5d
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:0061b43bd67902d5cadcf6ccd84acaa31e0fcb025167b8652f84740d9d8c45d8
+  revision: sha256:29e4c99d0c822a143b0a90231a8e0bf7b6088ecd5b9725190fc57e37fa844096

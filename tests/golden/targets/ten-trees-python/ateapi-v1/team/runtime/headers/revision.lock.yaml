@@ -104,7 +104,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -117,10 +117,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: headers-runtime-b333a8f3ff5d
-      specDigest: sha256:3b50b3cfbe293e5377efd5e31c75394bc8969b6a3a25e349e3b4e2a7a246f58d
+      actorTemplate: headers-runtime-37fcda7a1cf6
+      specDigest: sha256:335860af4e6bc964b8c7a62e7ac084ad103ec4276551a2998c4ab4a699e6190c
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:232a86d65ccfa8a7573aa5f39b36274e476871c29ebecc1361aea8866c923a91
+  revision: sha256:af0e92ab278f3589f0447ac44e754e22ddf28d7f58db3a60bf3233f198bdd3a3

@@ -72,7 +72,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -82,10 +82,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: helper-runtime-3020423ead12
-      specDigest: sha256:db0147c81dc123d182561af1cd51ab84860dd581748d5a17252a96890197679b
+      actorTemplate: helper-runtime-e7d1f714b101
+      specDigest: sha256:f034b3e9bc10a3d4abc650724d9b634dfeac91d4a70851555ea426ec76f49ef6
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:e7f6eb31d2e43adf995836c98aefa9d636ecdde0ffddcfee13e30e509f850c53
+  revision: sha256:0bc7b5dd64f311b98b12c250ba62610c664b743431f14f9300bded3908cd0ca3

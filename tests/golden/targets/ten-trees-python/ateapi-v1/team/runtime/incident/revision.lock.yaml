@@ -250,7 +250,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -272,8 +272,8 @@ spec:
         - nativeAgentTools
         - outputModalities=text
         - privateDedicatedTools
-      actorTemplate: incident-runtime-7efaff4f937a
-      specDigest: sha256:eea5015f04804799c7c0660d2a502672fda41562bf1a2dfef7ffd0df14df8d3f
+      actorTemplate: incident-runtime-463f3e4fc68d
+      specDigest: sha256:53a07e95f15d7c02d1f968b8205b94fa86083dbcba3c4b7fe4a5c7adafc7e7b4
       manifest: actortemplates/_top.yaml
     - path: reviewer
       adapter:
@@ -285,10 +285,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-runtime-reviewer-135e4d01e726
-      specDigest: sha256:7eed15d216aaeacd83ded2ccc583e73f61a9dcef153d0ff5a7496b70ed86c7ca
+      actorTemplate: incident-runtime-reviewer-50a93ab71f12
+      specDigest: sha256:61384d3293dab9b94b9e518ace6606cf60b8e98c2af4ed8d618d7f29453d5715
       manifest: actortemplates/reviewer.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:276f85ea5d4dd98fee1c433d5c71cd6caf2f8c62184a1a1109815f80adfdc86d
+  revision: sha256:684e77fe6bec11eb1d8914ee45c96355d86c675249c12d1a1a00f1031d15262d

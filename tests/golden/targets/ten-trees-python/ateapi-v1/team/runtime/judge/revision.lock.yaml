@@ -88,7 +88,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -100,10 +100,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: judge-runtime-6a53d44c1213
-      specDigest: sha256:36d8f96435f4e8547965b901112549d2b0e7cccb9e04eb1c6fe3585659c668df
+      actorTemplate: judge-runtime-45f217c2748b
+      specDigest: sha256:8baeeaf130b42aed48d402764bee528bc7536ce9f7ee224bced88911a1cbf660
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:8b6cb12d4be0e94e167a59eb0872535f6f290bf94be7a2fdb472cb4252726736
+  revision: sha256:2f2e1aaaf7b126c3cb7f8dee4c9ea6b3bb2e31123088d2060b13df872c0fceaa

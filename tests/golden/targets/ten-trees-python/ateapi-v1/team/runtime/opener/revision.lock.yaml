@@ -104,7 +104,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -117,10 +117,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: opener-runtime-532bddc43e72
-      specDigest: sha256:c439d3a6cb3afdd5b5d684a973e17391c76757f1b4929a727b246b024402df06
+      actorTemplate: opener-runtime-b5ea2b41bc1f
+      specDigest: sha256:20aaf70c57d87323874f6716c39ecfc0f5d1e2e79c66566066fd1a90705f817f
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:9dedd8ce36e1fa06865db0516c4136ad86ee8adf7bbda3aa75dd500722098c9e
+  revision: sha256:93f5a29575f9ed04bf60cefb4690025650939bb14c13e7c4edf0455af87dc790

@@ -113,7 +113,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -125,10 +125,10 @@ spec:
         - modelProviders=OpenAI
         - nativeAgentTools
         - outputModalities=text
-      actorTemplate: pair-runtime-3818f913431a
-      specDigest: sha256:c28f1236b3d125a6d176baa38b8c3bb455e972e2036d6518b937b4f347368684
+      actorTemplate: pair-runtime-cd9ef83d5144
+      specDigest: sha256:424993150a9b3ea2a0b61ae3e01de1e55ff793d6c5027fcf219ccdd5748a1c96
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:98f16834dbbefaaa16228aaeda3fd54283c41692708f2af7d4b65755a90e9dab
+  revision: sha256:3b86c00950ee3a72ca9d4cd8f1ee4d1a0d01d61823e82efc003006307689967a

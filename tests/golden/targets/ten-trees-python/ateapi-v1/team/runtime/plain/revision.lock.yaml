@@ -72,7 +72,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -82,10 +82,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: plain-runtime-3af89d87444c
-      specDigest: sha256:cf79917115dea34cecb21e240de7cf2364ef9728cb506441889782e98f3bb29a
+      actorTemplate: plain-runtime-348616539d14
+      specDigest: sha256:ef98d299fb7114829b1dfbb5d6aa47134bb6c62ab22d399053042af5fd1393b4
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:0a01428e3c75a8e28d3d2a4cdfae9bf0f9fc6f080ccfd6dcabcc94ba869fa193
+  revision: sha256:cef5dcb4bf54a076a4bcfe29f908bb5dc65f8abfb89c01f16fff823cb701e86f

@@ -76,7 +76,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -86,10 +86,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: strange-runtime-145cb4de7d60
-      specDigest: sha256:420196c06a6b6c06e005ff2a5de7361a7808c8cc552b9284793a59ba0af090ce
+      actorTemplate: strange-runtime-0bc87a28464d
+      specDigest: sha256:fa7987e39f261998656293611d8fb14607d26dadc43c3ce1c98443d3374b80dd
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:0f39a4c5dd2b131be3efb584e46cdc1a907c90f7f01f3ba531a1db9e80532d13
+  revision: sha256:22d9980caad4bbf9d5fe86359b218458e0d53870f1a9ecc8d8eede29e1dcc1e0

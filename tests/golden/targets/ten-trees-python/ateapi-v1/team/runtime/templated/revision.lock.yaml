@@ -96,7 +96,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -108,10 +108,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: templated-runtime-3efb73d4495d
-      specDigest: sha256:683f131710c5c5d81d20dd85d1e3752f4877f29d1cf47ad8d498059127622f97
+      actorTemplate: templated-runtime-b6cf410d7555
+      specDigest: sha256:513bd16b9031442d3279d177cd7e8bdaa12c748ae4205282fdfe3777bfdd84d7
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:d5324e946c2ac98736032ca97b8af61dba33b49e6757a2abd4b8dd675add997d
+  revision: sha256:fa2c56da8e67f895ea3a4c5c05ac73f7318dda4fb2b3322be1264b61a8d9b293

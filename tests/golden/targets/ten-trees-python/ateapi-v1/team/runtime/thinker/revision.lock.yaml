@@ -77,7 +77,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -88,10 +88,10 @@ spec:
         - modelOptions=Anthropic.maxTokens
         - modelProviders=Anthropic
         - outputModalities=text
-      actorTemplate: thinker-runtime-1b1a468edd78
-      specDigest: sha256:5fa9fd180d7b68563f26e079064b2ca58acfc07551a9ee534e2b0e192730a6fa
+      actorTemplate: thinker-runtime-565309622d41
+      specDigest: sha256:eefedf918b17ad46a8d1986dbcb77040d11ccb9f6081d1c9c8e57181615dd1cb
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:d5c522e4b1373ebf1abf2d30296375aad0ab50a88d6154e87f832959a30d77a3
+  revision: sha256:2080109d1a6d25e92a4d42304c7cfa37bd8f7b4089abb004d3c7a2edf0a675ae

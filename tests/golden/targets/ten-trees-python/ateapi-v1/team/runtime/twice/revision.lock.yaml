@@ -122,7 +122,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -135,10 +135,10 @@ spec:
         - mcpTransports=streamable-http
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: twice-runtime-a66529044fe2
-      specDigest: sha256:a5e56ccdaa25c0651eb74732b6912faf2d4275305d198eceecdc6e605072725c
+      actorTemplate: twice-runtime-94213c2d79b4
+      specDigest: sha256:c01e63fe10fe69df15188297f1fcbef97a1db400223a1e54d4380f409534e15c
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:2171d1c16f02eb553c44e572cee0cb95838a345c9d61135604549911d3bff788
+  revision: sha256:58efdfafc88ababbadcc56e23cd6586f46f08ef32730b7cc97e52794a4854803

@@ -100,7 +100,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:1301ebc25deb4ccc3e35e7bcb307495f99f030779ebd58ac44ae60528f6499a6
+    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
   boundaries:
     - path: ""
       adapter:
@@ -112,10 +112,10 @@ spec:
         - modelProviders=OpenAI
         - nativeAgentTools
         - outputModalities=text
-      actorTemplate: unusual-runtime-e4e28c89296f
-      specDigest: sha256:89b02818827558f0ada57f9180c9b5265030febf63a6983274fc66a27ff6eba4
+      actorTemplate: unusual-runtime-8868ce3894c7
+      specDigest: sha256:0ef8775fa45d14a636f71df181bf1dcad52f888186771264c6019b2766ff97ac
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:2a8c4fa3d37358b3193ace121bf908b151742b3f82a40f7744f43a105ebb1e71
+  revision: sha256:1b9505d3fc759119e36f7e480c5c2c4e642dca4b0d488a48292b568d71e3028c

@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-reviewer-65c7f058e1dc
+  name: incident-coordinator-python-runtime-reviewer-0b88f95d822f
   namespace: agent-team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: incident-coordinator
     kagent.dev/harness: python-runtime
-    kagent.dev/revision: 65c7f058e1dc # pragma: allowlist secret
+    kagent.dev/revision: "0b88f95d822f" # pragma: allowlist secret
   annotations:
     argocd.argoproj.io/compare-options: IgnoreExtraneous
     argocd.argoproj.io/sync-options: Prune=false
@@ -44,7 +44,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

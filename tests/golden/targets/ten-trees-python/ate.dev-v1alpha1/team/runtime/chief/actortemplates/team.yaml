@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: chief-runtime-team-59c3c22a3bfb
+  name: chief-runtime-team-123ba193ce05
   namespace: team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: chief
     kagent.dev/harness: runtime
-    kagent.dev/revision: 59c3c22a3bfb # pragma: allowlist secret
+    kagent.dev/revision: 123ba193ce05 # pragma: allowlist secret
   annotations:
     render.kagent.dev/binding-path: team
 spec:
@@ -43,7 +43,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Works.","instruction":"You are crew.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["find"],"name":"search"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"team","sub_agents":[{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Helps.","instruction":"You are helper.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"hand"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"team","description":"Works.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"team","description":"Works.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

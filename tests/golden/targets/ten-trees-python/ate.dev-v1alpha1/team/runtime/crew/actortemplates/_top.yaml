@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: crew-runtime-10ab9fba3b86
+  name: crew-runtime-ce525bcf156a
   namespace: team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: crew
     kagent.dev/harness: runtime
-    kagent.dev/revision: 10ab9fba3b86 # pragma: allowlist secret
+    kagent.dev/revision: ce525bcf156a # pragma: allowlist secret
 spec:
   pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
   sandboxClass: gvisor
@@ -41,7 +41,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are crew.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["find"],"name":"search"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"crew","sub_agents":[{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Helps.","instruction":"You are helper.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"hand"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"crew","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"crew","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

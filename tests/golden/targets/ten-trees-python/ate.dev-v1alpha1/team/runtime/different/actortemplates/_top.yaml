@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: different-runtime-54983f4c280e
+  name: different-runtime-4bc6f8931afd
   namespace: team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: different
     kagent.dev/harness: runtime
-    kagent.dev/revision: 54983f4c280e # pragma: allowlist secret
+    kagent.dev/revision: 4bc6f8931afd # pragma: allowlist secret
 spec:
   pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
   sandboxClass: gvisor
@@ -46,7 +46,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are different.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["find"],"name":"search"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"different","sub_agents":[{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Opens.","instruction":"You are opener.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["open"],"name":"search"}],"sse_tools":[{"params":{"url":"https://events.example.com/sse","headers":{},"timeout":30},"tools":["subscribe"],"name":"events"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"one"},{"model":{"type":"anthropic","model":"claude-haiku-4-5","max_tokens":4096},"description":"Only thinks.","instruction":"You are thinker.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"two"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"different","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"different","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: headers-runtime-418e1b0ad33e
+  name: headers-runtime-9cc53b596a44
   namespace: team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: headers
     kagent.dev/harness: runtime
-    kagent.dev/revision: 418e1b0ad33e # pragma: allowlist secret
+    kagent.dev/revision: 9cc53b596a44 # pragma: allowlist secret
 spec:
   pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
   sandboxClass: gvisor
@@ -46,7 +46,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are headers.","http_tools":[{"params":{"url":"https://tickets.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_A1E0840C9DC971D9]__","X-Region":"eu","X-Team":"platform"},"timeout":30,"terminate_on_close":true},"tools":["get_ticket"],"name":"tickets.v2"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"headers"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"headers","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"headers","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

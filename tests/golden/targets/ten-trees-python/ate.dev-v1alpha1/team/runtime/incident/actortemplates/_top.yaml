@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-runtime-2ad2c6a0b851
+  name: incident-runtime-0cc7318f080d
   namespace: team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: incident
     kagent.dev/harness: runtime
-    kagent.dev/revision: 2ad2c6a0b851 # pragma: allowlist secret
+    kagent.dev/revision: 0cc7318f080d # pragma: allowlist secret
 spec:
   pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
   sandboxClass: gvisor
@@ -48,7 +48,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are incident.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["find"],"name":"search"},{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident","sub_agents":[{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Researches.","instruction":"You are opener.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["open"],"name":"search"}],"sse_tools":[{"params":{"url":"https://events.example.com/sse","headers":{},"timeout":30},"tools":["subscribe"],"name":"events"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"researcher"},{"model":{"type":"anthropic","model":"claude-haiku-4-5","max_tokens":4096},"description":"Writes.","instruction":"You are thinker.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"writer"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"incident","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"incident","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

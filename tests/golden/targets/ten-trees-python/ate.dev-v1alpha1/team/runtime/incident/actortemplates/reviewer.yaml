@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: incident-runtime-reviewer-8b05aa7e6c49
+  name: incident-runtime-reviewer-17866e1a0584
   namespace: team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: incident
     kagent.dev/harness: runtime
-    kagent.dev/revision: 8b05aa7e6c49 # pragma: allowlist secret
+    kagent.dev/revision: 17866e1a0584 # pragma: allowlist secret
   annotations:
     render.kagent.dev/binding-path: reviewer
 spec:
@@ -43,7 +43,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Reviews.","instruction":"You are judge.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["find"],"name":"search"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"reviewer","description":"Reviews.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"reviewer","description":"Reviews.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

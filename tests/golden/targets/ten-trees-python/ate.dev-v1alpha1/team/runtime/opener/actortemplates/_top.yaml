@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: opener-runtime-d73407d4b41c
+  name: opener-runtime-ac0d655d8718
   namespace: team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: opener
     kagent.dev/harness: runtime
-    kagent.dev/revision: d73407d4b41c # pragma: allowlist secret
+    kagent.dev/revision: ac0d655d8718 # pragma: allowlist secret
 spec:
   pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
   sandboxClass: gvisor
@@ -41,7 +41,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are opener.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["open"],"name":"search"}],"sse_tools":[{"params":{"url":"https://events.example.com/sse","headers":{},"timeout":30},"tools":["subscribe"],"name":"events"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"opener"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"opener","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"opener","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

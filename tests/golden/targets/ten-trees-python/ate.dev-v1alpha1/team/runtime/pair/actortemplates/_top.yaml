@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: pair-runtime-9c14c8d3d886
+  name: pair-runtime-92fbbf65a98f
   namespace: team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: pair
     kagent.dev/harness: runtime
-    kagent.dev/revision: 9c14c8d3d886 # pragma: allowlist secret
+    kagent.dev/revision: 92fbbf65a98f # pragma: allowlist secret
 spec:
   pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
   sandboxClass: gvisor
@@ -41,7 +41,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are pair.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"pair","sub_agents":[{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Goes first.","instruction":"You are helper.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"first"},{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Goes second.","instruction":"You are helper.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"second"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"pair","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"pair","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

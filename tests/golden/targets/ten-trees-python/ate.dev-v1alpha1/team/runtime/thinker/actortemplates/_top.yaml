@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: thinker-runtime-5807d5ab0b60
+  name: thinker-runtime-081810c65c68
   namespace: team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: thinker
     kagent.dev/harness: runtime
-    kagent.dev/revision: 5807d5ab0b60 # pragma: allowlist secret
+    kagent.dev/revision: 081810c65c68 # pragma: allowlist secret
 spec:
   pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
   sandboxClass: gvisor
@@ -41,7 +41,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"anthropic","model":"claude-haiku-4-5","max_tokens":4096},"description":"","instruction":"You are thinker.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"thinker"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"thinker","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"thinker","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

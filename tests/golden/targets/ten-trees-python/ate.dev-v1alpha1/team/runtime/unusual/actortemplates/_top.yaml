@@ -1,13 +1,13 @@
 apiVersion: ate.dev/v1alpha1
 kind: ActorTemplate
 metadata:
-  name: unusual-runtime-7351a4281fed
+  name: unusual-runtime-b74435db9bad
   namespace: team
   labels:
     app.kubernetes.io/managed-by: kagent
     kagent.dev/agent-template: unusual
     kagent.dev/harness: runtime
-    kagent.dev/revision: 7351a4281fed # pragma: allowlist secret
+    kagent.dev/revision: b74435db9bad # pragma: allowlist secret
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
@@ -43,7 +43,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"Quote \"this\", and ''''''that'''''' and \"\"\"those\"\"\"; a back\\\\slash, a tab\\there, $HOME, ${HOME}, `ls`, %s.\n\nGröße 大小 🚀\n","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"unusual","sub_agents":[{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Says: \"Größe\" \\ ${HOME}","instruction":"Quote \"this\", and ''''''that'''''' and \"\"\"those\"\"\"; a back\\\\slash, a tab\\there, $HOME, ${HOME}, `ls`, %s.\n\nGröße 大小 🚀\n","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"teller"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"unusual","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"unusual","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       readyz:
         httpGet:
           path: /readyz

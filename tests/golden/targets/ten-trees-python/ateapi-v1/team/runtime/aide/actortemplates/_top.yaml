@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: aide-runtime-cfc0c69256d3
+  name: aide-runtime-3a0226ef0a6d
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: aide-runtime-cfc0c69256d3
+    name: aide-runtime-3a0226ef0a6d
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -52,7 +52,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are aide.","http_tools":[{"params":{"url":"http://127.0.0.1:8082/mcp/judge","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"aide"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"aide","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"aide","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: chief-runtime-aide-judge-331b8e81fa9f
+  name: chief-runtime-aide-judge-b1b0c2135507
   namespace: team
   annotations:
     render.kagent.dev/binding-path: aide/judge
 spec:
   metadata:
     atespace: team
-    name: chief-runtime-aide-judge-331b8e81fa9f
+    name: chief-runtime-aide-judge-b1b0c2135507
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -52,7 +52,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Judges.","instruction":"You are judge.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["find"],"name":"search"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"judge"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"judge","description":"Judges.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"judge","description":"Judges.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: crew-runtime-dcce3b72bf24
+  name: crew-runtime-5367d87c3144
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: crew-runtime-dcce3b72bf24
+    name: crew-runtime-5367d87c3144
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -50,7 +50,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are crew.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["find"],"name":"search"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"crew","sub_agents":[{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Helps.","instruction":"You are helper.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"hand"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"crew","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"crew","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

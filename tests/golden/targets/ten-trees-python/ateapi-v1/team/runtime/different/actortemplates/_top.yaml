@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: different-runtime-06979c61717c
+  name: different-runtime-a8068b9f0396
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: different-runtime-06979c61717c
+    name: different-runtime-a8068b9f0396
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -52,7 +52,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are different.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["find"],"name":"search"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"different","sub_agents":[{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Opens.","instruction":"You are opener.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["open"],"name":"search"}],"sse_tools":[{"params":{"url":"https://events.example.com/sse","headers":{},"timeout":30},"tools":["subscribe"],"name":"events"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"one"},{"model":{"type":"anthropic","model":"claude-haiku-4-5","max_tokens":4096},"description":"Only thinks.","instruction":"You are thinker.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"two"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"different","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"different","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

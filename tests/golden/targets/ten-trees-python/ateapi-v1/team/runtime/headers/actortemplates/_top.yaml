@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: headers-runtime-b333a8f3ff5d
+  name: headers-runtime-37fcda7a1cf6
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: headers-runtime-b333a8f3ff5d
+    name: headers-runtime-37fcda7a1cf6
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -52,7 +52,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are headers.","http_tools":[{"params":{"url":"https://tickets.example.com/mcp","headers":{"Authorization":"__KAGENT_ENV[KAGENT_CREDENTIAL_A1E0840C9DC971D9]__","X-Region":"eu","X-Team":"platform"},"timeout":30,"terminate_on_close":true},"tools":["get_ticket"],"name":"tickets.v2"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"headers"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"headers","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"headers","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

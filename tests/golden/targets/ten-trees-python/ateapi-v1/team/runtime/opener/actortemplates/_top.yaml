@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: opener-runtime-532bddc43e72
+  name: opener-runtime-b5ea2b41bc1f
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: opener-runtime-532bddc43e72
+    name: opener-runtime-b5ea2b41bc1f
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -50,7 +50,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are opener.","http_tools":[{"params":{"url":"https://search.example.com/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["open"],"name":"search"}],"sse_tools":[{"params":{"url":"https://events.example.com/sse","headers":{},"timeout":30},"tools":["subscribe"],"name":"events"}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"opener"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"opener","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"opener","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: pair-runtime-3818f913431a
+  name: pair-runtime-cd9ef83d5144
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: pair-runtime-3818f913431a
+    name: pair-runtime-cd9ef83d5144
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -50,7 +50,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"You are pair.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"pair","sub_agents":[{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Goes first.","instruction":"You are helper.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"first"},{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Goes second.","instruction":"You are helper.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"second"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"pair","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"pair","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: plain-runtime-3af89d87444c
+  name: plain-runtime-348616539d14
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: plain-runtime-3af89d87444c
+    name: plain-runtime-348616539d14
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -50,7 +50,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Answers.","instruction":"You are plain.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"plain"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"plain","description":"Answers.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"plain","description":"Answers.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

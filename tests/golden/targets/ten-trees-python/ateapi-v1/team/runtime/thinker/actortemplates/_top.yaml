@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: thinker-runtime-1b1a468edd78
+  name: thinker-runtime-565309622d41
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: thinker-runtime-1b1a468edd78
+    name: thinker-runtime-565309622d41
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -50,7 +50,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"anthropic","model":"claude-haiku-4-5","max_tokens":4096},"description":"","instruction":"You are thinker.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"thinker"}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"thinker","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"thinker","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: unusual-runtime-e4e28c89296f
+  name: unusual-runtime-8868ce3894c7
   namespace: team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: team
-    name: unusual-runtime-e4e28c89296f
+    name: unusual-runtime-8868ce3894c7
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -52,7 +52,7 @@ spec:
         - name: KAGENT_CONFIG_JSON
           value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"Quote \"this\", and ''''''that'''''' and \"\"\"those\"\"\"; a back\\\\slash, a tab\\there, $HOME, ${HOME}, `ls`, %s.\n\nGröße 大小 🚀\n","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"unusual","sub_agents":[{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"Says: \"Größe\" \\ ${HOME}","instruction":"Quote \"this\", and ''''''that'''''' and \"\"\"those\"\"\"; a back\\\\slash, a tab\\there, $HOME, ${HOME}, `ls`, %s.\n\nGröße 大小 🚀\n","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"teller"}]}'
         - name: KAGENT_AGENT_CARD_JSON
-          value: '{"name":"unusual","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
+          value: '{"name":"unusual","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
         httpGet:
           path: /readyz
