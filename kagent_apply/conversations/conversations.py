@@ -51,7 +51,7 @@ from kagent_apply.store.tasks import (
     TaskStore,
 )
 from kagent_runtime.approvals import EXTENSION, InvalidAnswerError, pending_calls, read_decisions
-from kagent_runtime.attachments import remove_bytes
+from kagent_runtime.attachments import media_type, remove_bytes
 from kagent_runtime.protocol import (
     TERMINAL_STATES,
     WAITING_STATES,
@@ -331,7 +331,8 @@ class Conversations:
 
     async def _convert_attachments(self, instance: Instance, path: str, message: Message) -> None:
         if has_attachments(message):
-            card = await self.card(instance, path=path)
+            needs_card = any(media_type(part.raw) for part in message.parts)
+            card = await self.card(instance, path=path) if needs_card else AgentCard()
             await asyncio.to_thread(convert_parts, message, card.default_input_modes)
 
     async def _admit(self, instance: Instance, new: NewTask) -> StoredTask | Conflict | LifecycleStatus:

@@ -36,7 +36,7 @@ spec:
       value: true
       evidence: kagent-apply conformance
     inputModalities:
-      value: [image, text]
+      value: [text, image]
       evidence: kagent-apply conformance
     outputModalities:
       value: [text]

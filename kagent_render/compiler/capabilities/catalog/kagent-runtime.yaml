@@ -37,7 +37,7 @@ spec:
       value: true
       evidence: kagent-apply conformance
     inputModalities:
-      value: [image, pdf, text]
+      value: [text, image, pdf]
       evidence: kagent-apply conformance
     outputModalities:
       value: [text]
