@@ -85,7 +85,7 @@ def test_rejects_unsupported_configuration(
 @pytest.mark.parametrize(
     ("llm", "field"),
     [
-        pytest.param(openai(block=", seed: 0"), "spec.openAI.seed", id="zero option"),
+        pytest.param(openai(block=", 'n': 0"), "spec.openAI.n", id="zero option"),
         pytest.param(
             "{provider: Bedrock, model: openai.gpt-5, bedrock: {region: us-east-1}, apiKeySecret: aws,"
             " apiKeySecretKey: k}",

@@ -209,7 +209,7 @@ spec:
   capabilities:
     record: kagent-runtime-claude
     version: "1"
-    digest: sha256:4e9863617a2a647433a28f12f71da031b3e4d38bbae7b57288bf7d8e6e73e4e9
+    digest: sha256:2f466587059450a4bc3dc5395d5a37fdedcfabc66794dcd9e1019dcb70f3d316
   boundaries:
     - path: ""
       adapter:

@@ -213,7 +213,7 @@ spec:
   capabilities:
     record: kagent-runtime-codex
     version: "1"
-    digest: sha256:7ad635b193729c02a9f86d1ceaa848f5aa5bf1ca824542f042ca41bd97d89532
+    digest: sha256:cae277eaaf888f2357652636b9090a4bf2f179588f1a7e5483c64b3bf9d32f43
   boundaries:
     - path: ""
       adapter:

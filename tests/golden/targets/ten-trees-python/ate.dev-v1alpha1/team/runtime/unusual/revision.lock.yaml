@@ -82,7 +82,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:517994198846e0ea8a7ffaae0130711a312e640582e27ddf562eb8089c58911e
+    digest: sha256:af3e776de132ec95551eed651621bcb5d2f729ec76b63f3018b2429b1e8cfb0c
   boundaries:
     - path: ""
       adapter:
