@@ -228,8 +228,9 @@ class Review:
     def __init__(self, base: str, head: str) -> None:
         self.base, self.head = base, head
         # With `filter` in actions/checkout, files are missing. Only this script has the token to get them.
-        for commit in (base, head) if git("config", "remote.origin.promisor") else ():
-            git_with_token("diff-tree", "-r", "--shortstat", EMPTY_TREE, commit)
+        if git("config", "remote.origin.promisor"):
+            for commit in (base, head):
+                git_with_token("diff-tree", "-r", "--shortstat", EMPTY_TREE, commit)
         self.json: Json = json.loads(self.run("--output=json").stdout)
         self.findings: dict[str, Json] = {finding["id"]: finding for finding in self.json["findings"]}
         gate = {name.strip() for name in (read_input("fail-on") or "risk").split(",")}
@@ -386,7 +387,9 @@ def _marker() -> str:
 def list_comments(number: int, marker: str) -> list[tuple[int, Record]]:
     """Return the ID and the record of each of our comments that starts with `marker`. Raise `ApiError`."""
     found = []
-    for comment in list_all(f"issues/{number}/comments") if read_input("comment") == "true" else ():
+    if read_input("comment") != "true":
+        return []
+    for comment in list_all(f"issues/{number}/comments"):
         # Anyone can post the marker, so check the author. Text from manifests starts below these two lines.
         first, second, *_ = f"{get(comment, 'body')}\n".split("\n")
         if get(comment, "user", "login") == read_input("comment-author") and first.startswith(marker):
@@ -402,8 +405,9 @@ def write_comment(comment: int | None, record: Record, text: str) -> None:
     call_api(f"issues/{path}", "--silent", f"--method={method}", f"--field=body=@{body}")
     # A bot opens a pull request and labels it at once, so two runs may each have posted. The first stays.
     with suppress(ApiError):
-        for duplicate, _ in [] if comment else list_comments(record.pull, _marker())[1:]:
-            call_api(f"issues/comments/{duplicate}", "--silent", "--method=DELETE")
+        if not comment:
+            for duplicate, _ in list_comments(record.pull, _marker())[1:]:
+                call_api(f"issues/comments/{duplicate}", "--silent", "--method=DELETE")
 
 
 class Verdict(NamedTuple):

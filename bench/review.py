@@ -130,9 +130,10 @@ def _compare(
         builds.append((*kustomize_command(), str(root / "apps" / name)))
         if is_nested:
             files[f"apps/{name}/kustomization.yaml"] += "components: [../../component]\n"
-    for name in names[:_RELEASES] if is_nested else ():
-        files[f"apps/{name}/app.yaml"] += _RELEASE.replace("NAME", name)
-        builds.append(("helm", "template", name, str(root / "chart")))
+    if is_nested:
+        for name in names[:_RELEASES]:
+            files[f"apps/{name}/app.yaml"] += _RELEASE.replace("NAME", name)
+            builds.append(("helm", "template", name, str(root / "chart")))
     for path, text in files.items():
         (root / path).parent.mkdir(parents=True, exist_ok=True)
         (root / path).write_text(text)

@@ -23,8 +23,9 @@ def find_problems(source: str) -> Iterator[tuple[int, str]]:
             if complexity > MAX_COMPLEXITY:
                 yield node.lineno, f"`{node.name}` has complexity {complexity}; the limit is {MAX_COMPLEXITY}"
         elif isinstance(node, ast.For | ast.AsyncFor | ast.comprehension):
-            if any(isinstance(part, ast.IfExp) for part in ast.walk(node.iter)):
-                yield node.iter.lineno, "give the condition in this loop's header its own line"
+            for part in ast.walk(node.iter):
+                if isinstance(part, ast.IfExp):
+                    yield part.lineno, "give the condition in this loop's header its own line"
 
 
 def main(directories: list[str]) -> int:

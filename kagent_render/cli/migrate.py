@@ -78,23 +78,29 @@ def command(
             raise SystemExit(ExitCode.FINDINGS)
         click.echo("nothing to migrate: found no `kagent.dev/v1alpha2` Agents", err=True)
         return
-    warnings = [
-        problem.diagnostic
-        for problem in migration.problems
-        if problem.diagnostic.severity is Severity.WARNING
-    ]
-    losses = [warning for warning in warnings if warning.reason is Reason.MIGRATION_LOSSY]
-    if losses and not allow_lossy:
-        flag = "--allow-shell" if all(map(is_shell_warning, losses)) else "--allow-lossy"
-        message = "nothing was migrated, because the conversion drops settings or widens access"
-        print_error(message, f"review the warnings above, then pass `{flag}`")
-        raise SystemExit(ExitCode.FINDINGS)
+    if not allow_lossy:
+        _refuse_losses(migration)
     if not dry_run:
         write_edits(migration.edits, recovery_file)
     _print_summary(migration, dry_run=dry_run)
     if not dry_run:
         click.echo(f"next: kagent-render render {shlex.quote(str(path))}", err=True)
     if errors:
+        raise SystemExit(ExitCode.FINDINGS)
+
+
+def _refuse_losses(migration: Migration) -> None:
+    """Exit with an error if the conversion would drop settings or widen access."""
+    warnings = [
+        problem.diagnostic
+        for problem in migration.problems
+        if problem.diagnostic.severity is Severity.WARNING
+    ]
+    losses = [warning for warning in warnings if warning.reason is Reason.MIGRATION_LOSSY]
+    if losses:
+        flag = "--allow-shell" if all(map(is_shell_warning, losses)) else "--allow-lossy"
+        message = "nothing was migrated, because the conversion drops settings or widens access"
+        print_error(message, f"review the warnings above, then pass `{flag}`")
         raise SystemExit(ExitCode.FINDINGS)
 
 

@@ -141,14 +141,7 @@ def shared_options(*selected: Decorator, formats: Sequence[str] = FORMATS) -> De
 def _parse_options(values: dict[str, Any]) -> CliOptions:
     """Remove the shared parameters from click's `values` and return them as `CliOptions`."""
     reads_stdin = values.pop("filename", None) is not None
-    if sum((values.get("staged", False), values.get("revision") is not None, reads_stdin)) > 1:
-        raise click.UsageError("`--staged`, `--rev` and `-f` cannot be used together")
-    if values.get("reads_cluster") and (reads_stdin or values.get("staged") or values.get("revision")):
-        raise click.UsageError("`--cluster` cannot be used with `--staged`, `--rev` or `-f`")
-    if values.get("context") is not None and not (values["context"] and values["reads_cluster"]):
-        raise click.UsageError("`--context` requires a name and `--cluster`")
-    if reads_stdin and sys.stdin is None:
-        raise click.UsageError("cannot use `-f -` because stdin is closed")
+    _check_one_source(values, reads_stdin=reads_stdin)
     if values["namespace"] is not None and not NAMESPACE_PATTERN.fullmatch(values["namespace"]):
         raise click.UsageError("`--namespace` must be at most 63 lowercase letters, digits and `-`")
     if values.pop("frozen", False):
@@ -168,3 +161,15 @@ def _parse_options(values: dict[str, Any]) -> CliOptions:
         use_cache=not values.pop("no_cache"),
         stdin=sys.stdin.buffer.read() if reads_stdin else None,
     )
+
+
+def _check_one_source(values: dict[str, Any], *, reads_stdin: bool) -> None:
+    """Raise a usage error unless the options name at most one place to read manifests from."""
+    if sum((values.get("staged", False), values.get("revision") is not None, reads_stdin)) > 1:
+        raise click.UsageError("`--staged`, `--rev` and `-f` cannot be used together")
+    if values.get("reads_cluster") and (reads_stdin or values.get("staged") or values.get("revision")):
+        raise click.UsageError("`--cluster` cannot be used with `--staged`, `--rev` or `-f`")
+    if values.get("context") is not None and not (values["context"] and values["reads_cluster"]):
+        raise click.UsageError("`--context` requires a name and `--cluster`")
+    if reads_stdin and sys.stdin is None:
+        raise click.UsageError("cannot use `-f -` because stdin is closed")

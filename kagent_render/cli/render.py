@@ -116,8 +116,9 @@ def print_results(
         fails=lambda report: stopped or (exit_code and bool(report.unstaged)),
         show=show,
     )
-    for report in reports if options.format == "text" and not stopped else ():
-        _print_staging_hint(report, options)
+    if options.format == "text" and not stopped:
+        for report in reports:
+            _print_staging_hint(report, options)
 
 
 def _is_untouched(report: ProjectReport, *, stopped: bool) -> bool:

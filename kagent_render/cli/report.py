@@ -19,6 +19,7 @@ import click
 from kagent_render import __version__
 from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
 from kagent_render.cli.options import CliOptions
+from kagent_render.common.columns import align_columns
 from kagent_render.common.diagnostics.model import AgentNames, Diagnostic, Severity, serialize_diagnostic
 from kagent_render.common.diagnostics.text import (
     Style,
@@ -354,24 +355,23 @@ def describe_binding(isolation: Isolation, template: str) -> str:
 def _plugin_lines(agent: CompiledAgent, style: Style) -> Iterator[str]:
     """Yield one row per plugin with its name, status, `targetProfile` and image digest."""
     statuses = agent.statuses
-    name_width = max((len(printable(status.plugin.name)) for status in statuses), default=0)
-    reason_width = max((len(status.reason) for status in statuses), default=0)
-    profile_width = max((len(status.plugin.profile or DEFAULT_PROFILE) for status in statuses), default=0)
+    rows = []
     for index, status in enumerate(statuses):
         branch = "└─" if index == len(statuses) - 1 else "├─"
         image = agent.image_of(status.plugin)
         digest = abbreviate_hashes(image.digest) if image is not None else ""
-        reason = (style.dim if status.is_ready else style.bad)(f"{status.reason:<{reason_width}}")
-        rest = f"{status.plugin.profile or DEFAULT_PROFILE:<{profile_width}}  {digest}".rstrip()
-        yield f"{branch} {printable(status.plugin.name):<{name_width}}  {reason}  {style.dim(rest)}"
+        paint = style.dim if status.is_ready else style.bad
+        name, profile = printable(status.plugin.name), status.plugin.profile or DEFAULT_PROFILE
+        rows.append([f"{branch} {name}", paint(status.reason), style.dim(profile), style.dim(digest)])
+    yield from align_columns(rows)
 
 
 def _print_columns(lines: Sequence[tuple[str, str]], options: CliOptions) -> None:
     """Print (text, note) rows with the notes aligned."""
     style = Style(options.color)
-    width = max((len(line) for line, _ in lines), default=0)
-    for line, note in lines:
-        text = f"{line}{' ' * (width - len(line))}  {style.dim(note)}".rstrip()
+    if not lines:
+        return
+    for text in align_columns((line, style.dim(note)) for line, note in lines):
         click.echo(text, err=True, color=options.color)
 
 

@@ -73,6 +73,7 @@ def _sync(directory: Path, *, write: bool) -> list[str]:
     except OutputError as error:
         location = printable(str(directory / error.path.lstrip("/")))
         raise RenderError(f"`{location}` {error.problem}", error.hint) from None
-    for path in stale if write else ():
-        write_file(directory / path, files[path])
+    if write:
+        for path in stale:
+            write_file(directory / path, files[path])
     return [printable(str(directory / path)) for path in stale]

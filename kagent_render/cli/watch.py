@@ -221,15 +221,19 @@ class _WatchSession:
             report.project.directory for report in reports if _has_config(report.project.directory)
         )
         self._projects = projects or self._projects
-        self._build_inputs = {
-            Path(os.path.normpath(report.project.directory / path))
-            for report in reports
-            for entry in (report.compilation.preparation.entrypoints if report.compilation else ())
-            for path in entry.inputs
-        }
+        build_inputs: set[Path] = set()
+        for report in reports:
+            if report.compilation is None:
+                continue
+            for entry in report.compilation.preparation.entrypoints:
+                for path in entry.inputs:
+                    build_inputs.add(Path(os.path.normpath(report.project.directory / path)))
+        self._build_inputs = build_inputs
         self._build_directories = {path.parent for path in self._build_inputs}
         for report in reports:
-            for source in report.compilation.preparation.packages if report.compilation else ():
+            if not report.compilation:
+                continue
+            for source in report.compilation.preparation.packages:
                 if source.is_in_tree:
                     directory = report.project.directory / report.project.checkout.to_project(source.path)
                     self._skills.add(Path(os.path.normpath(directory)))

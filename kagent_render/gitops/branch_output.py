@@ -114,14 +114,7 @@ def plan_branch_update(
     }
     if not allow_empty:
         _check_not_emptied(compilations, abandoned)
-    changes: dict[str, bytes | None] = {}
-    for directory, comparison in abandoned.items():
-        changes |= {f"{directory}/{path}": None for path in comparison.orphaned}
-    for directory, compilation in compilations.items():
-        changes |= {
-            f"{directory}/{path}": compilation.plan.files.get(path)
-            for path in compilation.drift.comparison.stale
-        }
+    changes = dict(_list_file_changes(compilations, abandoned))
     inputs = {
         compilation.project.repo_path: compilation
         for compilation in compilations.values()
@@ -133,6 +126,18 @@ def plan_branch_update(
     subjects = [f"{ref} removed" for files in abandoned.values() for ref in find_removed_agents(files)]
     subjects += [line for report in reports for line in _describe_changes(report)]
     return BranchUpdate(reports, changes, subjects, blocked=False)
+
+
+def _list_file_changes(
+    compilations: Mapping[str, Compilation], abandoned: Mapping[str, OutputDiff]
+) -> Iterator[tuple[str, bytes | None]]:
+    """Yield the path and new content of each output file that changes. None deletes the file."""
+    for directory, comparison in abandoned.items():
+        for path in comparison.orphaned:
+            yield f"{directory}/{path}", None
+    for directory, compilation in compilations.items():
+        for path in compilation.drift.comparison.stale:
+            yield f"{directory}/{path}", compilation.plan.files.get(path)
 
 
 def _check_branch(branch: Reader, projects: Sequence[OpenedProject]) -> None:

@@ -29,7 +29,8 @@ class Mock(_Model):
 
 def _as_list(value: Any) -> Any:
     # Authors often write a tool's JSON result where the mock that holds it belongs.
-    for mock in value if isinstance(value, list) else [value]:
+    mocks = value if isinstance(value, list) else [value]
+    for mock in mocks:
         if isinstance(mock, dict) and mock.keys() - Mock.model_fields.keys():
             raise PydanticCustomError(
                 "mock", "a mock has only `when`, `result` and `error`; to return JSON, put it under `result`"

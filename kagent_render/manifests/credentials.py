@@ -234,7 +234,9 @@ def _parse_query(address: str) -> list[tuple[str, str]]:
 
 
 def _find_query_parameters(field: FieldPath, address: object) -> Iterator[tuple[FieldPath, object, object]]:
-    for name, value in _parse_query(address) if isinstance(address, str) else ():
+    if not isinstance(address, str):
+        return
+    for name, value in _parse_query(address):
         yield field, name, value
 
 

@@ -274,7 +274,8 @@ def _find_in_lines(text: str, name: str) -> Iterator[Span]:
         code = ["" if line.lstrip().startswith("#") else line for line in lines]
         # What is commented out has a structure of its own.
         comments = ["" if kept else line.replace("#", " ", 1) for line, kept in zip(lines, code, strict=True)]
-        for version in (code, comments) if any(comments) else (code,):
+        versions = (code, comments) if any(comments) else (code,)
+        for version in versions:
             position = offset
             for line, spans in zip(lines, _LineReader(document, version, name).read(), strict=True):
                 yield from ((position + start, position + end) for start, end in spans)
@@ -373,11 +374,12 @@ class _LineReader:
             return [found.value for found in labels]
         depth, is_first = _measure_indentation(self._lines[index])
         # The mapping starts at a list marker or at a line that is indented less. Either may have the label.
-        for at in () if is_first else reversed(range(max(index - _MAX_ENTRY_LINES, 0), index)):
-            indentation, is_item = _measure_indentation(self._lines[at], depth)
-            labels += read(at) if indentation <= depth else ()
-            if indentation < depth or (is_item and indentation == depth):
-                break
+        if not is_first:
+            for at in reversed(range(max(index - _MAX_ENTRY_LINES, 0), index)):
+                indentation, is_item = _measure_indentation(self._lines[at], depth)
+                labels += read(at) if indentation <= depth else ()
+                if indentation < depth or (is_item and indentation == depth):
+                    break
         for at in range(index + 1, min(index + _MAX_ENTRY_LINES, len(self._lines))):
             indentation, is_item = _measure_indentation(self._lines[at], depth)
             if indentation < depth or (is_item and indentation == depth):

@@ -28,11 +28,12 @@ class PathFilter:
 
     def may_match_below(self, directory: str) -> bool:
         """Return whether a file in the directory or its subdirectories could match."""
-        prefixes = [
-            "/".join(steps[: index + (step == "**")])
-            for steps in map(_split_pattern, self.included)
-            for index, step in enumerate(steps)
-        ]
+        prefixes = []
+        for segments in map(_split_pattern, self.included):
+            for index, segment in enumerate(segments):
+                # `**` can match the directory and still match more below it. Any other segment is used up.
+                end = index + 1 if segment == "**" else index
+                prefixes.append("/".join(segments[:end]))
         return not self.excludes(directory) and _matches(directory, tuple(prefixes))
 
 
@@ -44,10 +45,10 @@ def compile_filter(patterns: Iterable[str]) -> PathFilter:
     patterns = list(patterns)
     included = [pattern for pattern in patterns if not pattern.startswith("!")]
     excluded = [pattern.removeprefix("!") for pattern in patterns if pattern.startswith("!")]
+    if excluded and not included:
+        included = list(DEFAULT_SOURCES)
     return PathFilter(
-        tuple(
-            "/".join(_split_pattern(pattern)) for pattern in included or (DEFAULT_SOURCES if excluded else ())
-        ),
+        tuple("/".join(_split_pattern(pattern)) for pattern in included),
         tuple("/".join(_split_pattern(pattern)) for pattern in excluded),
     )
 
@@ -62,6 +63,7 @@ def literal_prefix(pattern: str) -> str:
 
 
 def _matches(path: str, patterns: tuple[str, ...]) -> bool:
+    # With the slash, `a/**` also matches `a` itself.
     return _compile(patterns).match(f"{path}/")
 
 

@@ -411,7 +411,6 @@ def _convert_entrypoint(spec: EntryPointSpec) -> EntryPointConfig:
 
 def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
     artifacts = spec.artifacts or ArtifactsSpec.model_construct()
-    oci = artifacts.oci or OciSpec.model_construct()
     entries = list(map(_convert_entrypoint, spec.entrypoints or ()))
     local = tuple(entry for entry in entries if not entry.repository)
     return RenderConfig(
@@ -424,7 +423,7 @@ def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
         substrate=_convert_substrate(spec.substrate or SubstrateSpec.model_construct()),
         images={variant: image for variant, image in spec.images or () if image is not None},
         s3=S3Config(**dict(artifacts.s3 or ())),
-        oci=OciConfig(oci.platform, oci.mirrors or {}, tuple(oci.insecure or ())),
+        oci=_convert_oci(artifacts.oci or OciSpec.model_construct()),
         retention=RetentionConfig(**dict(spec.retention or ())),
         kube_version=spec.kube_version,
         plugin_init_containers=bool(spec.plugin_init_containers),
@@ -434,6 +433,10 @@ def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
         remote_charts=tuple(entry for entry in entries if entry.repository),
         capabilities=tuple(spec.capabilities or ()),
     )
+
+
+def _convert_oci(oci: OciSpec) -> OciConfig:
+    return OciConfig(oci.platform, oci.mirrors or {}, tuple(oci.insecure or ()))
 
 
 def _convert_substrate(spec: SubstrateSpec) -> SubstrateConfig:

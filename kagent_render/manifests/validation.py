@@ -107,13 +107,7 @@ def validate_document(
         replace(_to_diagnostic(document, model, spec, problem), severity=Severity.WARNING)
         for problem in unknown
     ]
-    namespaces = {}
-    for problem in filter(partial(_is_namespaced_reference, document), problems):
-        namespace = get_field(document.value, *problem.field) or document.ref.namespace
-        if namespace == document.ref.namespace or (
-            for_controller and isinstance(namespace, str) and is_dns_label(namespace)
-        ):
-            namespaces[problem.field] = namespace
+    namespaces = _find_allowed_namespaces(document, problems, for_controller=for_controller)
     if unknown or namespaces:
         for field in (*(problem.field for problem in unknown), *namespaces):
             del get_field(spec, *field[len(SPEC) : -1])[field[-1]]
@@ -129,6 +123,20 @@ def validate_document(
         validated,
         _mark_sensitive_lines(document, model, spec, diagnostics) if diagnostics else diagnostics,
     )
+
+
+def _find_allowed_namespaces(
+    document: Document, problems: list[FieldProblem], *, for_controller: bool
+) -> dict[FieldPath, str | None]:
+    """Return the `namespace` fields of references that the schema rejects, but that can be resolved."""
+    namespaces = {}
+    for problem in filter(partial(_is_namespaced_reference, document), problems):
+        namespace = get_field(document.value, *problem.field) or document.ref.namespace
+        if namespace == document.ref.namespace or (
+            for_controller and isinstance(namespace, str) and is_dns_label(namespace)
+        ):
+            namespaces[problem.field] = namespace
+    return namespaces
 
 
 def _may_be_newer(problem: FieldProblem) -> bool:
@@ -288,20 +296,20 @@ def _merge_problems(
     Only the second is reported, with a hint that mentions `gti`.
     """
     explained = {error.field[:-1] for error in errors if error.moved}
-    checked = [
-        item
-        for item in checked
-        if isinstance(item, FieldProblem) or not (item.empty and item.path in explained)
-    ]
-    reported = {item.field for item in checked if isinstance(item, FieldProblem)}
-    empty = {item.path for item in checked if isinstance(item, _RuleViolation) and item.empty}
     unknown = [error.field for error in errors if error.reason is Reason.UNKNOWN_FIELD]
-    misspelt = {field[:-1]: str(field[-1]) for field in unknown if field[:-1] in empty}
-    reported.update(field for field in unknown if field[:-1] in misspelt)
-    return [error for error in errors if error.field not in reported] + [
-        item if isinstance(item, FieldProblem) else _describe_violation(item, misspelt.get(item.path))
-        for item in checked
-    ]
+    own: list[FieldProblem] = []
+    replaced: set[FieldPath] = set()
+    for item in checked:
+        if isinstance(item, FieldProblem):
+            own.append(item)
+            replaced.add(item.field)
+        elif not item.empty:
+            own.append(_describe_violation(item, None))
+        elif item.path not in explained:  # A field that moved already explains why its parent is empty.
+            misspelled = [field for field in unknown if field[:-1] == item.path]
+            own.append(_describe_violation(item, str(misspelled[-1][-1]) if misspelled else None))
+            replaced.update(misspelled)
+    return [error for error in errors if error.field not in replaced] + own
 
 
 def _describe_violation(violation: _RuleViolation, misspelt: str | None) -> FieldProblem:

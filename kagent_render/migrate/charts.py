@@ -37,10 +37,11 @@ def find_disabled(projects: Sequence[OpenedProject], templates: Collection[Path]
         text = workspace.original(path)
         workspace.write(path, _OBJECT_FIELD.sub(_insert_marker, text))
     output: defaultdict[Path, str] = defaultdict(str)
-    for project in projects if templates else ():
-        for unit in read_units(workspace.preview(project))[1]:
-            for document in unit.documents:
-                output[unit.resolve(document.path)] += repr(document.value)
+    if templates:
+        for project in projects:
+            for unit in read_units(workspace.preview(project))[1]:
+                for document in unit.documents:
+                    output[unit.resolve(document.path)] += repr(document.value)
     disabled = {}
     for path in templates:
         text = workspace.original(path)

@@ -92,14 +92,7 @@ class Conversion:
         self._children = {
             used for source in catalog.objects if source.is_old("Agent") for used in self._find_used(source)
         }
-        # A model or server must stay on 0.x while an unconverted object uses it.
-        needed: set[SourceObject] = set()
-        for source in catalog.objects:
-            if source.ref.group == OLD_GROUP and source not in self._agents:
-                needed.update(used for used in self._find_used(source) if not is_external(used.written))
-        for source in candidates:
-            if source.is_old(*_DEPENDENCIES) and source not in needed:
-                self._convert_dependency(source)
+        self._convert_dependencies(candidates)
         for source in sorted(agents, key=self._rank):
             self.problems[source] += [
                 (build, problem) for build in source.builds for problem in self._check(build)
@@ -109,6 +102,16 @@ class Conversion:
                     self.converted[source] = self._convert_agent(source)
             except BlockedError as error:
                 self.problems[source] += [(source.builds[0], problem) for problem in error.diagnostics]
+
+    def _convert_dependencies(self, candidates: list[SourceObject]) -> None:
+        # A model or server must stay on 0.x while an unconverted object uses it.
+        needed: set[SourceObject] = set()
+        for source in self._catalog.objects:
+            if source.ref.group == OLD_GROUP and source not in self._agents:
+                needed.update(used for used in self._find_used(source) if not is_external(used.written))
+        for source in candidates:
+            if source.is_old(*_DEPENDENCIES) and source not in needed:
+                self._convert_dependency(source)
 
     def _rank(self, agent: SourceObject) -> tuple[bool, int, str]:
         """Return the sort key that decides in which order Agents are converted.

@@ -209,18 +209,19 @@ class UnbuiltUsers:
         if any(OLD_VERSION in text or "/spec/declarative" in text for text in walk_strings(settings)):
             return True
         files = plan.inputs & self._edited
-        fields = (field[:-1] for field, _ in walk_fields(settings))
-        selectors = [get_field(settings, *field) for field in fields if field[-1] in ("target", "select")]
+        selectors = list(_find_selectors(settings))
         is_renamed = any(options.get("namePrefix") or options.get("nameSuffix") for options in top)
-        for source in self._catalog.objects:
-            if source.ref.api_version != OLD_VERSION or self._locate(source.file) not in files:
-                continue
-            for build in source.builds:
-                if is_renamed or any(
-                    may_select(selector, source.written, [build.document]) for selector in selectors
-                ):
-                    return True
+        for written, built in self._list_old_objects(files):
+            if is_renamed or any(may_select(selector, written, [built]) for selector in selectors):
+                return True
         return False
+
+    def _list_old_objects(self, files: set[str]) -> Iterator[tuple[Document, Document]]:
+        """Yield each 0.x object in `files` as it is written, with each form in which it is built."""
+        for source in self._catalog.objects:
+            if source.ref.api_version == OLD_VERSION and self._locate(source.file) in files:
+                for build in source.builds:
+                    yield source.written, build.document
 
     def _report(self, user: Candidate) -> Diagnostic:
         path = self._project.directory / self._checkout.to_project(user.path)
@@ -245,3 +246,10 @@ class UnbuiltUsers:
             source=self._finder.position(user),
             sensitive=True,
         )
+
+
+def _find_selectors(settings: list[Any]) -> Iterator[Any]:
+    """Yield the selectors of the patches and replacements in some kustomizations."""
+    for field, _ in walk_fields(settings):
+        if field[-2] in ("target", "select"):
+            yield get_field(settings, *field[:-1])

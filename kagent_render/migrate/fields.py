@@ -227,7 +227,8 @@ def _is_index(step: str | int) -> bool:
 
 def _merge_at(target: dict[Any, Any], path: FieldPath, value: Any) -> None:
     """Set the field at `path`, creating its parents. A mapping is merged into the existing one."""
-    for key in path if isinstance(value, dict) else path[:-1]:
+    mappings = path if isinstance(value, dict) else path[:-1]
+    for key in mappings:
         if not isinstance(target.get(key), dict):
             target[key] = {}
         target = target[key]

@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -102,12 +102,45 @@ def plan_migration(
     if settings:
         return Migration([*problems, *settings])
 
-    pinners = {unit.project.directory: Pinner(unit.config, offline=options.offline) for unit in units}
     charts = list(_check_charts(projects, catalog, expand=expand_charts))
     problems += _errors(charts)
-    skipped = {error.source for error in _errors(charts) if error.source}
+    attempt = _convert(projects, catalog, _list_failed(charts), options, keep_going=keep_going)
+    conversion, workspace = attempt.conversion, attempt.workspace
+    problems += attempt.problems
+    problems += [problem for problem in charts if problem.source in conversion.converted]
+    remaining = [agent for agent in agents if agent not in conversion.converted]
+    if attempt.failed or remaining == agents:
+        return Migration(problems)
+    problems += _check_placeholders(conversion)
+    problems += _check_dependents(projects[0], workspace, catalog, conversion, remaining)
+    if _errors(problems) and not keep_going:
+        return Migration(problems)
+    _edit_configs(workspace, conversion)
+    return Migration(problems, workspace.edits, list(conversion.converted), remaining)
+
+
+class _Attempt(NamedTuple):
+    """A conversion, the edits that apply it, and whether its problems forbid writing them."""
+
+    conversion: Conversion
+    workspace: Workspace
+    problems: list[Problem]
+    failed: bool
+
+
+def _convert(
+    projects: Sequence[OpenedProject],
+    catalog: Catalog,
+    skipped: set[SourceObject],
+    options: RunOptions,
+    *,
+    keep_going: bool,
+) -> _Attempt:
+    """Convert, edit and compile. With `keep_going`, start again without the objects that failed."""
+    pinners = {unit.project.directory: Pinner(unit.config, offline=options.offline) for unit in catalog.units}
     # With `keep_going`, errors that the project had before are reported, but do not stop the migration.
     tolerated = {_fingerprint(error) for error in _compile(projects, options)} if keep_going else set()
+    problems: list[Problem] = []
     while True:
         conversion, workspace = Conversion(catalog, skipped, pinners), Workspace(projects[0])
         found = list(_list_problems(conversion))
@@ -116,17 +149,26 @@ def plan_migration(
         if not _errors(found):
             found += _validate(workspace, projects, conversion, options)
         errors = [error for error in _errors(found) if error.source or _fingerprint(error) not in tolerated]
-        failed = {error.source for error in errors if error.source} - skipped
+        failed = _list_failed(errors) - skipped
         if not (keep_going and failed):
-            break
-        skipped |= failed
+            return _Attempt(conversion, workspace, [*problems, *found], failed=bool(errors))
+        skipped = skipped | failed
         problems += [error for error in errors if error.source]
-    problems += [*found, *(problem for problem in charts if problem.source in conversion.converted)]
-    remaining = [agent for agent in agents if agent not in conversion.converted]
-    if errors or remaining == agents:
-        return Migration(problems)
-    problems += _check_placeholders(conversion)
-    project, edited = projects[0], workspace.preview(projects[0])
+
+
+def _list_failed(problems: Iterable[Problem]) -> set[SourceObject]:
+    return {error.source for error in _errors(problems) if error.source}
+
+
+def _check_dependents(
+    project: OpenedProject,
+    workspace: Workspace,
+    catalog: Catalog,
+    conversion: Conversion,
+    remaining: Sequence[SourceObject],
+) -> list[Problem]:
+    """Report what else in the repository relies on the objects that were converted."""
+    edited = workspace.preview(project)
     dependents = (
         *UnbuiltUsers(project, catalog, [edit.path for edit in workspace.edits]).check(),
         *check_leftover_agents(edited, conversion.converted, {agent.file for agent in remaining}),
@@ -134,14 +176,16 @@ def plan_migration(
         *check_selectors(edited.checkout, conversion.converted),
         check_installation(project),
     )
-    problems += [Problem(project, diagnostic) for diagnostic in dependents]
-    if _errors(problems) and not keep_going:
-        return Migration(problems)
-    for directory in {
-        build.unit.project.directory for source in conversion.converted for build in source.builds
-    }:
+    return [Problem(project, diagnostic) for diagnostic in dependents]
+
+
+def _edit_configs(workspace: Workspace, conversion: Conversion) -> None:
+    """Switch the target of each project that has a converted object."""
+    directories: set[Path] = set()
+    for source in conversion.converted:
+        directories.update(build.unit.project.directory for build in source.builds)
+    for directory in directories:
         workspace.rewrite(directory / CONFIG_FILE, _edit_config)
-    return Migration(problems, workspace.edits, list(conversion.converted), remaining)
 
 
 def _check_unconvertible(agents: Iterable[SourceObject]) -> Iterator[Problem]:
@@ -201,15 +245,17 @@ def _open_projects(options: RunOptions) -> tuple[list[OpenedProject], list[Objec
             for diagnostic in sources.diagnostics
             if diagnostic.severity is not Severity.INFO
         ]
-        files = {
-            unit.resolve(document.path)
-            for unit in own
-            for document in unit.documents
-            if document.ref.kind in _CONVERTED_KINDS
-        }
+        files = set(_list_convertible_files(own))
         pending += [other for other in unrelated if any(unit.inputs & files for unit in other[2])]
         unrelated = [other for other in unrelated if not any(unit.inputs & files for unit in other[2])]
     return projects, units, problems
+
+
+def _list_convertible_files(units: Iterable[ObjectGroup]) -> Iterator[Path]:
+    for unit in units:
+        for document in unit.documents:
+            if document.ref.kind in _CONVERTED_KINDS:
+                yield unit.resolve(document.path)
 
 
 def _switch_target(project: OpenedProject) -> OpenedProject:

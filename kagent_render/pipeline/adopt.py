@@ -197,13 +197,8 @@ def _survey(options: RunOptions) -> Survey | None:
     objects = [*filter(is_primary, sources.documents), *_read_unbuilt(project, sources)]
     chart_agents: frozenset[tuple[str, str]] = frozenset()
     entrypoints, diagnostics = list(sources.entrypoints), list(sources.diagnostics)
-    used = sorted(
-        document.ref.namespace
-        for document in objects
-        if document.ref.namespace and is_dns_label(document.ref.namespace)
-    )
     if sources.charts or not all(document.ref.namespace for document in objects):
-        namespace = namespace or max(dict.fromkeys(used), key=used.count, default=_DEFAULT_NAMESPACE)
+        namespace = namespace or _most_used_namespace(objects)
     if sources.charts:
         paths = dict.fromkeys(_outermost_chart(project, chart) for chart in sources.charts)
         built = read(namespace=namespace, entrypoints=tuple(EntryPointConfig("helm", path) for path in paths))
@@ -211,11 +206,7 @@ def _survey(options: RunOptions) -> Survey | None:
             if problem.is_error and problem not in sources.diagnostics:
                 diagnostics.append(problem)
         chart_agents = frozenset(_list_template_agents(project, built.entrypoints))
-        charts = [entry for entry in built.entrypoints if any(map(is_primary, entry.documents))]
-        # A `file://` dependency is built as part of the chart that depends on it.
-        for chart in charts:
-            if any(chart.inputs < other.inputs for other in charts):
-                continue
+        for chart in _select_agent_charts(built.entrypoints):
             entrypoints.append(chart)
             objects += filter(is_primary, chart.documents)
             diagnostics = [
@@ -223,11 +214,30 @@ def _survey(options: RunOptions) -> Survey | None:
                 for problem in diagnostics
                 if not (problem.source and problem.source.path in chart.inputs)
             ]
-    may_hide_agents = any(
-        problem.is_error or problem.reason is Reason.AGENT_NOT_COMPILED for problem in diagnostics
-    )
     survey = Survey(project, objects, entrypoints, diagnostics, namespace, chart_agents)
-    return survey if objects or may_hide_agents else None
+    return survey if objects or any(map(_may_hide_agent, diagnostics)) else None
+
+
+def _may_hide_agent(problem: Diagnostic) -> bool:
+    return problem.is_error or problem.reason is Reason.AGENT_NOT_COMPILED
+
+
+def _most_used_namespace(objects: Sequence[Document]) -> str:
+    used = sorted(
+        document.ref.namespace
+        for document in objects
+        if document.ref.namespace and is_dns_label(document.ref.namespace)
+    )
+    return max(dict.fromkeys(used), key=used.count, default=_DEFAULT_NAMESPACE)
+
+
+def _select_agent_charts(built: Sequence[EntryPoint]) -> Iterator[EntryPoint]:
+    """Yield the charts that have kagent objects."""
+    charts = [entry for entry in built if any(map(is_primary, entry.documents))]
+    for chart in charts:
+        # A `file://` dependency is built as part of the chart that depends on it.
+        if not any(chart.inputs < other.inputs for other in charts):
+            yield chart
 
 
 def _list_template_agents(project: OpenedProject, charts: Iterable[EntryPoint]) -> Iterator[tuple[str, str]]:

@@ -9,8 +9,6 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
-import shutil
-import stat
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -154,13 +152,6 @@ class DiskOutput:
                 if error.errno not in (errno.ENOENT, errno.ENOTEMPTY, errno.EEXIST):
                     raise
 
-    def remove_tree(self, path: str) -> None:
-        """Remove a path recursively."""
-        directory, name = _split(path)
-        self._close_cached()
-        with self._translate_errors(path):
-            _remove(name, self._directory_fd(directory))
-
     def _list(self, directory: int, path: str, results: list[OutputEntry]) -> None:
         """Append a directory's entries to `results`, then close its descriptor."""
         try:
@@ -262,17 +253,6 @@ def _write_and_close(file: int, data: bytes, mode: int) -> None:
             rest = rest[os.write(file, rest) :]
     finally:
         os.close(file)
-
-
-def _remove(name: str, parent: int) -> None:
-    """Remove a file, symlink or directory tree. `rmtree` alone would hang on a FIFO and reject a symlink."""
-    if not stat.S_ISDIR(os.lstat(name, dir_fd=parent).st_mode):
-        os.unlink(name, dir_fd=parent)
-        return
-    try:
-        shutil.rmtree(name, dir_fd=parent)
-    except RecursionError:
-        raise OSError(errno.ENAMETOOLONG, "nested too deeply") from None
 
 
 def _describe_os_error(error: OSError) -> tuple[str, str]:

@@ -89,12 +89,7 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> OutputDiff:
     planned = plan.files
     existing = {entry.path for entry in entries if entry.kind is OutputEntryKind.FILE}
     present = [path for path in planned if path in existing]
-    unchanged: set[str] = set()
-    if isinstance(output, _HashedOutput):
-        unchanged = {path for path in present if output.is_known_equal(path, planned[path])}
-    unchanged |= {
-        path for path in present if path not in unchanged and _has_content(output, path, planned[path])
-    }
+    unchanged = set(_find_unchanged(plan, output, present))
     blocking = set(_find_blocking(plan, entries))
     unplanned = _classify_unplanned(plan, output, sorted(existing - planned.keys() - blocking))
     others = {entry.path for entry in entries if entry.kind is OutputEntryKind.OTHER} - blocking
@@ -110,6 +105,14 @@ def compare_output(plan: OutputPlan, output: OutputReader) -> OutputDiff:
             entry.path for entry in entries if entry.kind is OutputEntryKind.EMPTY_DIRECTORY
         ),
     )
+
+
+def _find_unchanged(plan: OutputPlan, output: OutputReader, paths: Iterable[str]) -> Iterator[str]:
+    hashed = output if isinstance(output, _HashedOutput) else None
+    for path in paths:
+        content = plan.files[path]
+        if (hashed and hashed.is_known_equal(path, content)) or _has_content(output, path, content):
+            yield path
 
 
 def find_locks(output: OutputReader) -> Iterator[tuple[AgentRef, str]]:

@@ -346,6 +346,8 @@ def _list_git_pins(preparation: Preparation) -> Iterator[tuple[Document, FieldPa
             if isinstance(source.origin, GitSource) and not source.is_in_tree:
                 yield template.document, (*field, "git", "commit"), source.origin
     for agent in preparation.v0_agents:
-        for field, _, skill in v0.list_skills(agent.document) if agent.compiled else ():
+        if not agent.compiled:
+            continue
+        for field, _, skill in v0.list_skills(agent.document):
             if "gitRefs" in field:
                 yield agent.document, (*field, "ref"), GitSource(str(skill.get("url")), str(skill.get("ref")))

@@ -266,5 +266,6 @@ class _OccurrenceFinder:
     def _search(self, path: str, value: str) -> Iterator[Occurrence]:
         text = self._read(path)
         pattern = rf"^[^#\n]*?(?:{_BEFORE_VALUE}|=)({re.escape(value)}){_AFTER_VALUE}"
-        for match in re.finditer(pattern, text, re.MULTILINE) if value in text else ():
-            yield Occurrence(path, text, *match.span(1))
+        if value in text:
+            for match in re.finditer(pattern, text, re.MULTILINE):
+                yield Occurrence(path, text, *match.span(1))

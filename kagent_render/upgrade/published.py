@@ -177,11 +177,7 @@ def choose_skills(skills: Mapping[str, str], wanted: Sequence[str]) -> list[str]
     Raises:
         RenderError: The choice is unclear. The hint lists the candidates.
     """
-    # A repository often mirrors its skills into a client's directory, such as `.claude/skills`.
-    visible = {name for directory, name in skills.items() if not directory.startswith(".")}
-    originals = [
-        directory for directory, name in skills.items() if not (directory.startswith(".") and name in visible)
-    ]
+    originals = _list_originals(skills)
     if not wanted and len(originals) > 1:
         raise _choice_error(f"the source has {len(originals)} skills", skills, originals)
     chosen = [] if wanted else originals
@@ -194,6 +190,14 @@ def choose_skills(skills: Mapping[str, str], wanted: Sequence[str]) -> list[str]
             raise _choice_error(problem, skills, matches or originals)
         chosen += matches
     return list(dict.fromkeys(chosen))
+
+
+def _list_originals(skills: Mapping[str, str]) -> list[str]:
+    # A repository often mirrors its skills into a client's directory, such as `.claude/skills`.
+    visible = {name for directory, name in skills.items() if not directory.startswith(".")}
+    return [
+        directory for directory, name in skills.items() if not (directory.startswith(".") and name in visible)
+    ]
 
 
 def _choice_error(problem: str, skills: Mapping[str, str], candidates: Sequence[str]) -> RenderError:

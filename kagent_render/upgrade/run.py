@@ -170,10 +170,11 @@ def _edit_manifests(updates: Sequence[Update], finder: _UpdateFinder, rollback: 
 def _build_edits(updates: Iterable[Update]) -> Iterator[FileEdit]:
     changes: defaultdict[tuple[Path, str], dict[tuple[int, int], str]] = defaultdict(dict)
     for update in updates:
-        for place in update.pin.occurrences if update.tag or not update.pin.is_in_lock else ():
-            path = Path(normpath(update.project.directory / place.path))
-            for start, end, text in update.pin.replacements(place, update.latest, update.tag):
-                changes[path, place.text][start, end] = text
+        if update.tag or not update.pin.is_in_lock:
+            for place in update.pin.occurrences:
+                path = Path(normpath(update.project.directory / place.path))
+                for start, end, text in update.pin.replacements(place, update.latest, update.tag):
+                    changes[path, place.text][start, end] = text
     for (path, before), replacements in changes.items():
         after = before
         for (start, end), text in sorted(replacements.items(), reverse=True):

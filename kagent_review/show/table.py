@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from kagent_render.common.columns import align_columns
 from kagent_render.common.diagnostics.markdown import code_span
 from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
@@ -16,7 +17,6 @@ from kagent_review.access.checks import format_checks
 from kagent_review.access.entrances import NO_DEPLOYER
 from kagent_review.access.report import format_names
 from kagent_review.inventory.switches import format_remedy
-from kagent_review.show.columns import align_columns
 from kagent_review.show.revisions import format_revisions_markdown, is_rendered
 
 _Json = dict[str, Any]

@@ -56,8 +56,11 @@ def _model_fields(model: type[StrictModel], prefix: str = "") -> Iterator[str]:
 
 
 def _example_fields(value: Any, prefix: str = "") -> Iterator[str]:
-    for item in value if isinstance(value, list) else [value]:
-        for name, nested in item.items() if isinstance(item, dict) else ():
+    items = value if isinstance(value, list) else [value]
+    for item in items:
+        if not isinstance(item, dict):
+            continue
+        for name, nested in item.items():
             yield f"{prefix}{name}"
             yield from _example_fields(nested, f"{prefix}{name}.")
 

@@ -48,10 +48,6 @@ class CrashingOutput(disk.DiskOutput):
         self._count()
         super().remove_directory(path)
 
-    def remove_tree(self, path: str) -> None:
-        self._count()
-        super().remove_tree(path)
-
 
 def render_with_crash(root: Path, moment: int, monkeypatch: pytest.MonkeyPatch) -> bool:
     """Run `render` with a crash at step `moment`. Return False if it finishes before that step."""

@@ -61,8 +61,9 @@ def write_defaults(manifest: Manifest) -> None:
         case "ModelConfig":
             spec.setdefault("provider", "OpenAI")
             for block, fields in make.DEFAULTS.items():
-                for name, value in fields if block in spec else ():
-                    spec[block].setdefault(name, value)
+                if block in spec:
+                    for name, value in fields:
+                        spec[block].setdefault(name, value)
         case "RemoteMCPServer":
             for name, value in (
                 ("protocol", "STREAMABLE_HTTP"),

@@ -153,11 +153,12 @@ class LayeredTree:
 
     def _find_directory(self, path: str) -> _Children | None:
         directory = self._root
-        for name in path.split("/") if path else ():
-            child = directory.get(name)
-            if not isinstance(child, dict):
-                return None
-            directory = child
+        if path:
+            for name in path.split("/"):
+                child = directory.get(name)
+                if not isinstance(child, dict):
+                    return None
+                directory = child
         return directory
 
     def _walk(self) -> Iterator[tuple[str, _Children | SymbolicLink | PackageFile]]:

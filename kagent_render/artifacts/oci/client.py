@@ -13,14 +13,14 @@ import re
 import ssl
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from http.cookiejar import DefaultCookiePolicy
 from pathlib import Path
 from typing import Any, Final
 
 import certifi
 import oras.auth
 from oras.auth.utils import parse_auth_header
-from oras.provider import Registry as OrasRegistry
-from requests import PreparedRequest, Response, exceptions
+from requests import PreparedRequest, Response, Session, exceptions
 from requests.adapters import HTTPAdapter
 from requests.utils import get_environ_proxies, select_proxy
 from urllib3.exceptions import HTTPError
@@ -52,6 +52,22 @@ _BUNDLE_VARIABLES: Final = ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
 _NETWORK_HINT = "check the reference, the network and `artifacts.oci` in `kagent-render.yaml`"
 
 
+class _RegistrySession(Session):
+    """A session that sends no cookies, and no credentials except those that the caller sets."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.max_redirects = _MAX_REDIRECTS
+        # Harbor takes a client that returns cookies for a browser, and then requires a CSRF token.
+        self.cookies.set_policy(DefaultCookiePolicy(allowed_domains=[]))
+        self.auth = lambda request: request  # By default, requests adds credentials from `.netrc`.
+
+    def rebuild_auth(self, prepared_request: PreparedRequest, response: Response) -> None:
+        """Drop the credentials after a redirect to another host, and take no new ones from `.netrc`."""
+        if self.should_strip_auth(response.url, prepared_request.url):  # type: ignore[no-untyped-call]
+            prepared_request.headers.pop("Authorization", None)
+
+
 class RegistryClient:
     """An HTTP client for one registry or mirror. `Registry` adds retries and digest verification."""
 
@@ -59,11 +75,7 @@ class RegistryClient:
         self.endpoint = endpoint
         self._authorization: dict[str, str] = {}
         self._denied = _denied_error(endpoint.host, None)
-        self._session = OrasRegistry().session
-        self._session.max_redirects = _MAX_REDIRECTS
-        # By default, requests adds credentials from `.netrc`, both at first and after a redirect.
-        self._session.auth = lambda request: request
-        self._session.rebuild_auth = self._drop_authorization
+        self._session = _RegistrySession()
         adapter = _GuardedAdapter(endpoint, timeouts)
         self._session.mount("https://", adapter)
         self._session.mount("http://", adapter)
@@ -147,10 +159,6 @@ class RegistryClient:
         }
         response = self._session.post(challenge.realm, data=form, allow_redirects=False)
         return response.json().get("access_token") if response.status_code == 200 else None
-
-    def _drop_authorization(self, request: PreparedRequest, redirect: Response) -> None:
-        if self._session.should_strip_auth(redirect.url, request.url):
-            request.headers.pop("Authorization", None)
 
 
 def _check_recipients(login: Login, endpoint: Endpoint, realm: str | None) -> OciError | None:

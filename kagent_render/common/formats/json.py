@@ -127,7 +127,8 @@ def _format_mapping(value: dict[Any, Any], path: FieldPath, canonical: bool) -> 
         if UNPAIRED_SURROGATE.search(key):
             raise CanonicalFormError(path, "has a key with an unpaired surrogate")
     members = []
-    for key in sorted(value, key=_utf16_units) if canonical else value:
+    keys = sorted(value, key=_utf16_units) if canonical else list(value)
+    for key in keys:
         members.append(f"{encode_basestring(key)}:{_format_value(value[key], (*path, key), canonical)}")
     return "{" + ",".join(members) + "}"
 

@@ -172,7 +172,9 @@ def _check_output_schemas(bundle: Bundle) -> Iterator[Diagnostic]:
 
 def _check_approvals(bundle: Bundle) -> Iterator[Diagnostic]:
     """Report tools that need approval in a Dedicated agent, which has no user to ask, only a parent agent."""
-    for tool in bundle.mcp_tools if bundle.path else ():
+    if not bundle.path:
+        return
+    for tool in bundle.mcp_tools:
         if tool.require_approval:
             yield tool.provenance.document.diagnostic(
                 Reason.CAPABILITY_UNSUPPORTED,

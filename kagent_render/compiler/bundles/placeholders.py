@@ -53,7 +53,8 @@ def _find_sources(agent: AgentConfiguration) -> Iterator[Provenance]:
 
 def _find_fields(value: object, field: FieldPath) -> Iterator[FieldPath]:
     if isinstance(value, dict | list):
-        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+        entries = value.items() if isinstance(value, dict) else enumerate(value)
+        for key, item in entries:
             yield from _find_fields(item, (*field, key))
     elif _MARKER in str(value) or _MARKER in str(field[-1]):
         yield field

@@ -147,15 +147,14 @@ def _child_requirements(child: AgentConfiguration, parent: AgentConfiguration) -
 
 def _selected_tools(agent: AgentConfiguration) -> dict[tuple[object, str], McpTool | DedicatedTool]:
     """Map each (server, tool name) that an agent may call to the `spec.tools` entry that selects it."""
-    return {
-        selected: tool
-        for tool in agent.tools
-        for selected in (
-            [(tool.path, "")]
-            if isinstance(tool, DedicatedTool)
-            else [(tool.server.server.ref, name) for name in tool.tools or (_ALL_TOOLS,)]
-        )
-    }
+    selected: dict[tuple[object, str], McpTool | DedicatedTool] = {}
+    for tool in agent.tools:
+        if isinstance(tool, DedicatedTool):
+            selected[tool.path, ""] = tool
+            continue
+        for name in tool.tools or (_ALL_TOOLS,):
+            selected[tool.server.server.ref, name] = tool
+    return selected
 
 
 def _missing_tools(

@@ -464,7 +464,9 @@ def _check_file_names(spec: _PairSpec, schema: LockSchema) -> None:
         if boundary.manifest != expected:
             raise LockSchemaError((*path, "manifest"), f"must be `{expected}`")
     for index, artifact in enumerate(spec.artifacts):
-        for position, skill in enumerate(artifact.skills if artifact.has_copies else ()):
+        if not artifact.has_copies:
+            continue
+        for position, skill in enumerate(artifact.skills):
             if skill.file != (expected := skill_path(skill.path, skill.name)):
                 field = ("spec", "artifacts", index, "skills", position, "file")
                 raise LockSchemaError(field, f"must be `{expected}`")

@@ -29,7 +29,8 @@ def tool_approvals(agent: AgentConfiguration, bundle: Bundle) -> dict[tuple[str,
     for tool in agent.tools:
         if isinstance(tool, McpTool):
             label = f"{tool.server.server.ref.kind} {tool.server.server.name}"
-            for name in tool.tools if tool.tools and not ignores_lists else (None,):
+            callable_names = tool.tools if tool.tools and not ignores_lists else (None,)
+            for name in callable_names:
                 approvals[label, name].append(tool.require_approval)
     result = {}
     for (label, name), own in approvals.items():

@@ -44,7 +44,9 @@ def find_mistakes(index: ObjectIndex, config: RenderConfig, *, is_preview: bool)
     for agent in index.agents.values():
         if isinstance(agent.template, str):
             yield from _check_dedicated(agent, [], config)
-    for server in () if is_preview else index.mcp_servers.values():
+    if is_preview:
+        return
+    for server in index.mcp_servers.values():
         if _LOCAL_URL.match(server.url):
             yield server.document.diagnostic(
                 Reason.EGRESS_UNSUPPORTED,

@@ -64,7 +64,9 @@ def _add_errors(result: ContentResult, errors: Sequence[ContentProblem]) -> Cont
 
 
 def _check_broken_links(package: Package) -> Iterator[ContentProblem]:
-    for link in package.survey.broken_links[:5] if package.survey else ():
+    if not package.survey:
+        return
+    for link in package.survey.broken_links[:5]:
         yield ContentProblem(
             Reason.ARTIFACT_UNSAFE,
             f"`{sanitize_text(link)}` links to a path that is not in the commit,"

@@ -51,10 +51,13 @@ def read_servers(plugin: Package) -> tuple[PluginServer, ...]:
         if not path.endswith(".md") and path not in (MCP_FILE, "plugin.json")
     }
     servers, code_digest = {}, tree_digest(Package(code))
-    for section in document.find("mcpServers") if isinstance(document, _Members) else ():
-        for name, entry in section if isinstance(section, _Members) else ():
-            if isinstance(entry, _Members):
-                servers[name] = _read_server(name, entry, code_digest)
+    if isinstance(document, _Members):
+        for section in document.find("mcpServers"):
+            if not isinstance(section, _Members):
+                continue
+            for name, entry in section:
+                if isinstance(entry, _Members):
+                    servers[name] = _read_server(name, entry, code_digest)
     return tuple(servers[name] for name in sorted(servers))
 
 

@@ -199,7 +199,7 @@ class Builder:
         self, candidate: Candidate, variables: Variables | None, result: _Result
     ) -> list[Document]:
         """Return the relevant objects of a build. kustomize is skipped if it would only concatenate files."""
-        plan, documents = candidate.plan, []
+        plan = candidate.plan
         written = [document for path in sorted(plan.resources) for document in self._read_file(path)]
         if variables == Variables():
             variables = None
@@ -212,6 +212,13 @@ class Builder:
         )
         if not (plan.transforms or is_doubtful or (variables and self._may_have_variables(plan))):
             return [document for document in written if is_plain_argocd or not _is_local_config(document)]
+        return self._build_objects(candidate, written, variables, result.label)
+
+    def _build_objects(
+        self, candidate: Candidate, written: Sequence[Document], variables: Variables | None, label: str
+    ) -> list[Document]:
+        """Run kustomize, and trace each object that it builds back to the file in which it is `written`."""
+        plan, documents = candidate.plan, []
         if (key := repr(plan.rewritten)) not in self._builds:
             self._builds[key] = KustomizeBuild(self._checkout, plan, self._finder.position(candidate))
         build, sources = self._builds[key], self._index_sources(plan, written)
@@ -231,23 +238,13 @@ class Builder:
                 name = NAME_HASH.sub("", ref.name or "")
                 paths = sources[ref.kind, ref.namespace, name] or sources[ref.kind, "*", name]
                 if not paths and self._finder.for_inventory:
-                    paths = sorted(
-                        {
-                            document.path
-                            for document in written
-                            if document.ref.kind == ref.kind and ref.kind not in ("ConfigMap", "Secret")
-                        }
-                    )
-                path = (
-                    paths[0]
-                    if len(paths) == 1
-                    else self._checkout.to_project(build.origins[index] or candidate.path)
-                )
-                documents.append(
-                    SourceTrace(
-                        self._checkout, replace(built, path=path), plan.patches, result.label
-                    ).attach()
-                )
+                    paths = _list_files_of_kind(written, ref.kind)
+                if len(paths) == 1:
+                    path = paths[0]
+                else:
+                    path = self._checkout.to_project(build.origins[index] or candidate.path)
+                trace = SourceTrace(self._checkout, replace(built, path=path), plan.patches, label)
+                documents.append(trace.attach())
                 if variables and "${" in text and is_primary(built):
                     self._check_sources(variables, text, path)
         self.diagnostics += check_images(
@@ -390,17 +387,28 @@ class Builder:
         result.inputs.update(path for path, _ in copies)
         found = deployed or [(closeness(path), document) for path, document in copies]
         best = [document for score, document in found if score == max(score for score, _ in found)]
-        for other_copy in best[1:] if self._may_have_variables(candidate.plan) else ():
-            if other_copy.value.get("data") != best[0].value.get("data"):
-                message = (
-                    f"{wanted[0]} `{wanted[1]}` is defined differently in `{best[0].path}`"
-                    f" and `{other_copy.path}`"
-                )
-                hint = "add the kustomization that deploys this file and the right copy to `spec.entrypoints`"
-                position = self._finder.position(candidate)
-                raise BuildError(build_diagnostic(Reason.VARIABLE_UNRESOLVED, position, message, hint))
+        if self._may_have_variables(candidate.plan):
+            for other_copy in best[1:]:
+                if other_copy.value.get("data") != best[0].value.get("data"):
+                    message = (
+                        f"{wanted[0]} `{wanted[1]}` is defined differently in `{best[0].path}`"
+                        f" and `{other_copy.path}`"
+                    )
+                    hint = (
+                        "add the kustomization that deploys this file and the right copy"
+                        " to `spec.entrypoints`"
+                    )
+                    position = self._finder.position(candidate)
+                    raise BuildError(build_diagnostic(Reason.VARIABLE_UNRESOLVED, position, message, hint))
         result.variable_files += [document.path for document in best[:1]]
         return best[0] if best else None
+
+
+def _list_files_of_kind(written: Sequence[Document], kind: str) -> list[str]:
+    """Return the files from which a renamed object may come. A generator can make ConfigMaps and Secrets."""
+    if kind in ("ConfigMap", "Secret"):
+        return []
+    return sorted({document.path for document in written if document.ref.kind == kind})
 
 
 @lru_cache(maxsize=4096)

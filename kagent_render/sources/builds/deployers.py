@@ -334,11 +334,12 @@ def _check_overridden_files(
 ) -> Iterator[Diagnostic]:
     """Report files that override an Argo CD Application's settings, and needed files that Flux ignores."""
     names = (".argocd-source.yaml", f".argocd-source-{deployer.document.ref.name}.yaml")
-    for name in names if deployer.kind == "argocd" else ():
-        if (path := resolve_path(posixpath.dirname(plan.path), name)) and checkout.exists(path):
-            plan.inputs.add(path)
-            message = f"`{checkout.to_project(path)}` affects the deployment, but the renderer ignores it"
-            yield deployer.report(("path",), message, "make the same change in a kustomization instead")
+    if deployer.kind == "argocd":
+        for name in names:
+            if (path := resolve_path(posixpath.dirname(plan.path), name)) and checkout.exists(path):
+                plan.inputs.add(path)
+                message = f"`{checkout.to_project(path)}` affects the deployment, but the renderer ignores it"
+                yield deployer.report(("path",), message, "make the same change in a kustomization instead")
     if hidden := min(
         (path for path in plan.inputs if is_ignored(path) and checkout.exists(path)), default=None
     ):
@@ -352,7 +353,9 @@ def _check_overridden_files(
 
 def check_scanned_files(checkout: Checkout, deployer: Deployer, plan: BuildPlan) -> Iterator[Diagnostic]:
     """Warn about files that make Flux reject a whole directory when it has no kustomization."""
-    for path in plan.scanned if deployer.kind == "flux" else ():
+    if deployer.kind != "flux":
+        return
+    for path in plan.scanned:
         if not all(document.ref.kind and document.ref.name for document in checkout.documents(path)):
             message = f"Flux Kustomization `{deployer.document.ref.name}` will fail on this non-manifest file"
             position = SourcePosition(checkout.to_project(path), 1, 1)

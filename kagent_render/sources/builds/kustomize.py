@@ -546,7 +546,9 @@ class KustomizeBuild:
                 files[path] = blank_secrets(data.decode(errors="surrogateescape")).encode(
                     errors="surrogateescape"
                 )
-        for index in list(find_copies(texts, self._run(files))) if files != self._files else ():
+        if files == self._files:
+            return texts
+        for index in list(find_copies(texts, self._run(files))):
             for document in parse_built(texts[index], self._position.path):
                 if document.ref.kind != "Secret" and (
                     is_input(document) or mentions_deployer(document.ref.api_version.encode())
@@ -584,9 +586,11 @@ def check_images(
         for each in values
         for image in _select(each, "images")
     ]
+    if not entries:
+        return
     images = [
         (document, at, text)
-        for document in (built if entries else ())
+        for document in built
         for at, text in walk_fields(document.value.get("spec"), ("spec",))
         if at[-1] == "image"
     ]

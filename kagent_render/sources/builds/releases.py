@@ -170,8 +170,9 @@ def _read_installer(checkout: Checkout, document: Document) -> Release:
     if provider := _text(document.value, "install", "defaultModelProvider"):
         release.add_values({"providers": {"default": provider[0].lower() + provider[1:]}})
     for key in ("valuesFiles", "values_files"):
-        for file in options.pop(key) or () if isinstance(options.get(key, ""), list | None) else ():
-            release.add_values_file(checkout, directory, file)
+        if isinstance(options.get(key, ""), list | None):
+            for file in options.pop(key) or ():
+                release.add_values_file(checkout, directory, file)
     release.add_values(options.pop("inlineValues", None))
     if options:
         release.add_values(options)  # So that an edit of them changes the gap.
@@ -296,17 +297,24 @@ def _read_argocd(checkout: Checkout, document: Document, source_field: FieldPath
             origins.append(f"{_text(other, 'repoURL')} {_text(other, 'targetRevision')}")
 
     _add_argocd_values(checkout, release, helm)
-    unsupported = [
-        option for option, value in as_mapping(helm).items() if value and option not in _ARGOCD_OPTIONS
-    ]
-    if get_field(source, "plugin") is not None:
-        unsupported.append("plugin")
-    for file in (".argocd-source.yaml", f".argocd-source-{document.ref.name}.yaml"):
-        if isinstance(chart, str) and checkout.exists(resolve_path(chart, file) or ""):
-            unsupported.append(file)
+    unsupported = list(_find_unsupported_argocd_options(checkout, document, source, chart))
     if unsupported:
         release.problem = f"`{sanitize_text(unsupported[0])}` of an Application is not supported"
     return release
+
+
+def _find_unsupported_argocd_options(
+    checkout: Checkout, application: Document, source: object, chart: RemoteChart | str
+) -> Iterator[str]:
+    """Yield the settings and files that make Argo CD build a chart differently than we would."""
+    for option, value in as_mapping(get_field(source, "helm")).items():
+        if value and option not in _ARGOCD_OPTIONS:
+            yield option
+    if get_field(source, "plugin") is not None:
+        yield "plugin"
+    for file in (".argocd-source.yaml", f".argocd-source-{application.ref.name}.yaml"):
+        if isinstance(chart, str) and checkout.exists(resolve_path(chart, file) or ""):
+            yield file
 
 
 def _add_argocd_values(checkout: Checkout, release: Release, helm: object) -> None:

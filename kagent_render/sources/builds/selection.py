@@ -81,15 +81,7 @@ class _ProjectBuild:
             found += [candidate for candidate in finder.candidates(path) if not finder.is_foreign(candidate)]
         relevant = list(filter(builder.leads_to_input, found))
         if self._config.entrypoints is None:
-            peers = finder.outermost(found) if deployer_files else []
-            for candidate in finder.outermost(relevant):
-                if candidate.deployer or not self._is_built(candidate.path):
-                    builder.add(candidate, peers)
-            builder.diagnostics += self._report_unrelated(
-                candidate for candidate in found if candidate not in relevant
-            )
-            used = [*(candidate.path for candidate in relevant), *filter(finder.has_primary, self._files)]
-            builder.diagnostics += finder.check_application_sets(deployer_files, used)
+            self._add_discovered(found, relevant, deployer_files)
         for index, entry in enumerate(self._config.entrypoints or ()):
             try:
                 self._add_listed(entry, self._config.document.position(("spec", "entrypoints", index)))
@@ -103,6 +95,21 @@ class _ProjectBuild:
         claimed = unbuilt | builder.consumed
         self._check_missing_paths(found if self._config.entrypoints is None else self._listed, claimed)
         return claimed
+
+    def _add_discovered(
+        self, found: list[Candidate], relevant: list[Candidate], deployer_files: list[str]
+    ) -> None:
+        """Build the outermost of the `relevant` candidates, which are those that lead to kagent objects."""
+        finder, builder = self._finder, self.builder
+        peers = finder.outermost(found) if deployer_files else []
+        for candidate in finder.outermost(relevant):
+            if candidate.deployer or not self._is_built(candidate.path):
+                builder.add(candidate, peers)
+        builder.diagnostics += self._report_unrelated(
+            candidate for candidate in found if candidate not in relevant
+        )
+        used = [*(candidate.path for candidate in relevant), *filter(finder.has_primary, self._files)]
+        builder.diagnostics += finder.check_application_sets(deployer_files, used)
 
     def _check_missing_paths(self, candidates: Sequence[Candidate], claimed: set[str]) -> None:
         """Report each missing path that probably held agents. Add the others to `missing_paths`."""

@@ -32,9 +32,8 @@ class FileEdit:
         name = os.path.relpath(self.path)
         texts = (hide_values(data.decode(), (), Origin.FILE) for data in (self.before, self.after or b""))
         old, new = (re.findall(r".*\n|.+", text) for text in texts)
-        for line in difflib.unified_diff(
-            old, new, f"a/{name}", "/dev/null" if self.after is None else f"b/{name}"
-        ):
+        new_name = "/dev/null" if self.after is None else f"b/{name}"
+        for line in difflib.unified_diff(old, new, f"a/{name}", new_name):
             yield line if line.endswith("\n") else f"{line}\n\\ No newline at end of file\n"
 
 

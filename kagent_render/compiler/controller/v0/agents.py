@@ -193,20 +193,7 @@ def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnost
     If included text comes from an object outside the repository, the prompt shows the object's name and key
     instead.
     """
-    text = get_field(agent.value, *v0.DECLARATIVE, "systemMessage") or ""
-    sources: dict[str, str] = {}
-    aliases: dict[FieldPath, str] = {}
-    for use in sorted(
-        (use for use in uses if v0.is_prompt_source(use.field)), key=lambda use: len(use.field)
-    ):
-        data = {key: str(value) for found in use.definitions[:1] for key, value in use.data(found).items()}
-        if "systemMessageFrom" in use.field:
-            text = next(iter(data.values()), f"({use.label}, key {', '.join(use.keys or ())})")
-            continue
-        alias = aliases[use.field] = get_field(agent.value, *use.field[:-1], "alias") or use.name
-        named = () if use.definitions else re.findall(rf'["`]{re.escape(alias)}/([^"`]*)', text)
-        data |= {key: f"({use.label}, key {key})" for key in named}
-        sources |= {f"{alias}/{key}": text for key, text in data.items()}
+    text, sources, aliases = _read_prompt_sources(agent, uses)
     if not aliases:  # kagent expands the template only if it has data sources.
         return text, uses
     from kagent_render.common.gotemplate.exec import TemplateContext, parse_template  # slow to import
@@ -231,3 +218,24 @@ def _compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnost
     included = [include.rpartition("/") for include in result.included]
     keys = {at: tuple(key for name, _, key in included if name == alias) for at, alias in aliases.items()}
     return result.text, [replace(use, keys=keys.get(use.field, use.keys)) for use in uses]
+
+
+def _read_prompt_sources(
+    agent: Document, uses: list[Use]
+) -> tuple[str, dict[str, str], dict[FieldPath, str]]:
+    """Return the raw prompt, the texts that it can include by `alias/key`, and each data source's alias."""
+    text = get_field(agent.value, *v0.DECLARATIVE, "systemMessage") or ""
+    sources: dict[str, str] = {}
+    aliases: dict[FieldPath, str] = {}
+    for use in sorted(
+        (use for use in uses if v0.is_prompt_source(use.field)), key=lambda use: len(use.field)
+    ):
+        data = {key: str(value) for found in use.definitions[:1] for key, value in use.data(found).items()}
+        if "systemMessageFrom" in use.field:
+            text = next(iter(data.values()), f"({use.label}, key {', '.join(use.keys or ())})")
+            continue
+        alias = aliases[use.field] = get_field(agent.value, *use.field[:-1], "alias") or use.name
+        named = () if use.definitions else re.findall(rf'["`]{re.escape(alias)}/([^"`]*)', text)
+        data |= {key: f"({use.label}, key {key})" for key in named}
+        sources |= {f"{alias}/{key}": text for key, text in data.items()}
+    return text, sources, aliases

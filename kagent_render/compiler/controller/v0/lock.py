@@ -140,7 +140,9 @@ def _pin_inputs(agent: V0Agent) -> Iterator[LockedInput]:
 
 def pin_skills(member: Member) -> Iterator[LockedArtifact]:
     """List a kagent 0.x agent's skills for its lock, without downloading them or computing digests."""
-    for field, name, skill in v0.list_skills(member.document) if member.document else ():
+    if not member.document:
+        return
+    for field, name, skill in v0.list_skills(member.document):
         source: dict[str, Any] = {"oci": skill}
         if field[2] == "gitRefs":
             url = re.sub(r"(?<=://)[^/]*@", "", skill.get("url") or "")

@@ -38,17 +38,9 @@ def add_templates(index: ObjectIndex, agents: Sequence[V0Agent]) -> tuple[Object
 
     Return the updated objects, and a warning for each feature that is unavailable in a local run.
     """
-    runnable = {
-        (agent.pair.namespace, agent.pair.template): agent.members[0]
-        for agent in reversed(agents)
-        if agent.compiled and agent.members[0].get(*v0.DECLARATIVE) and not agent.members[0].image
-    }
+    runnable = _index_runnable(agents)
     needs_approval = {
-        (agent.pair.namespace, agent.pair.template)
-        for agent in agents
-        if any(
-            get_list(use.tool, "mcpServer", "requireApproval") for each in agent.members for use in each.uses
-        )
+        (agent.pair.namespace, agent.pair.template) for agent in agents if _needs_approval(agent)
     }
     builder = _Builder(index)
     builder.diagnostics += (error for agent in agents for error in agent.diagnostics if error.is_error)
@@ -59,7 +51,9 @@ def add_templates(index: ObjectIndex, agents: Sequence[V0Agent]) -> tuple[Object
             ref, {}, member.document, Variant.PYTHON, None, (), "local", "s3://local/", LabelSelector()
         )
         tools: list[McpBinding | AgentBinding] = []
-        for use in (use for use in member.uses if use.tool):
+        for use in member.uses:
+            if not use.tool:
+                continue
             if use.is_server:
                 tools += builder.bind_server(use)
             elif (namespace, use.name) in needs_approval:
@@ -77,6 +71,22 @@ def add_templates(index: ObjectIndex, agents: Sequence[V0Agent]) -> tuple[Object
         table: getattr(builder, table) for table in ("harnesses", "templates", "model_configs", "mcp_servers")
     }
     return replace(index, **tables), builder.diagnostics
+
+
+def _index_runnable(agents: Sequence[V0Agent]) -> dict[tuple[str, str], Member]:
+    """Return the agents that need no image of their own, by namespace and name. The first of a name wins."""
+    runnable = {}
+    for agent in reversed(agents):
+        if agent.compiled and agent.members[0].get(*v0.DECLARATIVE) and not agent.members[0].image:
+            runnable[agent.pair.namespace, agent.pair.template] = agent.members[0]
+    return runnable
+
+
+def _needs_approval(agent: V0Agent) -> bool:
+    for member in agent.members:
+        if any(get_list(use.tool, "mcpServer", "requireApproval") for use in member.uses):
+            return True
+    return False
 
 
 class _Builder:

@@ -161,12 +161,6 @@ class MemoryOutput:
         self._count()
         self.others.discard(OutputEntry(path, OutputEntryKind.EMPTY_DIRECTORY))
 
-    def remove_tree(self, path: str) -> None:
-        """Remove a tree one file at a time, so that a simulated crash leaves part of it."""
-        for name in self._below(path):
-            self._count()
-            del self.files[name]
-
     def _below(self, path: str) -> list[str]:
         return [name for name in self.files if name == path or name.startswith(f"{path}/")]
 

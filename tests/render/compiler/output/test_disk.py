@@ -287,44 +287,6 @@ def test_replace_does_not_overwrite_directory(tmp_path: Path, output: DiskOutput
     assert files(tmp_path / "rendered") == {"old/a/b": b"new", "new/a/b": b"newer"}
 
 
-def test_remove_tree_does_not_follow_symlinks(tmp_path: Path, output: DiskOutput) -> None:
-    outside = tmp_path / "outside"
-    create_files(tmp_path, {"outside/theirs": b"", "rendered/a/b/c/d/e/f/g": b"", "rendered/b": b""})
-    (tmp_path / "rendered/a/link").symlink_to(outside)
-    (tmp_path / "rendered/link").symlink_to(outside)
-    os.mkfifo(tmp_path / "rendered/a/pipe")
-    os.mkfifo(tmp_path / "rendered/pipe")
-    before = count_open_descriptors()
-    for path in ("a", "b", "link", "pipe"):
-        output.remove_tree(path)
-    assert list((tmp_path / "rendered").iterdir()) == []
-    assert files(outside) == {"theirs": b""}
-    assert count_open_descriptors() <= before + 1
-
-
-def test_remove_tree_rejects_symlinked_parent(tmp_path: Path, output: DiskOutput) -> None:
-    create_files(tmp_path, {"outside/a/theirs": b"", "rendered/x": b""})
-    (tmp_path / "rendered/link").symlink_to(tmp_path / "outside")
-    with pytest.raises(OutputBlockedError):
-        output.remove_tree("link/a")
-    assert files(tmp_path / "outside") == {"a/theirs": b""}
-
-
-def test_very_deep_tree_raises_no_recursion_error(tmp_path: Path, output: DiskOutput) -> None:
-    (tmp_path / "rendered").mkdir()
-    below = os.open(tmp_path / "rendered", os.O_RDONLY)
-    for _ in range(1_500):
-        os.mkdir("d", dir_fd=below)
-        above, below = below, os.open("d", os.O_RDONLY, dir_fd=below)
-        os.close(above)
-    os.close(below)
-    try:
-        with suppress(OutputError):
-            output.remove_tree("d")
-    finally:
-        subprocess.run(["rm", "-rf", str(tmp_path / "rendered")], check=True)
-
-
 def test_listing_stops_at_max_depth(tmp_path: Path) -> None:
     create_files(tmp_path, {"store/a/b/c": b"", "store/d": b""})
     with DiskOutput(tmp_path, "store", max_depth=1) as directory:

@@ -45,15 +45,16 @@ def messages(draw: st.DrawFn, kind: Any) -> Message:
     if kind.full_name == "google.protobuf.Timestamp":
         return GetMessageClass(kind)(seconds=draw(st.integers(0, 4_000_000_000)), nanos=draw(st.just(500)))
     fields = list(kind.fields)
-    for field in draw(st.sets(st.sampled_from(fields), max_size=4)) if fields else ():
-        if field.message_type and field.message_type.GetOptions().map_entry:
-            getattr(message, field.name).update(draw(st.dictionaries(TEXTS, TEXTS, max_size=2)))
-        elif field.is_repeated:
-            getattr(message, field.name).extend(draw(st.lists(value(field), max_size=2)))
-        elif field.message_type:
-            getattr(message, field.name).CopyFrom(draw(value(field)))
-        else:
-            setattr(message, field.name, draw(value(field)))
+    if fields:
+        for field in draw(st.sets(st.sampled_from(fields), max_size=4)):
+            if field.message_type and field.message_type.GetOptions().map_entry:
+                getattr(message, field.name).update(draw(st.dictionaries(TEXTS, TEXTS, max_size=2)))
+            elif field.is_repeated:
+                getattr(message, field.name).extend(draw(st.lists(value(field), max_size=2)))
+            elif field.message_type:
+                getattr(message, field.name).CopyFrom(draw(value(field)))
+            else:
+                setattr(message, field.name, draw(value(field)))
     return message
 
 

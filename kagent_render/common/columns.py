@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 
 def align_columns(rows: Iterable[Sequence[str]]) -> list[str]:
     """Return one line for each row. Cells must be escaped, and may be coloured. None is wrapped or cut."""
-    # These are slow to import, and only `show` needs them.
+    # These are slow to import, and a passing `check` prints no table.
     from rich.console import Console
     from rich.table import Table
     from rich.text import Text
