@@ -68,7 +68,7 @@ def _seconds(*command: str) -> float:
 
 
 def check(directory: Path, size: Size) -> Iterator[Result]:
-    """Measure `check` with a warm cache, with no change and with one edited file."""
+    """Measure `check` with no change and with one edited file."""
     repository = make_repository(directory, size.templates)
     repository.kagent("render")
     repository.commit()
@@ -84,7 +84,23 @@ def check(directory: Path, size: Size) -> Iterator[Result]:
         "one file changed": check_edited,
     }.items():
         ratio = alternate(subject, baseline, size.rounds)
-        yield ratio_result(f"check {size.templates:,}, warm, {label}", ratio, 0.2, "kubectl kustomize")
+        yield ratio_result(f"check {size.templates:,}, {label}", ratio, 0.8, "kubectl kustomize")
+
+
+def hook(directory: Path, size: Size) -> Iterator[Result]:
+    """Compare the pre-commit hook on an unrelated commit, in an ordinary repository and with one agent."""
+
+    def prepare(agents: int, name: str) -> Callable[[], float]:
+        repository = make_repository(directory, agents, name)
+        repository.kagent("render")
+        repository.commit()
+        (repository.root / "notes.md").write_text("An unrelated edit.\n")
+        run("git", "-C", str(repository.root), "add", "notes.md")
+        return lambda: repository.kagent("render", "--staged", "--exit-code").seconds
+
+    agents = max(size.templates // 8, 1)
+    ratio = alternate(prepare(agents, "many"), prepare(1, "one"), size.rounds)
+    yield ratio_result(f"hook, {agents:,} agents, unrelated commit", ratio, 1.8, "1 agent")
 
 
 def _rotate_edits(repository: Repository) -> Iterator[None]:
@@ -285,6 +301,7 @@ def _store(directory: Path, size: Size) -> Iterator[Result]:
 BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "version": version,
     "check": check,
+    "hook": hook,
     "diff": diff,
     "flux": flux_review,
     "nested": nested_review,

@@ -30,10 +30,12 @@ class Repository:
         """The sorted paths of the agent manifests."""
         return sorted(self.root.glob("*/agent-*.yaml"))
 
-    def kagent(self, command: str, status: int = 0) -> ProcessUsage:
+    def kagent(self, command: str, *flags: str, status: int = 0) -> ProcessUsage:
         """Run a kagent-render command on the repository."""
         environment = {"XDG_CACHE_HOME": str(self.cache)}
-        return run(PROGRAM, command, "--offline", str(self.root), status=status, environment=environment)
+        return run(
+            PROGRAM, command, *flags, "--offline", str(self.root), status=status, environment=environment
+        )
 
     def measure_peak(self, command: str) -> tuple[float, int]:
         """Return the seconds and the peak memory in bytes of a kagent-render command."""
@@ -49,7 +51,7 @@ class Repository:
         """Return a timer that runs `kubectl kustomize` over a copy of the output that lists no locks."""
         copy = shutil.copytree(self.root / "rendered", self.root.parent / "actor-templates")
         for path in copy.rglob("kustomization.yaml"):
-            path.write_text(path.read_text().replace("- revision.lock.yaml\n", ""))
+            path.write_text(path.read_text().replace("  - revision.lock.yaml\n", ""))
         return lambda: run(KUBECTL, "kustomize", str(copy)).seconds
 
     def commit(self) -> None:

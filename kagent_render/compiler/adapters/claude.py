@@ -11,10 +11,16 @@ from collections.abc import Iterator
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.adapters.base import INVOKE, AdapterOutput, KeyHeaders, definition_texts, runtime_name
+from kagent_render.compiler.adapters.base import (
+    INVOKE,
+    AdapterOutput,
+    KeyHeaders,
+    definition_texts,
+    runtime_name,
+)
 from kagent_render.compiler.adapters.checks import check_model_headers, check_providers
 from kagent_render.compiler.adapters.python import CREDENTIAL_PREFIX, build_output
-from kagent_render.compiler.model.bundle import AgentConfiguration, DedicatedTool, Bundle, Requirement
+from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle, DedicatedTool, Requirement
 from kagent_render.compiler.model.connections import Provider
 from kagent_render.compiler.model.policy import Policy
 

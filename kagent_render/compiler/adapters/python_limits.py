@@ -5,7 +5,6 @@ Most of these checks depend on a field's value, so a runtime's list of supported
 
 from __future__ import annotations
 
-from kagent_render.manifests.providers import PROVIDERS
 import re
 from collections.abc import Iterator, Mapping
 from typing import Final
@@ -16,6 +15,7 @@ from kagent_render.compiler.adapters.base import INVOKE_PREFIX
 from kagent_render.compiler.model.bundle import AgentConfiguration, OutputSchema
 from kagent_render.compiler.model.connections import Provider, uses_ollama_cloud
 from kagent_render.compiler.resolve.output_schema import walk_schemas
+from kagent_render.manifests.providers import PROVIDERS
 
 _Problem = tuple[FieldPath, str, str]
 """An unsupported setting, as (field path relative to `spec`, description, hint)."""

@@ -221,22 +221,6 @@ def test_unread_source_keeps_its_plugin(platform: Path) -> None:
         assert tree(platform / "rendered") == before
 
 
-def test_cache_does_not_affect_results(platform: Path) -> None:
-    (platform / "more.yaml").write_text(
-        plugin("more", config="logging: {a: 1}\nplatforms:\n", env=[{"name": "PATH", "value": "/bin"}])
-    )
-    without = render(platform, "--no-cache").json
-    output = tree(platform / "rendered")
-    assert len(without["diagnostics"]) > 3
-    shutil.rmtree(platform / "rendered")
-    for _ in range(2):
-        again = render(platform).json
-        assert again["diagnostics"] == without["diagnostics"]
-        assert again["platformAgents"] == without["platformAgents"]
-        assert tree(platform / "rendered") == output
-    assert check(platform, "--no-cache").json == check(platform).json
-
-
 def test_editing_agent_does_not_touch_pair_lock(mixed: Path) -> None:
     before = (mixed / PAIR_LOCK).stat().st_mtime_ns
     edit(mixed / "stockout.yaml", "- stockout", "- stock")

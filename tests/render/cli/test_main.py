@@ -171,11 +171,10 @@ def test_root_without_plugins_does_not_import_plugin_compiler(team: Path, comman
     assert modules <= {"kagent_render.agentplugin.agent", "kagent_render.agentplugin.model"}
 
 
-def test_cached_check_does_not_import_unneeded_modules(team: Path) -> None:
+def test_passing_check_does_not_import_unneeded_modules(team: Path) -> None:
     assert imported_modules("check", cwd=team).isdisjoint(
         {
             "kagent_render.common.diagnostics.ci",
-            "kagent_render.compiler.lock.io",
             "kagent_render.pipeline.fetch",
             "dulwich",
         }

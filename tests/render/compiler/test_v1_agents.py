@@ -167,16 +167,14 @@ def _edit(name: str, **fields: Any) -> Callable[[Shop], None]:
     ("edit", "field"),
     [
         (lambda shop: shop.inline.update(systemPrompt="Sell."), "spec.template.inline.systemPrompt"),
-        (_edit("Agent-clerk", egressPolicyRefs=[]), "spec.egressPolicyRefs"),
-        (_edit("Agent-clerk", template={"ref": {"name": "stock"}}), "spec.template"),
+        (_edit("Agent-clerk", egressPolicyRefs=[]), "spec"),
+        (_edit("Agent-clerk", template={"ref": {"name": "stock"}}), "spec"),
         (_edit("EgressPolicy-extra", destinations=[{"origin": "https://a.example"}]), "spec"),
         (lambda shop: shop.add("ConfigMap", "schemas", total='{"type": "object"}'), "data.total"),
         (lambda shop: shop.objects["Agent-counter"]["metadata"].update(labels={"a": "b"}), "metadata.labels"),
     ],
 )
-def test_check_names_the_edit_and_the_cache_sees_it(
-    full: Shop, edit: Callable[[Shop], None], field: str
-) -> None:
+def test_check_names_the_edit(full: Shop, edit: Callable[[Shop], None], field: str) -> None:
     full.lock()
     assert full.errors("check") == []
     edit(full)
