@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
+from kagent_render.agentplugin.component import GATEWAY_FILE
 from kagent_render.agentplugin.images import LockedImages, select_images
 from kagent_render.agentplugin.lock import AgentLock, pinned_images, read_agent_lock, recorded_pull_failures
 from kagent_render.agentplugin.model import PluginImage, PullFailure, ResolvedImages
@@ -20,8 +21,9 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
-from kagent_render.common.fs import OutputReader
+from kagent_render.common.fs import OutputEntry, OutputReader
 from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
+from kagent_render.compiler.output.layout import agent_directory
 from kagent_render.manifests.config import RenderConfig, output_path
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.pipeline.fetch import build_fetch_context
@@ -72,7 +74,7 @@ class _Locks:
     Attributes:
         pins: The pins of each image reference.
         failures: The recorded pull errors, by image reference.
-        revisions: The revision of each usable lock, by its path in the project.
+        revisions: The revision of each valid lock, by its path in the project.
         problems: What is wrong with each invalid lock.
     """
 
@@ -83,19 +85,31 @@ class _Locks:
         self.problems: dict[PlatformAgentRef, LockProblem[AgentLock]] = {}
         for ref, path in find_locks(output):
             if isinstance(ref, PlatformAgentRef):
-                self._add(ref, output.read(path, MAX_LOCK_BYTES), f"{directory}/{path}")
+                self._add(ref, output, path, f"{directory}/{path}")
 
-    def _add(self, ref: PlatformAgentRef, text: bytes, path: str) -> None:
-        lock = read_agent_lock(text, path)
+    def _add(self, ref: PlatformAgentRef, output: OutputReader, name: str, path: str) -> None:
+        lock = read_agent_lock(output.read(name, MAX_LOCK_BYTES), path)
         if isinstance(lock, LockProblem):
             self.problems[ref] = lock
-            if lock.kind is not LockProblemKind.NOT_CANONICAL or lock.lock is None:
+            # A formatter or `git merge -X ours` invalidates a lock, but leaves its pins intact.
+            is_reformatted = lock.kind is LockProblemKind.NOT_CANONICAL
+            if lock.lock is None or not (is_reformatted or _deploys_pins(output, ref, lock.lock)):
                 return
-            lock = lock.lock  # Only the formatting differs, so the digests are still valid.
-        self.revisions[path] = lock.revision
+            lock = lock.lock
+        else:
+            self.revisions[path] = lock.revision
         for reference, image in pinned_images(lock).items():
             self.pins.setdefault(reference, {})[path] = image
         self.failures = recorded_pull_failures(lock) | self.failures
+
+
+def _deploys_pins(output: OutputReader, ref: PlatformAgentRef, lock: AgentLock) -> bool:
+    """Return whether a PlatformAgent's rendered workload has every digest that its lock pins."""
+    path = f"{agent_directory(ref)}/{GATEWAY_FILE}"
+    if OutputEntry(path) not in output.entries():
+        return False
+    workload = output.read(path, MAX_LOCK_BYTES).decode(errors="replace")
+    return all(f"@{image.digest}" in workload for image in pinned_images(lock).values())
 
 
 def _read_locks(project: OpenedProject, config: RenderConfig) -> LockedImages:
@@ -139,11 +153,11 @@ def _merge_pins(
     )
     # A lock that neither side has was rendered during this merge, perhaps with `--update-images`.
     for path, image in current_pins.items():
-        if current.revisions[path] not in (ours.revisions.get(path), theirs.revisions.get(path)):
+        if current.revisions.get(path) not in (None, ours.revisions.get(path), theirs.revisions.get(path)):
             return image
 
     if not our_pins or _list_digests(our_pins) == _list_digests(base_pins):
-        return _choose_pin(project, reference, their_pins or our_pins)
+        return _choose_pin(project, reference, their_pins or our_pins or current_pins)
     if not their_pins or _list_digests(their_pins) in (_list_digests(base_pins), _list_digests(our_pins)):
         return _choose_pin(project, reference, our_pins)
 

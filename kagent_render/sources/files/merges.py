@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import MemoryFiles, Reader
-from kagent_render.sources.files.readers import GitIndex, GitRevision
-from kagent_render.sources.git.plumbing import has_conflicts
+from kagent_render.sources.files.readers import ConflictSide, GitRevision
+from kagent_render.sources.git.plumbing import list_conflicts
 from kagent_render.sources.git.repository import RepositoryError, git_directory, query, read_commit_ids
 
 
@@ -27,8 +27,10 @@ def open_merge(repository: Path) -> Merge | None:
             base, theirs = commits
             return Merge(_open(repository, base), _open(repository, "HEAD"), _open(repository, theirs))
         # `merge --squash`, `cherry-pick --no-commit` and `stash pop` record their versions only in the index.
-        if has_conflicts(repository):
-            return Merge(*(GitIndex(repository, stage=stage) for stage in (1, 2, 3)))
+        # It remembers resolved conflicts even after a commit, so they count only while a message is prepared.
+        is_uncommitted = _has_any(repository, "SQUASH_MSG", "MERGE_MSG")
+        if conflicts := list_conflicts(repository, resolved=is_uncommitted):
+            return Merge(*(ConflictSide(repository, conflicts, stage) for stage in (1, 2, 3)))
     except RenderError:
         pass  # A working tree is usable without Git. A lock with conflict markers is then an error.
     return None
@@ -42,15 +44,15 @@ def _find_commits(repository: Path) -> tuple[str, str] | None:
         return reverted[0], f"{reverted[0]}^"
     picked = read_commit_ids(repository, "CHERRY_PICK_HEAD")
     # Git can leave REBASE_HEAD behind when a rebase ends.
-    if not picked and _is_rebasing(repository):
+    if not picked and _has_any(repository, "rebase-merge", "rebase-apply"):
         picked = read_commit_ids(repository, "REBASE_HEAD")
     if picked:
         return f"{picked[0]}^", picked[0]
     return None
 
 
-def _is_rebasing(repository: Path) -> bool:
-    return any((git_directory(repository) / name).is_dir() for name in ("rebase-merge", "rebase-apply"))
+def _has_any(repository: Path, *names: str) -> bool:
+    return any((git_directory(repository) / name).exists() for name in names)
 
 
 def _open(repository: Path, commit: str) -> Reader:

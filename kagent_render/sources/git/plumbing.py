@@ -44,9 +44,14 @@ class IndexEntry(NamedTuple):
     is_sparse: bool
 
 
-def has_conflicts(repository: Path) -> bool:
-    """Return whether the index has unresolved merge conflicts."""
-    return bool(query(repository, *_NO_MONITOR, "ls-files", "--unmerged"))
+def list_conflicts(repository: Path, *, resolved: bool) -> list[IndexEntry]:
+    """Return each version of the files with merge conflicts. `resolved` adds those that were staged since."""
+    entries = []
+    selections = ["--unmerged", "--resolve-undo"] if resolved else ["--unmerged"]
+    listing = GitRunner(repository).run(*_NO_MONITOR, "ls-files", "-z", *selections)
+    for (mode, object_id, stage), path in _split_listing(listing.stdout):
+        entries.append(IndexEntry(path, TreeEntry(int(mode, 8), object_id), int(stage), is_sparse=False))
+    return entries
 
 
 def list_index(repository: Path, index: Path | None = None, *, offline: bool = True) -> list[IndexEntry]:

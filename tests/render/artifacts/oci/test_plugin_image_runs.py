@@ -337,7 +337,7 @@ def test_reports_lock_conflict_when_pins_are_needed(scenario: Scenario) -> None:
 
 DAMAGES: dict[str, tuple[Callable[[str], str], str]] = {
     "a merge": (lambda text: f"<<<<<<< ours\n{text}=======\n{text}>>>>>>> theirs\n", "LockConflict"),
-    "an edit": (lambda text: text.replace("reason: Applied", "reason: Other"), "LockInvalid"),
+    "an edited pin": (lambda text: text.replace(" digest: sha256:", " digest: sha256:f"), "LockInvalid"),
     "line ends": (lambda text: text.replace("\n", "\r\n"), "LockInvalid"),
     "half of it": (lambda text: text[: len(text) // 2], "LockInvalid"),
 }
@@ -493,6 +493,18 @@ def test_side_that_changed_a_pin_wins(scenario: Scenario, command: str, ours: st
     for side in ("--ours", "--theirs"):  # People resolve generated files this way before they render.
         git(scenario.root, "checkout", side, LOCK)
         assert render_digest(scenario) == new
+    git(scenario.root, "checkout", "--ours", "rendered")
+    git(scenario.root, "add", ".")
+    assert render_digest(scenario) == new
+
+
+@pytest.mark.parametrize("command", ["merge", "rebase"])
+def test_lock_that_git_mixed_keeps_its_pin(scenario: Scenario, command: str) -> None:
+    _, new = diverge(scenario)
+    edit_agent(scenario)
+    git(scenario.root, command, "--strategy-option=ours", "main")
+    assert scenario.run("check").status == 1
+    assert render_digest(scenario) == new
 
 
 def test_revert_of_an_update_restores_the_old_pin(scenario: Scenario) -> None:
