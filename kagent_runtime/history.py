@@ -248,7 +248,8 @@ class History(BaseModel):
 
     def shorten_results(self, length: int, *, latest: bool = False) -> None:
         """Cut tool results to `length` characters. Skip the last message unless `latest` is true."""
-        for index, message in enumerate(self.messages if latest else self.messages[:-1]):
+        messages = self.messages if latest else self.messages[:-1]
+        for index, message in enumerate(messages):
             if results := [part for part in _parts([message]) if part.part_kind == "tool-return"]:
                 cut = [replace(part, content=shorten(str(part.content), length)) for part in results]
                 self.messages[index] = ModelRequest(cut)

@@ -99,7 +99,8 @@ def _walk(node: Any, path: str = "") -> Iterator[tuple[str, Schema]]:
         if key in ("items", "additionalProperties"):
             yield from _walk(value, f"{path}/{key}")
         elif key in (*_MAPS_OF_SCHEMAS, *_ALTERNATIVES, "prefixItems"):
-            for name in value if isinstance(value, dict) else range(len(value)):
+            names = value if isinstance(value, dict) else range(len(value))
+            for name in names:
                 if value[name] is True:  # Several providers know only the other way to say "anything".
                     value[name] = {}
                 elif not isinstance(value[name], dict | bool):  # Not a schema, as in `"path": "string"`.
@@ -130,7 +131,8 @@ def _is_accepted(key: str, value: Any, root: Schema) -> bool:
     if key in _KEYWORD_TYPES and type(value) not in _KEYWORD_TYPES[key]:
         return False
     if key == "type":
-        return all(name in _TYPES.values() for name in (value if isinstance(value, list) else [value]))
+        names = value if isinstance(value, list) else [value]
+        return all(name in _TYPES.values() for name in names)
     if key == "$ref":
         return resolve_reference(value, root) is not None
     if key in (*_ALTERNATIVES, "enum"):

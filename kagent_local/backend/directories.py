@@ -15,7 +15,7 @@ back. After a crash, each one is therefore complete or absent.
 
 from __future__ import annotations
 
-import fcntl
+import errno
 import hashlib
 import json
 import os
@@ -26,6 +26,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
+
+import filelock
+from kagent_render.common.atomic import replace_file
 
 from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.model.errors import SnapshotUnusableError
@@ -99,9 +102,8 @@ class Directories:
 
     def set_template(self, actor: Actor, template: str) -> None:
         """Replace the name of an actor's ActorTemplate."""
-        draft = self.root / "tmp" / uuid.uuid4().hex
-        _write_record(draft, uid=actor.uid, atespace=actor.template_namespace, template=template)
-        draft.replace(self._actor(actor.name) / "actor.json")
+        record = {"uid": actor.uid, "atespace": actor.template_namespace, "template": template}
+        replace_file(self._actor(actor.name) / "actor.json", json.dumps(record).encode())
         _flush(self._actor(actor.name))
 
     def delete_actor(self, name: ActorName) -> None:
@@ -265,13 +267,10 @@ def lock_directory(directory: Path, timeout: float) -> int:
     """
     descriptor = os.open(directory / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     until = time.monotonic() + timeout
-    while True:
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            if time.monotonic() >= until:
-                os.close(descriptor)
-                raise
-            time.sleep(_LOCK_POLL_SECONDS)
-        else:
-            return descriptor
+    # A `FileLock` would unlock on release, also for the supervisor that has inherited the descriptor.
+    while not filelock.lock_descriptor(descriptor, blocking=False):
+        if time.monotonic() >= until:
+            os.close(descriptor)
+            raise BlockingIOError(errno.EAGAIN, os.strerror(errno.EAGAIN))
+        time.sleep(_LOCK_POLL_SECONDS)
+    return descriptor

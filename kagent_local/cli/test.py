@@ -28,7 +28,7 @@ from kagent_render.common.diagnostics.wording import plural
 
 if TYPE_CHECKING:
     from kagent_local.testing.runner import AgentRunner, Outcome
-    from kagent_render import AgentCase, AgentTests
+    from kagent_render import AgentCase, AgentTests, ProjectReport
 
 _MAX_ERRORS_IN_A_ROW: Final = 3
 """After this many consecutive cases end in an error, assume that the model provider is down."""
@@ -86,14 +86,7 @@ def command(
     checked = project.check()
     tests, workspace = checked.tests, ConsoleWorkspace(project.path, color=color)
     _exit_on(workspace, tests.errors if workspace.plan.writable else workspace.plan.diagnostics)
-    declared = [str(result.pair) for result in checked.pairs]
-    chosen = {choose_agent(agent, declared) for agent in agents}
-    cases = [case for case in tests.cases.values() if case.pair in chosen or not chosen]
-    if not cases and (agents or not tests.orphans):
-        raise ConfigError(
-            "there are no tests", "add a file to `.kagent/tests/`, or type `/save-test NAME` in `run`"
-        )
-    cases = _select_by_name(cases, names)
+    cases = _select_by_name(_select_by_agent(checked, agents), names)
     check_names(local.mcp, workspace.plan.servers)
     local = with_defaults(local, project.path)
     _exit_on(workspace, () if all(case.digest for case in cases) else checked.diagnostics)
@@ -101,17 +94,11 @@ def command(
         [found for found in checked.diagnostics if found.reason is Reason.SKILL_PIN_OUTDATED]
     )
     runners = _create_runners(workspace, cases, local)
-    if (config := checked.project.config) and config.locks_only:
-        click.echo("note: tests use kagent-runtime; kagent's own runtime may behave differently", err=True)
-    if any(runner.replaces_model for runner in runners.values()):
-        click.echo(
-            "note: `--model` overrides the agent's model, so the saved transcripts will count as out of date;"
-            " to avoid that, pass `--model ''` or put the model in the ModelConfig",
-            err=True,
-        )
-    for file in () if agents or names else tests.orphans:
-        tests.write(file, None)
-        click.echo(printable(f"deleted {file}, whose test no longer exists"), err=True)
+    _print_notes(checked, runners)
+    if not agents and not names:
+        for file in tests.orphans:
+            tests.write(file, None)
+            click.echo(printable(f"deleted {file}, whose test no longer exists"), err=True)
 
     if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:  # Unwind the stack, so that the state is deleted.
         signal.signal(signal.SIGTERM, lambda received, _frame: sys.exit(128 + received))
@@ -126,9 +113,38 @@ def command(
         click.echo(_summarize(outcomes, len(cases) - len(due), len(due) - len(outcomes)))
         if junit:
             _write_junit(junit, cases, outcomes)
+    _exit_unless_passed(outcomes)
+
+
+def _exit_unless_passed(outcomes: Sequence[Outcome]) -> None:
     verdicts = set(map(_verdict, outcomes))
     if verdicts - {"passed"}:
         raise click.exceptions.Exit(ExitCode.USAGE if "error" in verdicts else ExitCode.FINDINGS)
+
+
+def _select_by_agent(checked: ProjectReport, agents: Sequence[str]) -> list[AgentCase]:
+    """Return the cases of the named agents, or all cases. Raise ConfigError if there is nothing to do."""
+    tests = checked.tests
+    declared = [str(result.pair) for result in checked.pairs]
+    chosen = {choose_agent(agent, declared) for agent in agents}
+    cases = [case for case in tests.cases.values() if case.pair in chosen or not chosen]
+    if not cases and (agents or not tests.orphans):
+        raise ConfigError(
+            "there are no tests", "add a file to `.kagent/tests/`, or type `/save-test NAME` in `run`"
+        )
+    return cases
+
+
+def _print_notes(checked: ProjectReport, runners: Mapping[str, AgentRunner]) -> None:
+    """Say how this run differs from the deployed agents."""
+    if (config := checked.project.config) and config.locks_only:
+        click.echo("note: tests use kagent-runtime; kagent's own runtime may behave differently", err=True)
+    if any(runner.replaces_model for runner in runners.values()):
+        click.echo(
+            "note: `--model` overrides the agent's model, so the saved transcripts will count as out of date;"
+            " to avoid that, pass `--model ''` or put the model in the ModelConfig",
+            err=True,
+        )
 
 
 def _create_runners(

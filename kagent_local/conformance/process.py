@@ -91,7 +91,8 @@ class RuntimeProcess:
     async def stream(self, message: Message, task: Task) -> AsyncGenerator[StreamResponse, None]:
         """Send a message, and yield each event after applying it to `task`."""
         message.context_id = self._context_id
-        async for event in self.client.send(message, MEMBER_TOKEN, self._last_event if task.id else 0):
+        after = self._last_event if task.id else 0
+        async for event in self.client.send(message, MEMBER_TOKEN, after):
             self._last_event = protocol.event_number(event)
             protocol.apply_event(task, event)
             task.id = message.task_id

@@ -111,6 +111,11 @@ def save_case(
     taken = {file_name(case.spec.name) for case in tests.cases.values() if case.agent == agent}
     if file_name(name) in taken or (project / path).exists():
         raise ConfigError(f"the agent already has a test named `{file_name(name)}`", "choose another name")
+    tests.write(path, dump_yaml({"name": agent, "cases": [_build_case(name, turns, offered)]}))
+    return path
+
+
+def _build_case(name: str, turns: Sequence[Json], offered: Mapping[str, PinnedTool]) -> Json:
     calls = list(walk_calls(turns))
     approvals = {
         call["name"]: "approve" if call["approval"]["approved"] else "deny"
@@ -126,13 +131,11 @@ def save_case(
     evaluators: list[Json] = [{"Called": tool} for tool in called]
     evaluators += ({"ApprovalRequested": tool} for tool in approvals)
     evaluators.append({"Matches": _build_reply_pattern(turns[-1], calls)})
-    case = {
+    return {
         "name": name,
         "inputs": {key: value for key, value in inputs.items() if value},
         "evaluators": evaluators,
     }
-    tests.write(path, dump_yaml({"name": agent, "cases": [case]}))
-    return path
 
 
 def _build_reply_pattern(turn: Json, calls: Sequence[Json]) -> str:

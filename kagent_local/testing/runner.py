@@ -149,7 +149,9 @@ class AgentRunner:
         server, _, tool = key.rpartition("/")
         pins = [pin for name, pin in self._mocks.pins.items() if server in ("", name) and tool in pin.tools]
         schemas = [pin.tools[tool].definition["inputSchema"] for pin in pins]
-        for index, mock in enumerate(case.spec.inputs.tools[key] if schemas else ()):
+        if not schemas:
+            return
+        for index, mock in enumerate(case.spec.inputs.tools[key]):
             for name, value in mock.when.items():
                 place, call = (*case.field, "inputs", "tools", key, index, "when", name), {name: value}
                 if all(any(find_undeclared(call, schema)) for schema in schemas):
