@@ -45,9 +45,11 @@ _GATEWAY_CAUSES: Final = {
 }
 
 _THROTTLED: Final = re.compile(
-    r"(?i)rate[ _-]?limit|throttl|too many requests|too many tokens, please wait|tokens per min"
-    r"|resource[ _]exhausted|insufficient_quota|quota (is )?exceeded"
+    r"(?i)rate[ _-]?limit(ed|[ _]?(error|reached|exceeded))|exceed.{0,40}rate limit|throttling[ _]?(exc|err)"
+    r"|too many requests|too many tokens, please wait|tokens per min|resource[ _]exhausted|token (rate|quota)"
 )
+_QUOTE_OFFSET: Final = 300
+"""Beyond this many characters, an error may be quoting the conversation, which can be about rate limits."""
 _TOKEN_COUNTS: Final = re.compile(
     r"(?i)\blimit:? (?P<limit>\d{1,12}),(?: used:? \d+,)? requested:? ~?(?P<requested>\d{1,12})"
 )
@@ -112,7 +114,7 @@ def _correct_reason(reason: str, status: int, cause: str) -> str:
     if reason == REFUSED:
         return reason
     # A gateway may pass on a provider's rate limit under any status. Only the text tells then.
-    if reason == RATE_LIMITED or _THROTTLED.search(cause):
+    if reason == RATE_LIMITED or _THROTTLED.search(cause[:_QUOTE_OFFSET]):
         return TOO_LARGE if _can_never_fit(cause) else RATE_LIMITED
     # A filter that stops a stream has no status, and would count as an outage.
     if status < 400 and _POLICY.search(cause):

@@ -120,7 +120,7 @@ def test_refused_input_is_not_sent_again(world: World, tmp_path: Path, api: str)
     "refusal",
     [
         Ends("filter", ["Blocked."]),
-        error(400),
+        error(400, "Blocked: poison, CPU throttling and the rate limit of our API"),
         Raw(200, 'data: {"error": {"message": "Stopped by the content filter."}}\n\n', "text/event-stream"),
     ],
     ids=["finish reason", "status", "in a stream"],
