@@ -57,6 +57,15 @@ def test_moving_an_overlay_passes_and_adding_one_stops(bare: Repository) -> None
     assert bare.run("diff").json["risky"]
 
 
+def test_agent_that_leaves_one_environment_is_named(bare: Repository) -> None:
+    extra = [agent(name="extra")]
+    bare.write(platform() | overlay("dev", extra) | overlay("prod", extra))
+    bare.commit()
+    bare.write(overlay("prod"))
+    (entry,) = bare.run("diff").json["agents"]
+    assert (entry["name"], entry["change"], entry["environments"]) == ("extra", "removed", ["prod"])
+
+
 @pytest.mark.parametrize("holder", ["dev", "tools"])
 def test_overlay_may_use_the_server_of_its_siblings_cluster(bare: Repository, holder: str) -> None:
     def write(*roles: Json) -> None:
