@@ -56,6 +56,8 @@ _PLACEMENT: Final = (
     r"RemoteMCPServer/spec/url|EgressPolicy/spec/destinations/\d+/origin",
     r"Service/spec/externalName|HTTPRoute/spec/hostnames|Ingress/spec/(rules/\d+/host|tls/\d+)",
     r"compiled/settings/spec\.(tools\.url|controller\.(name|namespace))",
+    # Each environment may keep its own copy of a skill. The files are compared instead.
+    rf"Agent(Template)?/spec(/template/inline)?/skills/{_ANY}/source/path",
     # References to Secrets
     rf"ModelConfig/spec/apiKeySecret(Ref|Key)?|{_ANY}/spec/tls/caCertSecret(Ref|Key)",
     rf"{_CONTAINER}/(env/{_ANY}/(credentialRef|valueFrom/secretKeyRef)|envFrom/\d+/secretRef)",
@@ -204,7 +206,16 @@ def _compare_agents(before: AgentVersion, after: AgentVersion, comparer: ObjectC
     # A prompt's template can test the namespace, and a header can select another key of a ConfigMap.
     if all(map(_is_placement, changes)):
         changes += compare_values(COMPILED, old_texts, new_texts)
-    return list(dict.fromkeys(changes))
+    return _without_repeats(changes)
+
+
+def _without_repeats(changes: Sequence[Change]) -> list[Change]:
+    """Keep each change once, also a label or an annotation that kustomize puts on every object."""
+    distinct: dict[Change, Change] = {}
+    for change in changes:
+        is_metadata = change.field[:1] in (("labels",), ("annotations",))
+        distinct.setdefault(replace(change, name="", place="") if is_metadata else change, change)
+    return list(distinct.values())
 
 
 def _read_texts(agent: AgentVersion) -> dict[str, object]:

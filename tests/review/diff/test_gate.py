@@ -205,6 +205,12 @@ def test_output_branch_has_the_skills(sources: PullRequest, request: pytest.Fixt
     assert diff(sources, "HEAD", "--output-branch", "missing").status == 2
 
 
+def test_moving_the_output_to_its_branch_passes(sources: PullRequest) -> None:
+    command = ("diff", "--offline", "--fail-on", "risk", "HEAD~", "HEAD")
+    assert run(*command, cwd=sources.repository).status == 1
+    assert run(*command, "--output-branch", "deploy", cwd=sources.repository).status == 0
+
+
 def test_changing_unread_submodule_on_source_branch_widens(sources: PullRequest) -> None:
     (sources.root / "more").mkdir()
     for pin in ("a" * 40, "b" * 40):

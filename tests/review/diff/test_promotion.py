@@ -93,6 +93,12 @@ def test_prompt_counts_as_each_agent_gets_it(fleet: Fleet) -> None:
     assert list_fields(compare(fleet), "agents") == {"prompt"}
 
 
+def test_common_label_is_one_difference(fleet: Fleet) -> None:
+    fleet.replace("patches:", "labels: [{pairs: {tier: gold}}]", "prod/kustomization.yaml")
+    assert compare(fleet).status == 1
+    assert fleet.print("diff", "--projects", "staging", "prod").out.count("gold") == 1
+
+
 def test_role_of_a_server_is_behaviour(fleet: Fleet) -> None:
     role = binding("ops/tools", "view", "default/tools")
     fleet.add("base", manifest("ServiceAccount", "tools"), *workload("tools"), role)

@@ -40,6 +40,7 @@ def test_typo_is_one_finding(fleet: Fleet, path: str, old: str, new: str) -> Non
 def test_error_is_printed_once(fleet: Fleet) -> None:
     fleet.replace("workerPoolRef", "workerPoolRf")
     comment = fleet.print("diff", "-o", "markdown")
+    assert fleet.print("show").err.count("error[") == 1
     assert (comment.err.count("error["), comment.out.count("workerPoolRf"), comment.out.count("\n- ")) == (
         1,
         1,
@@ -71,6 +72,24 @@ def test_gain_cannot_hide_behind_a_typo(fleet: Fleet) -> None:
     fleet.replace("workerPoolRf", "workerPoolRef")
     fleet.render_all()
     assert "ability" in [finding["rule"] for finding in fleet.run("diff").json["findings"]]
+
+
+@pytest.mark.parametrize(
+    ("old", "new"), [("workerPoolRef", "workerPoolRf"), ("        name: model", "        name: modl")]
+)
+def test_reverting_a_typo_is_no_risk(fleet: Fleet, old: str, new: str) -> None:
+    fleet.replace(old, new)
+    fleet.commit()
+    fleet.replace(new, old)
+    review = fleet.print("diff", "--fail-on", "risk")
+    assert (review.status, "can now" in review.out, "settings change" in review.out) == (0, False, False)
+
+
+def test_late_render_shows_what_it_deploys(fleet: Fleet) -> None:
+    fleet.replace("small", "large")
+    fleet.commit()
+    fleet.render_all()
+    assert fleet.print("diff").out.count("small → large") == 1
 
 
 def test_stale_output_is_one_finding(fleet: Fleet) -> None:

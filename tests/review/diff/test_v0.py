@@ -230,7 +230,7 @@ def test_lock_has_mutable_sources_as_written_and_no_literal_value(repo: Reposito
     assert KEY not in repo.run("show").out + repo.run("graph").out
     repo.write(clerk(skills))
     (stale,) = repo.run("check").errors
-    assert (stale["reason"], stale["field"]) == ("LockStale", "spec.declarative.deployment")
+    assert (stale["reason"], stale["field"]) == ("LockStale", "spec")
 
 
 @pytest.mark.oracle
