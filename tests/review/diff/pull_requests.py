@@ -185,7 +185,7 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
     # Locks
     "edit lock": _replace(LOCK, "reviewed", "smuggled"),
     "delete lock": partial(PullRequest.delete, pattern=LOCK),
-    "unlist lock": _replace(LOCK.replace("revision.lock", "kustomization"), "- revision.lock.yaml\n", ""),
+    "unlist lock": _replace(LOCK.replace("revision.lock", "kustomization"), "  - revision.lock.yaml\n", ""),
     "claim newer schema": PullRequest.claim_newer_schema,
     # Roots
     "add top root": partial(PullRequest.add_project, path="."),
