@@ -261,7 +261,7 @@ def test_pin_repairs_a_damaged_file_and_keeps_marks(project: Path) -> None:
     (project / PIN).write_text("spec: [")
     assert "ToolPinInvalid" in call("tools", "check", *mcp).err
     assert call("tools", "pin", *mcp).status == 0
-    edit(project / PIN, "name: pid\n", "name: pid\n    readOnly: true\n")
+    edit(project / PIN, "name: pid\n", "name: pid\n      readOnly: true\n")
     assert "is current" in call("tools", "pin", *mcp).out
 
 
@@ -344,7 +344,7 @@ def test_saved_server_of_the_chart_drifts_only_in_tools_in_use(empty: Path, tmp_
         assert call("run", "--base-url", model.url, "-m", "Go.").out.strip().isdigit()
     for tool, status in (("variables", 0), ("pid", 1)):
         pin = empty / ".kagent/tools/kagent/kagent-tool-server.yaml"
-        edit(pin, f"name: {tool}\n", f"name: {tool}\n    annotations: {{title: Old}}\n")
+        edit(pin, f"name: {tool}\n", f"name: {tool}\n      annotations: {{title: Old}}\n")
         assert call("tools", "check").status == status
     assert "No options" in call("defaults", "--clear").out
     (tmp_path / "config/kagent-apply/projects.json").write_text("[")
