@@ -36,6 +36,7 @@ from bench.measure import (
 from bench.questions import questions
 from bench.repositories import write_repository
 from bench.review import flux_review, nested_review
+from bench.shared_skills import shared_skills
 from bench.turns import turns
 from bench.wake import wake
 from bench.workspace import Repository, kustomize_gateways, make_platform_repository, make_repository
@@ -319,6 +320,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "git": git,
     "revisions": revisions,
     "cluster": cluster,
+    "shared-skills": shared_skills,
     "store": store,
     "run": first_reply,
     "test": fifty_cases,

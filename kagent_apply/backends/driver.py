@@ -182,7 +182,13 @@ class SnapshotDriver(Protocol):
     """
 
     def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
-        """Copy a suspended actor's state, and wait until it is stored. Deleting the actor keeps the copy."""
+        """Copy a suspended actor's state, and wait until it is stored. Deleting the actor keeps the copy.
+
+        For an actor that never ran, this may return the snapshot that it was created from, or NO_SNAPSHOT.
+
+        Raises:
+            PoolFullError: The actor must run first, and no worker is free.
+        """
         ...
 
     def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:

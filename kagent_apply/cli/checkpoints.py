@@ -11,7 +11,7 @@ from kagent_apply.api.v1alpha1.checkpoints_pb2 import Checkpoint, GetCheckpointR
 from kagent_apply.cli.instances import ensure_request_id, print_instance, request_id_option, retry_reporter
 from kagent_apply.cli.names import resolve_checkpoint, resolve_saved_instance
 from kagent_apply.cli.options import ClientContext, client_command, instance_argument, limit_option
-from kagent_apply.cli.output import format_checkpoint, format_checkpoints
+from kagent_apply.cli.output import format_all_checkpoints, format_checkpoint, format_checkpoints
 
 _checkpoint_argument = click.argument("checkpoint_id", metavar="CHECKPOINT")
 
@@ -41,17 +41,21 @@ def create(context: ClientContext, instance_id: str, request_id: str | None) -> 
 @checkpoint.add_command
 @client_command("list")
 @click.argument("instance_id", metavar="[ID]", default="")
+@click.option("--all-creators", is_flag=True, help="Include the checkpoints of other callers.")
 @limit_option
-def list_checkpoints(context: ClientContext, instance_id: str, limit: int) -> None:
+def list_checkpoints(context: ClientContext, instance_id: str, all_creators: bool, limit: int) -> None:
     """List your checkpoints, oldest first.
 
     With ID, list only the checkpoints of that instance, which may have been deleted.
     """
     namespace = context.namespace
     if instance_id:
-        namespace, instance_id = resolve_saved_instance(context.client, context.namespace, instance_id)
-    response = context.client.list_checkpoints(namespace, instance_id, limit=limit)
-    context.print_response(response, partial(format_checkpoints, response.checkpoints, datetime.now(UTC)))
+        namespace, instance_id = resolve_saved_instance(
+            context.client, context.namespace, instance_id, all_creators=all_creators
+        )
+    response = context.client.list_checkpoints(namespace, instance_id, all_creators=all_creators, limit=limit)
+    format_list = format_all_checkpoints if all_creators else format_checkpoints
+    context.print_response(response, partial(format_list, response.checkpoints, datetime.now(UTC)))
     context.print_list_notes(response.checkpoints, response.page.next_page_token, "no checkpoints found")
 
 

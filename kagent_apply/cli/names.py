@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
@@ -23,8 +25,11 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
     `name` is an ID, a shortened ID or an agent name, and must match exactly one of the caller's instances. A
     full ID with a namespace is not looked up, so it also works for callers who may not list instances.
     """
-    if namespace and _is_full_id(name):
-        return namespace, name
+    if _is_full_id(name):
+        namespace = namespace or _find_namespace(client, client.get, name)
+        if not namespace:
+            raise _instance_not_found(namespace, name)
+        return namespace, name.lower()
     matches = [
         instance
         for instance in client.list_instances(namespace).agent_instances
@@ -35,14 +40,7 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
             everyones = client.list_instances(namespace, all_creators=True).agent_instances
             matches = [instance for instance in everyones if matches_id(name, instance.id)]
     if not matches:
-        scope = f" in namespace `{namespace}`" if namespace else ""
-        raise RequestError(
-            f"none of your instances{scope} matches `{printable(name)}` (NOT_FOUND)",
-            "`kagent-apply create AGENT` starts one; to find one, run `kagent-apply list -A`,"
-            f" and use at least {_MIN_SHORT_ID} characters of an ID",
-            code="NOT_FOUND",
-            reason="INSTANCE_NOT_FOUND",
-        )
+        raise _instance_not_found(namespace, name)
     if len(matches) > 1:
         agents = shorten_names([_agent_name(instance) for instance in matches])
         choices = [f"{instance.id}  {agent}" for instance, agent in zip(matches, agents, strict=True)]
@@ -50,24 +48,68 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
     return matches[0].namespace, matches[0].id
 
 
-def resolve_saved_instance(client: Client, namespace: str, name: str) -> tuple[str, str]:
+def _instance_not_found(namespace: str, name: str) -> RequestError:
+    scope = f" in namespace `{namespace}`" if namespace else ""
+    return RequestError(
+        f"none of your instances{scope} matches `{printable(name)}` (NOT_FOUND)",
+        "`kagent-apply create AGENT` starts one; to find one, run `kagent-apply list -A`,"
+        f" and use at least {_MIN_SHORT_ID} characters of an ID",
+        code="NOT_FOUND",
+        reason="INSTANCE_NOT_FOUND",
+    )
+
+
+def _find_namespace(client: Client, get: Callable[[str, str], object], full_id: str) -> str:
+    """Return the namespace in which `get` finds an ID, or "". A list could have thousands of pages."""
+    denied = []
+    for namespace in client.list_namespaces():
+        try:
+            get(namespace, full_id)
+        except RequestError as error:
+            if error.code == "PERMISSION_DENIED":
+                denied.append(namespace)
+            elif error.code != "NOT_FOUND":
+                raise
+        else:
+            return namespace
+    # The caller may lack `get`, and still have the verb that the command needs.
+    if len(denied) > 1:
+        raise ConfigError(
+            f"cannot find the namespace of `{full_id}` without the `get` permission", "add `-n`"
+        )
+    return denied[0] if denied else ""
+
+
+def resolve_saved_instance(
+    client: Client, namespace: str, name: str, *, all_creators: bool = False
+) -> tuple[str, str]:
     """Return the namespace and full ID of an instance, which may be a deleted one that has checkpoints."""
-    saved = {
-        (checkpoint.namespace, checkpoint.agent_instance_id)
-        for checkpoint in client.list_checkpoints(namespace).checkpoints
-    }
+    if _is_full_id(name):
+        get = partial(client.list_checkpoints, all_creators=all_creators, limit=1)
+        return resolve_instance(client, namespace or _find_namespace(client, get, name), name)
+    listed = client.list_checkpoints(namespace, all_creators=all_creators).checkpoints
+    saved = {(checkpoint.namespace, checkpoint.agent_instance_id) for checkpoint in listed}
     return _match_one(name, saved, "instances") or resolve_instance(client, namespace, name)
 
 
 def resolve_checkpoint(client: Client, namespace: str, name: str) -> tuple[str, str]:
-    """Return the namespace and full ID of the caller's checkpoint whose full or shortened ID is `name`."""
-    if namespace and _is_full_id(name):
-        return namespace, name
-    checkpoints = {
-        (checkpoint.namespace, checkpoint.id) for checkpoint in client.list_checkpoints(namespace).checkpoints
-    }
-    if found := _match_one(name, checkpoints, "checkpoints"):
+    """Return the namespace and full ID of the checkpoint whose full or shortened ID is `name`."""
+
+    def search(*, all_creators: bool) -> tuple[str, str] | None:
+        listed = client.list_checkpoints(namespace, all_creators=all_creators).checkpoints
+        return _match_one(
+            name, {(checkpoint.namespace, checkpoint.id) for checkpoint in listed}, "checkpoints"
+        )
+
+    if _is_full_id(name):
+        if namespace := namespace or _find_namespace(client, client.get_checkpoint, name):
+            return namespace, name.lower()
+    elif found := search(all_creators=False):
         return found
+    else:
+        with suppress(RequestError):  # An operator may name another caller's checkpoint.
+            if found := search(all_creators=True):
+                return found
     raise RequestError(
         f"none of your checkpoints matches `{printable(name)}` (NOT_FOUND)",
         f"run `kagent-apply checkpoint list`, and use at least {_MIN_SHORT_ID} characters of an ID",

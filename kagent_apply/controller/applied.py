@@ -170,7 +170,9 @@ class ClusterSource:
             previous = self._store.revision(agent, serving, with_skills=True)
         except StoreError as error:
             raise RefError(f"cannot look up a previous revision: {error.message}") from None
-        return replace(entry, previous=previous) if previous and self.can_serve(previous) else entry
+        if previous is None or not self.can_serve(previous):
+            return entry
+        return replace(entry, previous=self._archives.share(previous))
 
     def _actor_templates(self, revision: PreparedRevision) -> list[Object | None]:
         """Return a revision's ActorTemplate objects, if its Substrate version stores them in Kubernetes."""
@@ -204,6 +206,7 @@ class ClusterSource:
             copies |= {skill: _find_copy(lock, skill, skills) for skill in artifact.skills if skill.file}
         inputs = f"{spec_version} {[_version(used) for used in chain(found, *copies.values()) if used]}"
         if known and known.inputs == inputs and isinstance(known.result, VerifiedRevision):
+            self._archives.share(known.result.revision)  # Keep its archives for agents that arrive later.
             return replace(known, value=value)
         return AppliedRevision(value, lock, self._load(lock, found, copies), inputs)
 

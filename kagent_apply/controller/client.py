@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import logging
 import warnings
@@ -11,6 +12,7 @@ from functools import partial
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
+from weakref import WeakValueDictionary
 
 from kubernetes import client, config
 
@@ -28,6 +30,10 @@ _TIMEOUTS: Final = (10.0, 30.0)
 """Seconds to connect, and to wait for data."""
 
 _PAGE_SIZE: Final = 500
+_SKILL_PAGE_SIZE: Final = 5
+"""A PreparedSkill can have 1 MiB, and parsing a page takes up to ten times the page's size."""
+_SKILL_METADATA_PAGE_SIZE: Final = 100
+"""Client-side apply repeats an object of up to 256 KiB in an annotation."""
 _METADATA_ONLY: Final = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
 _MAX_SINGLE_READS: Final = 20
 """If more objects than this have changed, they are all listed again."""
@@ -70,6 +76,10 @@ def object_key(value: Object) -> tuple[str, str]:
     return value["metadata"]["namespace"], value["metadata"]["name"]
 
 
+class _SharedSpec(dict[str, Any]):
+    """The `spec` of several equal objects. Unlike a plain dict, it can be referenced weakly."""
+
+
 class Kubernetes:
     """Thread-safe access to the custom resources in `namespaces`, or in all namespaces if that is empty.
 
@@ -80,6 +90,7 @@ class Kubernetes:
         self._api: Any = client.CustomObjectsApi(client.ApiClient(configuration))
         self._namespaces = namespaces
         self._listed: dict[tuple[Resource, str], Sequence[Object]] = {}
+        self._specs: WeakValueDictionary[bytes, _SharedSpec] = WeakValueDictionary()
 
     def list(self, resource: Resource) -> Sequence[Object] | None:
         """Return all objects of a resource, or None if its CRD is not installed.
@@ -132,32 +143,51 @@ class Kubernetes:
         Locks are large and rarely change between polls. A watch would be cheaper still, but it can lag, and
         garbage collection must not act on an outdated list.
         """
-        read = partial(self._list, resource, version)
+        read = partial(self._list_skills if resource is SKILLS else self._list, resource, version)
         if not previous:
             return list(read(self._namespaces))
         known = {_identify_version(value): value for value in previous}
-        current = list(read(self._namespaces, _headers={"Accept": _METADATA_ONLY}))
-        if sum(_identify_version(item) not in known for item in current) > _MAX_SINGLE_READS:
+        headers = {"Accept": _METADATA_ONLY}
+        limit = _SKILL_METADATA_PAGE_SIZE if resource is SKILLS else _PAGE_SIZE
+        listed = self._list(resource, version, self._namespaces, limit, _headers=headers)
+        current = {_identify_version(item): object_key(item) for item in listed}
+        if len(current.keys() - known.keys()) > _MAX_SINGLE_READS:
             return list(read(self._namespaces))
         values: list[Object] = []
-        for item in current:
-            if unchanged := known.get(_identify_version(item)):
+        for identity, (namespace, name) in current.items():
+            if unchanged := known.get(identity):
                 values.append(unchanged)
             else:
                 # This needs no `get` permission, and yields nothing if the object has just been deleted.
-                namespace, name = object_key(item)
                 values += read([namespace], field_selector=f"metadata.name={name}")
         return values
 
-    def _list(
+    def _list_skills(
         self, resource: Resource, version: str, namespaces: Sequence[str], **options: Any
+    ) -> Iterator[Object]:
+        """List PreparedSkills. Every agent has its own copy of a skill, but equal ones share their memory."""
+        for skill in self._list(resource, version, namespaces, _SKILL_PAGE_SIZE, **options):
+            for repeats_the_files in ("annotations", "managedFields"):
+                skill["metadata"].pop(repeats_the_files, None)
+            # Compare the content. If a claimed digest counted, knowing it would get another team's skill.
+            key = hashlib.sha256(json.dumps(skill["spec"]).encode()).digest()
+            skill["spec"] = self._specs.setdefault(key, _SharedSpec(skill["spec"]))
+            yield skill
+
+    def _list(
+        self,
+        resource: Resource,
+        version: str,
+        namespaces: Sequence[str],
+        limit: int = _PAGE_SIZE,
+        **options: Any,
     ) -> Iterator[Object]:
         in_namespace, group, plural = self._api.list_namespaced_custom_object, resource.group, resource.plural
         requests = [partial(in_namespace, group, version, name, plural) for name in namespaces]
         for request in requests or [partial(self._api.list_cluster_custom_object, group, version, plural)]:
             token = None
             while token != "":
-                page = _call("list", resource, request, limit=_PAGE_SIZE, _continue=token, **options)
+                page = _call("list", resource, request, limit=limit, _continue=token, **options)
                 yield from page["items"] or ()  # An empty list of metadata is `null`.
                 token = page["metadata"].get("continue", "")
 

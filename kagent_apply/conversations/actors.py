@@ -201,6 +201,8 @@ class Actors:
             except DriverError as error:
                 if binding == path or isinstance(error, PoolFullError):
                     raise
+                fields = {"instance": instance.id, "member": binding, "problem": error.message}
+                _LOGGER.warning("cannot start a Dedicated sub-agent", extra=fields)
                 return current  # The root agent gets this error if it calls the sub-agent.
             if reverted:
                 self._reverted.add(current.name)
@@ -208,7 +210,7 @@ class Actors:
 
         group = ActorGroup(revision, actors, start, partial(self._actors.suspend, instance))
         if ticket is None:
-            self._workers.start_with_room(group)
+            self._workers.call_with_room(revision, group.start_remaining)
         elif is_admitted:
             self._workers.start(ticket, group)
         else:

@@ -47,6 +47,7 @@ from kagent_apply.store.tasks import (
     MemberTask,
     NewTask,
     Status,
+    Stop,
     StoredTask,
     TaskStore,
 )
@@ -281,12 +282,12 @@ class Conversations:
         """Return the transcript of one of the top agent's tasks, including its tool calls."""
         return await asyncio.to_thread(lambda: describe_turn(self._tasks, self._find(instance, "", task_id)))
 
-    async def cancel(self, instance: Instance, task_id: str) -> Task:
+    async def cancel(self, instance: Instance, task_id: str, stop: Stop = Stop.CANCELED) -> Task:
         """Cancel an unfinished task and return it. Its state is COMPLETED if the agent finished first."""
         stored = await asyncio.to_thread(self._find, instance, "", task_id)
         if stored.result is not None:
             raise errors.task_finished()
-        await asyncio.to_thread(self._tasks.cancel, stored.key)
+        await asyncio.to_thread(self._tasks.cancel, stored.key, stop)
         while (task := await self.wait(instance, task_id)).status.state not in TERMINAL_STATES:
             await asyncio.sleep(self._limits.poll_interval)  # A replica must first lease a waiting task.
         return task

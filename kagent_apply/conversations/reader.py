@@ -74,6 +74,10 @@ _CHILD_NEEDS_INPUT: Final = Failure(
 _INTERNAL: Final = Failure("INTERNAL", "internal server error", "ask the server's operator to check its log")
 _STOP_OUTCOMES: Final = {
     Stop.CANCELED: (a2a_pb2.TASK_STATE_CANCELED, None),
+    Stop.OPERATOR: (
+        a2a_pb2.TASK_STATE_CANCELED,
+        Failure("CANCELED_BY_OPERATOR", "an operator canceled the task", "ask the server's operator why"),
+    ),
     Stop.RESTORED: (a2a_pb2.TASK_STATE_FAILED, protocol.OUTCOME_UNKNOWN),
     Stop.DRAINED: (
         a2a_pb2.TASK_STATE_CANCELED,

@@ -29,7 +29,7 @@ from kagent_apply.instances.steps import (
 )
 from kagent_apply.instances.waiting import Waiter, await_claim, await_operation, start_waiter
 from kagent_apply.model.checkpoint import Checkpoint, CheckpointState, plan_checkpoint
-from kagent_apply.model.errors import DriverError, Reason, StatusCode
+from kagent_apply.model.errors import DriverError, PoolFullError, Reason, StatusCode
 from kagent_apply.model.instance import NO_SNAPSHOT, Instance, InstanceName, Member, Operation, Snapshot
 from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND, Rejected, begin
 from kagent_apply.model.requests import (
@@ -79,6 +79,7 @@ class Checkpoints:
                 instance = self._owned_instance(creator, request.instance)
                 found = find()
                 if found is not None and _is_finished(found, instance):
+                    self._executor.store.mark_used(instance.id, found.created_at)
                     return found
                 waiter.check()
                 if instance.status.operation is Operation.CHECKPOINT:
@@ -94,8 +95,13 @@ class Checkpoints:
             raise checkpoint_not_found_error()
         return checkpoint
 
-    def list(self, creator: str, request: ListCheckpointsRequest) -> Sequence[Checkpoint]:
-        """Return a page of the caller's checkpoints, with one extra item if there is a next page."""
+    def find_creator(self, name: CheckpointName) -> str | None:
+        """Return whom a checkpoint belongs to, or None if it is unknown."""
+        checkpoint = self._store.checkpoint(name)
+        return checkpoint.creator if checkpoint else None
+
+    def list(self, creator: str | None, request: ListCheckpointsRequest) -> Sequence[Checkpoint]:
+        """Return a page of checkpoints, and one more if there is a next page. None means any creator."""
         name = request.instance
         if name.id:
             self._owned_instance(creator, name)
@@ -128,9 +134,9 @@ class Checkpoints:
             if not self.collector.stopped.is_set():
                 self._delete_snapshots(checkpoint, _DELETE_SECONDS)
 
-    def _owned_instance(self, creator: str, name: InstanceName) -> Instance:
+    def _owned_instance(self, creator: str | None, name: InstanceName) -> Instance:
         instance = self._executor.store.instance(name)
-        if instance is None or instance.creator != creator:
+        if instance is None or creator not in (None, instance.creator):
             raise from_rejection(INSTANCE_NOT_FOUND)
         return instance
 
@@ -196,7 +202,7 @@ class Checkpoints:
         try:
             driver = require_snapshots(self._executor.drivers, revision)
             for snapshot in checkpoint.snapshots.values():
-                if snapshot != NO_SNAPSHOT:
+                if checkpoint.owns(snapshot):
                     driver.delete_snapshot(checkpoint.agent.namespace, snapshot, deadline.remaining())
         except (DriverError, OperationError) as error:
             self._failures.report(error)
@@ -221,14 +227,29 @@ def _take_snapshots(context: StepContext, checkpoint: Checkpoint) -> dict[str, S
 
     The actors stay suspended until their next task.
     """
-    driver = require_snapshots(context.drivers, context.revision)
     actors = {member.path: _suspend(context, member) for member in context.instance.members}
     snapshots = dict.fromkeys(actors, NO_SNAPSHOT)
     for path, actor in actors.items():
         if actor is not None:
-            save = partial(driver.save_snapshot, actor, checkpoint.snapshots[path].name)
-            snapshots[path] = context.call_driver(Phase.SNAPSHOT, save)
+            snapshots[path] = _take_snapshot(context, path, actor, checkpoint.snapshots[path].name)
     return snapshots
+
+
+def _take_snapshot(context: StepContext, path: str, actor: Actor, name: str) -> Snapshot:
+    """Snapshot a suspended actor. After an update, Substrate needs a worker for that."""
+    driver = require_snapshots(context.drivers, context.revision)
+    save = partial(context.call_driver, Phase.SNAPSHOT, partial(driver.save_snapshot, actor, name))
+    try:
+        return context.workers.call_with_room(context.revision, save)
+    except PoolFullError:
+        if _can_catch_up(context, context.instance.member(path)):
+            return NO_SNAPSHOT
+        raise
+
+
+def _can_catch_up(context: StepContext, member: Member) -> bool:
+    """Return whether a new actor can get the member's conversation from the store."""
+    return read_container(context.prepared_member(member).manifest).runs_kagent_runtime
 
 
 def _suspend(context: StepContext, member: Member) -> Actor | None:
@@ -238,7 +259,7 @@ def _suspend(context: StepContext, member: Member) -> Actor | None:
         actor = context.call_driver(Phase.SUSPEND, partial(context.driver.suspend, actor))
         if actor.state is ActorState.SUSPENDED:
             return actor
-    elif read_container(context.prepared_member(member).manifest).runs_kagent_runtime:
+    elif _can_catch_up(context, member):
         return None
     # A fork would lack turns that the history contains.
     raise OperationError(

@@ -90,6 +90,14 @@ def from_failure(failure: Failure, instance: str) -> OperationError:
     return OperationError(StatusCode.FAILED_PRECONDITION, failure.reason, failure.message, hint)
 
 
+def refused_creation_error(failed: OperationError) -> OperationError:
+    """Rebuild an error of `from_failure` for a new instance that has been deleted again."""
+    is_fork = failed.reason is FailureReason.SNAPSHOT_UNUSABLE
+    remedy = "fork another checkpoint" if is_fork else "fix the cause, then retry"
+    hint = f"nothing was created; {remedy} with a new `request_id`"
+    return OperationError(failed.status, failed.reason, failed.message, hint)
+
+
 def checkpoint_not_found_error() -> OperationError:
     """Build the error for a checkpoint that is unknown, unfinished, deleted or owned by another user."""
     message, hint = "checkpoint not found", "list your checkpoints to check the ID"

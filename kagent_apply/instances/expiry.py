@@ -17,7 +17,7 @@ _DELETE_SECONDS: Final = 60.0
 
 
 class IdleDeleter:
-    """Deletes the instances that have had no message or operation for `seconds`. Checkpoints remain."""
+    """Deletes the instances that their creators have not used for `seconds`. Checkpoints remain."""
 
     def __init__(self, operations: Operations, seconds: float) -> None:
         self._operations = operations

@@ -29,6 +29,9 @@ MAX_RESERVED_SECONDS: Final = 30.0
 They are then open to smaller instances for as long, before they are reserved again.
 """
 
+GROWTH_FACTOR: Final = 8
+"""How many more workers are tried for each one that turns up. The first refusal ends these attempts."""
+
 RemoteLoad = Mapping[str, CallerLoad]
 """The turns on the other replicas, by caller."""
 
@@ -39,8 +42,6 @@ class Purpose(Enum):
     NEW_TURN = auto()
     OPEN_TURN = auto()
     """A turn continues after an answer or a takeover. Pausing its actors could end an MCP session."""
-    OPERATION = auto()
-    """The instance is being created or resumed."""
 
 
 class Stage(Enum):
@@ -55,13 +56,13 @@ class Stage(Enum):
 
 @dataclass(eq=False, slots=True)
 class Ticket:
-    """One turn's or operation's claim on workers. Times are Unix times in seconds.
+    """One turn's claim on workers. Times are Unix times in seconds.
 
     Attributes:
         wake: Tells the waiting holder to try again. It must not block.
         revision: Instances of one revision need the same workers, so one refusal applies to them all.
         size: The number of the instance's actors.
-        arrived_at: When the message or the operation was accepted, perhaps by another replica.
+        arrived_at: When the message was accepted, perhaps by another replica.
         unserved_since: When the ticket arrived, or when its caller's latest turn ended after that.
         may_evict: Whether the current attempt may pause idle instances.
         freed_before: How many workers had become free before the current attempt.
@@ -84,13 +85,13 @@ class Ticket:
 
 
 class WorkerQueue:
-    """The turns and operations of one replica that use, or wait for, the workers of one WorkerPool.
+    """The turns of one replica that use, or wait for, the workers of one WorkerPool.
 
     A ticket is in at most one of `waiting`, `starting` and `running`. The first waiting ticket may try when:
 
     - its revision is not in `_refused`, and the workers are not reserved. Both end at `_retry_at`, or sooner
       if a turn ends;
-    - no other ticket is starting, or `_unclaimed` covers them all;
+    - no other ticket is starting, or `_unclaimed` and `_spare` cover them all;
     - no caller on another replica comes first, or `_defer_until` has passed.
     """
 
@@ -102,6 +103,8 @@ class WorkerQueue:
         self._total_freed = 0
         self._unclaimed = 0
         """How many of the workers that turns have left are probably still available."""
+        self._spare = 0
+        """How many workers may have been added to the pool since the last refusal."""
         self._refused: set[str] = set()
         self._is_reserved = False
         self._reserving_since: float | None = None
@@ -135,9 +138,12 @@ class WorkerQueue:
         if freed:
             self._free(freed)
 
-    def started(self, ticket: Ticket) -> None:
-        """Record that all of an instance's actors are running."""
+    def started(self, ticket: Ticket, *, found_free: bool = False) -> None:
+        """Record that an instance's actors are running. With `found_free`, nothing was paused for them."""
         if ticket.stage is not Stage.RUNNING:
+            # A free worker that no turn has left means that the pool has grown, probably by more than one.
+            if found_free and ticket.was_queued and not self._unclaimed:
+                self._spare += GROWTH_FACTOR * ticket.size
             self._unclaimed = max(0, self._unclaimed - ticket.size)
             self._move(ticket, Stage.RUNNING)
             if ticket.size > 1 and ticket.was_queued:
@@ -151,7 +157,7 @@ class WorkerQueue:
     def refused(self, ticket: Ticket, *, obtained: int, remote: RemoteLoad, now: float) -> None:
         """Record that the pool was full after an instance had `obtained` workers, which it has released."""
         self.enqueue(ticket)
-        self._defer_until = None
+        self._defer_until, self._spare = None, 0
         self._unclaimed = min(self._unclaimed, self._total_freed - ticket.freed_before)
         if self._unclaimed:
             return  # A turn ended during the attempt, so the refusal is already out of date.
@@ -177,7 +183,7 @@ class WorkerQueue:
             self._reserving_since = None
 
     def advance(self, remote: RemoteLoad, now: float) -> None:
-        """Wake the waiting tickets that may try now: one for each freed worker, or else just one."""
+        """Wake the waiting tickets that may try now: one for each likely worker, or else just one."""
         if now >= self._retry_at:
             self._refused.clear()
             self._is_reserved = False
@@ -192,7 +198,7 @@ class WorkerQueue:
             claimed = sum(
                 other.size for other in self.starting if now - other.started_at < SLOW_START_SECONDS
             )
-            if claimed and claimed + first.size > self._unclaimed:
+            if claimed and claimed + first.size > self._unclaimed + self._spare:
                 return
             if _is_outranked_remotely(first, turns, remote):
                 self._defer_until = self._defer_until or now + DEFER_SECONDS

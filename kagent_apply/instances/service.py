@@ -6,6 +6,7 @@ import secrets
 import uuid
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from contextvars import copy_context
 from dataclasses import replace
 from datetime import datetime
@@ -19,6 +20,7 @@ from kagent_apply.instances.errors import (
     different_source_error,
     from_not_served,
     from_rejection,
+    refused_creation_error,
 )
 from kagent_apply.instances.events import OnEvent
 from kagent_apply.instances.executor import (
@@ -46,6 +48,7 @@ from kagent_apply.model.instance import (
     plan_members,
 )
 from kagent_apply.model.lifecycle import (
+    CREATION_REFUSALS,
     INITIAL_STATUS,
     AlreadyDone,
     ChangeOperation,
@@ -113,10 +116,30 @@ class Operations:
     def create(self, creator: str, request: CreateRequest, timeout: float) -> Instance:
         """Create an instance and wait until it is READY. Idempotent for the same `request_id`.
 
-        Most requests are new, so this tries the insert first and looks for an existing instance only if that
-        fails.
+        If the backend refuses the instance for good, it is deleted again with any actors that it has.
         """
         waiter = start_waiter(self.executor.clock, timeout)
+        try:
+            return self._create(creator, request, waiter)
+        except OperationError as error:
+            if error.reason in CREATION_REFUSALS and self._discard(creator, request, waiter):
+                raise refused_creation_error(error) from None
+            raise
+
+    def _discard(self, creator: str, request: CreateRequest, waiter: Waiter) -> bool:
+        """Delete the FAILED instance of a request, and return whether it is gone."""
+        store = self.executor.store
+        with (
+            suppress(OperationError),
+            convert_errors(),
+        ):  # The failure is logged, and must not hide the first.
+            if failed := store.find_by_request(creator, request.agent.namespace, request.request_id):
+                self.delete(creator, instance_name(failed), waiter.deadline.remaining())
+                return True
+        return False
+
+    def _create(self, creator: str, request: CreateRequest, waiter: Waiter) -> Instance:
+        """Try the insert first, because most requests are new. If it fails, look for an existing instance."""
         with convert_errors():
             while True:
                 run, error = self._reserve(creator, request)

@@ -1,7 +1,8 @@
 """The steps that create, suspend, resume, update and delete an instance's actors.
 
-An instance's actors start together, and it accepts messages once all of them run. A parent stops before its
-Dedicated sub-agents. Every step is idempotent, and an interrupted operation restarts from the beginning.
+Only a turn takes a worker, so creating and resuming leave the actors for the next message to start. A parent
+stops before its Dedicated sub-agents. Every step is idempotent, and an interrupted operation restarts from
+the beginning.
 """
 
 from __future__ import annotations
@@ -70,7 +71,7 @@ DrainTasks = Callable[[str], bool]
 _DRAIN_POLL_SECONDS: Final = 0.05
 
 _MAX_POOL_WAIT_SECONDS: Final = 600
-"""How long to wait for free Substrate workers before a create fails or a resume gives up."""
+"""How long to wait for workers of `ate.dev/v1alpha1` before a create fails or a resume gives up."""
 
 _TIMEOUT_FRACTION: Final = 0.8
 """A failed call counts as timed out if it used at least this fraction of its timeout."""
@@ -100,19 +101,14 @@ _FAILURE_TEXT: Final = {
 
 
 def create(context: StepContext) -> Instance:
-    """Create all actors, store their UIDs, set their egress policies and start them."""
+    """Create all actors, store their UIDs and set their egress policies."""
     if not context.call_driver(Phase.PREPARE, partial(context.driver.prepare, context.revision)):
         raise templates_not_ready_error(context.revision.target)
     actors: Actors = {}
     for member in _leaves_first(context):
         actors[member.path] = _require_alive(member, _ensure_actor(context, member))
     context.record(_with_progress(context, MemberProgress.CREATED, actors))
-    actors = _restrict_actors(context, actors)
-    # Only an accepted message starts these actors, so a refused or abandoned one never takes a worker.
-    if context.instance.is_from_message:
-        return context.finish()
-    _start_actors(context, actors)
-    return context.finish(MemberProgress.RUNNING)
+    return _make_ready(context, _restrict_actors(context, actors))
 
 
 def suspend(context: StepContext) -> Instance:
@@ -131,11 +127,10 @@ def suspend(context: StepContext) -> Instance:
 
 
 def resume(context: StepContext) -> Instance:
-    """Set the actors' egress policies and start them."""
+    """Set the actors' egress policies, and accept messages again."""
     actors = _require_actors(context)
     context.issue(context.instance.members)
-    _start_actors(context, _restrict_actors(context, actors))
-    return context.finish(MemberProgress.RUNNING)
+    return _make_ready(context, _restrict_actors(context, actors))
 
 
 def delete(context: StepContext) -> Instance:
@@ -178,7 +173,7 @@ def update(context: StepContext) -> Instance:
         actor = _call_existing(context, member, Phase.UPDATE, partial(driver.update, actor, prepared))
         _call_existing(context, member, Phase.RESTRICT, partial(context.driver.restrict, actor, prepared))
     context.record(tuple(replace(member, previous_template="") for member in context.instance.members))
-    return context.finish()
+    return context.finish(MemberProgress.SUSPENDED)
 
 
 STEPS: Final[dict[Operation, Callable[[StepContext], Instance]]] = {
@@ -277,12 +272,6 @@ class StepContext:
             raise
         self._emit(phase, started, PhaseResult.DONE)
         return reply
-
-    def check_interrupted(self) -> None:
-        """Renew the lease. Raise if it is lost, the server is stopping, or a deletion is waiting."""
-        self.lease.rpc_timeout(self.limits.rpc_timeout)
-        if self.is_preempted():
-            raise DriverUnavailableError("the instance is being deleted", "check the instance's state")
 
     def wait_for_earlier_calls(self) -> None:
         """Wait until the previous lease holder's Substrate calls must have finished or timed out."""
@@ -514,6 +503,17 @@ def _restrict_actors(context: StepContext, actors: Actors) -> Actors:
     return restricted
 
 
+def _make_ready(context: StepContext, actors: Actors) -> Instance:
+    """End a creation or a resume."""
+    # On `ate.dev/v1alpha1` the server carries no messages, so no turn would ever start the actors.
+    if not isinstance(context.driver, ActorWaker):
+        _start_actors(context, actors)
+        return context.finish(MemberProgress.RUNNING)
+    # An actor may run already, as after a restore of the database. It must then be paused when idle.
+    holds_worker = any(actor.state not in _STOPPED_STATES for actor in actors.values())
+    return context.finish(MemberProgress.RUNNING if holds_worker else MemberProgress.SUSPENDED)
+
+
 def _start_actors(context: StepContext, actors: Actors) -> None:
     """Start actors that have their egress policies. If there are too few workers, suspend them all."""
     members = {member.path: member for member in context.instance.members}
@@ -521,12 +521,6 @@ def _start_actors(context: StepContext, actors: Actors) -> None:
     def start(path: str) -> Actor:
         call = partial(context.driver.resume, actors[path])
         running = _call_existing(context, members[path], Phase.RESUME, call)
-        if running.state is ActorState.CRASHED and isinstance(context.driver, ActorWaker):
-            # A start that is too slow counts as a crash, so one crash does not show that the agent is broken.
-            wake = partial(context.driver.wake, running, context.prepared_member(members[path]))
-            with suppress(DriverRejectedError):
-                _call_existing(context, members[path], Phase.RESUME, wake)
-                running = replace(running, state=ActorState.RUNNING)
         _require_state(context, members[path], running, ActorState.RUNNING)
         return running
 
@@ -536,8 +530,9 @@ def _start_actors(context: StepContext, actors: Actors) -> None:
 
     group = ActorGroup(context.revision, actors, start, release, context.limits.concurrent_starts)
     try:
-        context.workers.start_for_operation(context.instance, group, context.check_interrupted)
+        context.workers.call_with_room(context.revision, group.start_remaining)
     except PoolFullError as error:
+        group.release()  # The operation is retried after a random delay, and holds no worker meanwhile.
         # Only Substrate's administrators can list workers, so a small pool looks the same as a busy one.
         if (context.clock.utc() - context.instance.updated_at).total_seconds() < _MAX_POOL_WAIT_SECONDS:
             raise

@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from kagent_apply.backends.driver import Actor, ActorState
 from kagent_apply.background import FailureLog
@@ -36,10 +36,7 @@ _STATES_WITH_WORKER: Final = {ActorState.RESUMING, ActorState.RUNNING, ActorStat
 
 _POLL_SECONDS: Final = 0.25
 
-# A waiting operation occupies a thread that suspends and deletions need too. Others are retried later.
-_MAX_OPERATION_WAIT_SECONDS: Final = 60.0
-_MAX_WAITING_OPERATIONS: Final = 16
-_MAX_WAITING_OPERATIONS_PER_CALLER: Final = 4
+T = TypeVar("T")
 
 
 class PoolUsage(NamedTuple):
@@ -100,7 +97,7 @@ class ActorGroup:
 
 
 class WorkerPool:
-    """Shares the backend's workers between the turns and operations of one replica. Thread-safe.
+    """Shares the backend's workers between the turns of one replica. Thread-safe.
 
     Each of Substrate's WorkerPools gets a queue. Without `idle` and `tasks`, no instance is paused to make
     room, and other replicas are ignored.
@@ -130,7 +127,7 @@ class WorkerPool:
     def enter(
         self, instance: Instance, purpose: Purpose, wake: Callable[[], object], since: float = math.inf
     ) -> Ticket:
-        """Return a ticket for a turn or an operation, which must call `leave` when it ends.
+        """Return a ticket for a turn, which must call `leave` when it ends.
 
         After `start` has raised PoolFullError, `wake` is called from any thread when it is time to try again.
         `since` is the Unix time at which the request was accepted, if that was earlier.
@@ -146,7 +143,7 @@ class WorkerPool:
             queue.leave(ticket, time.time())
             self._advance(queue)
         # The store counts an instance as awake from when it accepts a message.
-        if got_no_workers and ticket.purpose is not Purpose.OPERATION and self._idle:
+        if got_no_workers and self._idle:
             self._idle.pause_soon(ticket.instance_id)
 
     def admit(self, ticket: Ticket, revision: PreparedRevision, *, is_awake: bool) -> bool:
@@ -176,9 +173,16 @@ class WorkerPool:
         queue = ticket.queue
         assert queue
         try:
-            self.start_with_room(group, may_evict=ticket.may_evict)
+            try:
+                group.start_remaining()
+                found_free = True
+            except PoolFullError:
+                if not (ticket.may_evict and self._make_room(group.revision)):
+                    raise
+                self.call_with_room(group.revision, group.start_remaining)
+                found_free = False
             with self._lock:
-                queue.started(ticket)
+                queue.started(ticket, found_free=found_free)
         except PoolFullError as error:
             obtained = group.release() if len(group.actors) > 1 else 0
             with self._lock:
@@ -193,70 +197,33 @@ class WorkerPool:
             with self._lock:
                 self._advance(queue)
 
-    def start_with_room(self, group: ActorGroup, *, may_evict: bool = True) -> None:
-        """Start actors ahead of the queue, as a sub-agent must whose parent already holds a worker."""
-        while True:
-            try:
-                return group.start_remaining()
-            except PoolFullError:
-                if not (may_evict and self._idle and self._idle.make_room(self._name_pool(group.revision))):
-                    raise
+    def call_with_room(self, revision: PreparedRevision, start: Callable[[], T]) -> T:
+        """Call `start`, which needs workers, ahead of the queue. Pause idle instances while it is refused.
 
-    def start_for_operation(self, instance: Instance, group: ActorGroup, check: Callable[[], None]) -> None:
-        """Start the actors of an instance that is being created or resumed, waiting briefly in the queue.
-
-        `check` is called while waiting, and may raise to end the wait.
+        A sub-agent starts in this way, because its parent already holds a worker.
 
         Raises:
-            PoolFullError: There are too few workers. The caller should retry after a delay.
+            PoolFullError: No idle instance is left.
         """
-        woken, deadline = threading.Event(), time.monotonic() + _MAX_OPERATION_WAIT_SECONDS
-        ticket = self.enter(instance, Purpose.OPERATION, woken.set, instance.updated_at.timestamp())
-        try:
-            while True:
-                woken.clear()
-                has_waited = ticket.was_queued
-                try:
-                    if not self.admit(ticket, group.revision, is_awake=False):
-                        raise self.give_way(ticket, group)
-                    return self.start(ticket, group)
-                except PoolFullError:
-                    if time.monotonic() > deadline or not self._is_worth_waiting(
-                        ticket, has_waited=has_waited
-                    ):
-                        raise
-                    while not woken.wait(_POLL_SECONDS):
-                        check()
-                        if time.monotonic() > deadline:
-                            raise
-        finally:
-            self.leave(ticket)
+        while True:
+            try:
+                return start()
+            except PoolFullError:
+                if not self._make_room(revision):
+                    raise
 
     def usage(self) -> PoolUsage:
-        """Count this replica's turns for the metrics. A waiting operation counts as a waiting turn."""
+        """Count this replica's turns for the metrics."""
         running, waits = 0, list[float]()
         with self._lock:
             for queue in self._queues.values():
-                running += sum(ticket.purpose is not Purpose.OPERATION for ticket in queue.running)
+                running += len(queue.running)
                 waits += [time.time() - ticket.arrived_at for ticket in queue.list_queued()]
         evictions = self._given_up + (self._idle.evictions if self._idle else 0)
         return PoolUsage(running, len(waits), max(waits, default=0.0), evictions)
 
-    def _is_worth_waiting(self, ticket: Ticket, *, has_waited: bool) -> bool:
-        """Return whether an operation should wait in the queue, instead of failing and being retried."""
-        assert ticket.queue
-        self._read_remote_load()
-        with self._lock:
-            queue = ticket.queue
-            operations = [other for other in queue.waiting if other.purpose is Purpose.OPERATION]
-            own = [other for other in operations if other.caller == ticket.caller]
-            if len(operations) > _MAX_WAITING_OPERATIONS or len(own) > _MAX_WAITING_OPERATIONS_PER_CALLER:
-                return False
-            has_turns = any(other.purpose is not Purpose.OPERATION for other in queue.running)
-            if has_turns or any(load.running for load in self._remote.values()):
-                return True  # A turn will end and leave its workers.
-            # Instances that started at once may have split the workers. They try once more, one at a time.
-            return not has_waited and bool((queue.waiting | queue.starting) - {ticket})
+    def _make_room(self, revision: PreparedRevision) -> bool:
+        return self._idle is not None and self._idle.make_room(self._name_pool(revision))
 
     def _name_pool(self, revision: PreparedRevision) -> str:
         return self._idle.actors.name_pool(revision) if self._idle else ""

@@ -44,12 +44,12 @@ END_STATES: Final = {
 }
 """The state after each operation succeeds. CHECKPOINT and UPDATE do not change the state."""
 
-_CREATION_FAILURES: Final = frozenset({FailureReason.ACTOR_REFUSED, FailureReason.SNAPSHOT_UNUSABLE})
+CREATION_REFUSALS: Final = frozenset({FailureReason.ACTOR_REFUSED, FailureReason.SNAPSHOT_UNUSABLE})
 
 FAILURE_REASONS: Final = {
     Operation.CREATE: frozenset(FailureReason),
-    Operation.SUSPEND: frozenset(FailureReason) - _CREATION_FAILURES,
-    Operation.RESUME: frozenset(FailureReason) - _CREATION_FAILURES,
+    Operation.SUSPEND: frozenset(FailureReason) - CREATION_REFUSALS,
+    Operation.RESUME: frozenset(FailureReason) - CREATION_REFUSALS,
     Operation.DELETE: frozenset[FailureReason](),
     Operation.CHECKPOINT: frozenset[FailureReason](),
     Operation.UPDATE: frozenset[FailureReason](),

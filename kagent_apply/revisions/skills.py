@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 
+from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.revisions.listing import GenerationalCache
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_render.common.fs import MemoryFiles
@@ -35,8 +36,16 @@ class SkillArchives:
             skills[digest] = self._archives.get(digest, partial(_pack, files))
         return replace(verified, revision=replace(verified.revision, skills=skills))
 
+    def share(self, revision: PreparedRevision) -> PreparedRevision:
+        """Return a revision that was verified earlier, with the archives that other revisions use too."""
+        skills = {
+            digest: self._archives.get(digest, partial(bytes, archive))
+            for digest, archive in revision.skills.items()
+        }
+        return replace(revision, skills=skills)
+
     def evict_unused(self) -> None:
-        """Forget the archives that were not attached since the last call."""
+        """Forget the archives that were not attached or shared since the last call."""
         self._archives.evict_unused()
 
 

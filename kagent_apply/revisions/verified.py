@@ -123,11 +123,9 @@ class RevisionCache:
 
     def load(self) -> Mapping[AgentName, ServedRevision]:
         """Load and verify all cached revisions, skipping invalid files."""
-        return dict(
-            found
-            for path in sorted(self._directory.glob(f"*{_SUFFIX}"))
-            if (found := _load_entry(path)) is not None
-        )
+        archives: dict[bytes, bytes] = {}
+        entries = (_load_entry(path, archives) for path in sorted(self._directory.glob(f"*{_SUFFIX}")))
+        return dict(filter(None, entries))
 
     def save(self, agent: AgentName, served: ServedRevision) -> None:
         """Atomically replace an agent's cached revision. Raise OSError on failure."""
@@ -171,8 +169,11 @@ def _encode_entry(agent: AgentName, served: ServedRevision) -> bytes:
     return json.dumps(document, ensure_ascii=False).encode()
 
 
-def _load_entry(path: Path) -> tuple[AgentName, ServedRevision] | None:
-    """Load a cache file. Return None if it is invalid or has a different format version."""
+def _load_entry(path: Path, archives: dict[bytes, bytes]) -> tuple[AgentName, ServedRevision] | None:
+    """Load a cache file. Return None if it is invalid or has a different format version.
+
+    `archives` collects the skills of all files, so that equal ones share their memory.
+    """
     try:
         if path.is_symlink() or path.stat().st_size > _MAX_CACHE_FILE_BYTES:
             return None
@@ -184,7 +185,10 @@ def _load_entry(path: Path) -> tuple[AgentName, ServedRevision] | None:
             return None
         manifests = {str(name): text.encode() for name, text in document["manifests"].items()}
         committed = verify_pair(agent, document["lock"].encode(), manifests.get)
-        skills = {digest: base64.b64decode(text) for digest, text in document["skills"].items()}
+        skills = {}
+        for digest, text in document["skills"].items():
+            archive = base64.b64decode(text)
+            skills[digest] = archives.setdefault(archive, archive)
         committed = replace(committed, revision=replace(committed.revision, skills=skills))
         return agent, ServedRevision(str(document["root"]), committed)
     except (OSError, ValueError, KeyError, TypeError, AttributeError, RecursionError, InvalidRevisionError):

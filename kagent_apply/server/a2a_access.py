@@ -1,6 +1,7 @@
 """Decide which instance an A2A request addresses, and whether the caller may use its conversation.
 
-The caller must authenticate, be allowed by the policy, and own the instance.
+The caller must authenticate, be allowed by the policy, and own the instance. An operator can also list
+and cancel the tasks of others, but gets none of their content.
 """
 
 from __future__ import annotations
@@ -55,11 +56,16 @@ class ConversationAccess:
         verb: Verb,
         context_id: str = "",
         task_id: str = "",
+        *,
+        admit_operators: bool = False,
     ) -> Instance:
         """Return the instance that an A2A request is for, if the caller may use `verb` on it.
 
         Otherwise raise `RpcError` or `ConversationError`. At an agent's address, the request's `context_id`
         or else its `task_id` selects the instance.
+
+        With `admit_operators`, an operator can name another caller's instance as the address. `call.owner` is
+        then set, and the response must not reveal the conversation.
         """
         await call.authenticate_async()
         if isinstance(name, AgentAddress):
@@ -71,7 +77,10 @@ class ConversationAccess:
             name = found
         caller = call.authorize(verb, name.namespace, name.id)
         instance = await asyncio.to_thread(self._store.instance, name)
-        if instance is None or instance.status.state is State.DELETED or instance.creator != caller.subject:
+        if instance is None or instance.status.state is State.DELETED:
+            raise instance_not_found()
+        subject = call.act_for(instance.creator) if admit_operators else caller.subject
+        if instance.creator != subject:
             raise instance_not_found()
         call.resources.callback(asyncio.create_task(_recheck(call)).cancel)
         return instance

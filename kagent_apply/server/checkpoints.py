@@ -1,6 +1,7 @@
 """The handlers of CheckpointService.
 
-A checkpoint belongs to the creator of its instance.
+A checkpoint belongs to the creator of its instance. An operator can see and delete it, but cannot fork it,
+because a fork would reveal the conversation.
 """
 
 from __future__ import annotations
@@ -8,9 +9,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kagent_apply.api.v1alpha1 import checkpoints_pb2 as api
+from kagent_apply.api.v1alpha1.common_pb2 import ResourceReference
 from kagent_apply.instances.checkpoints import Checkpoints
 from kagent_apply.model.checkpoint import Checkpoint
 from kagent_apply.model.requests import (
+    CheckpointName,
     parse_checkpoint_name,
     parse_create_checkpoint,
     parse_fork,
@@ -48,14 +51,13 @@ class CheckpointHandlers:
         return api.CreateCheckpointResponse(checkpoint=_checkpoint_message(checkpoint))
 
     def get(self, request: api.GetCheckpointRequest, call: RpcContext) -> api.GetCheckpointResponse:
-        """Return one of the caller's checkpoints."""
+        """Return a checkpoint."""
         name = require_valid(parse_checkpoint_name(request.namespace, request.checkpoint_id))
-        caller = call.authorize(Verb.GET, name.namespace, f"checkpoints/{name.id}")
-        checkpoint = self.checkpoints.get(caller.subject, name)
+        checkpoint = self.checkpoints.get(self._authorize(call, Verb.GET, name), name)
         return api.GetCheckpointResponse(checkpoint=_checkpoint_message(checkpoint))
 
     def list(self, request: api.ListCheckpointsRequest, call: RpcContext) -> api.ListCheckpointsResponse:
-        """Return a page of the caller's checkpoints, oldest first."""
+        """Return a page of the caller's checkpoints, or of everyone's, oldest first."""
         page = request.page
         parsed = require_valid(
             parse_list_checkpoints(
@@ -64,14 +66,16 @@ class CheckpointHandlers:
         )
         name = parsed.instance
         caller = call.authorize(Verb.LIST, name.namespace, f"{name.id}/checkpoints".removeprefix("/"))
-        items, next_page = paginate(self.checkpoints.list(caller.subject, parsed), parsed.page.limit)
+        if request.all_creators:
+            call.authorize(Verb.ALL_CREATORS, name.namespace, call.name)
+        creator = None if request.all_creators else caller.subject
+        items, next_page = paginate(self.checkpoints.list(creator, parsed), parsed.page.limit)
         return api.ListCheckpointsResponse(checkpoints=map(_checkpoint_message, items), page=next_page)
 
     def delete(self, request: api.DeleteCheckpointRequest, call: RpcContext) -> api.DeleteCheckpointResponse:
-        """Delete one of the caller's checkpoints."""
+        """Delete a checkpoint."""
         name = require_valid(parse_checkpoint_name(request.namespace, request.checkpoint_id))
-        caller = call.authorize(Verb.DELETE, name.namespace, f"checkpoints/{name.id}")
-        self.checkpoints.delete(caller.subject, name, call.timeout())
+        self.checkpoints.delete(self._authorize(call, Verb.DELETE, name), name, call.timeout())
         return api.DeleteCheckpointResponse()
 
     def fork(self, request: api.ForkAgentInstanceRequest, call: RpcContext) -> api.ForkAgentInstanceResponse:
@@ -83,14 +87,24 @@ class CheckpointHandlers:
         instance = self.checkpoints.fork(caller.subject, parsed, call.timeout())
         return api.ForkAgentInstanceResponse(agent_instance=instance_message(instance))
 
+    def _authorize(self, call: RpcContext, verb: Verb, name: CheckpointName) -> str:
+        """Authorize a request, and return the user name under which to look the checkpoint up."""
+        call.authorize(verb, name.namespace, f"checkpoints/{name.id}")
+        return call.act_for(self.checkpoints.find_creator(name))
+
 
 def _checkpoint_message(checkpoint: Checkpoint) -> api.Checkpoint:
+    agent = checkpoint.agent
     return api.Checkpoint(
         id=checkpoint.id,
-        namespace=checkpoint.agent.namespace,
+        namespace=agent.namespace,
         agent_instance_id=checkpoint.instance,
         head_task_id=checkpoint.head_task_id,
         history_sequence=checkpoint.history_sequence,
         state=f"CHECKPOINT_STATE_{checkpoint.state.name}",
         created_at=checkpoint.created_at,
+        creator=checkpoint.creator,
+        harness=ResourceReference(namespace=agent.namespace, name=agent.harness),
+        agent_template=ResourceReference(namespace=agent.namespace, name=agent.agent_template),
+        prepared_revision=checkpoint.revision,
     )

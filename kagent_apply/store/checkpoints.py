@@ -10,7 +10,7 @@ from sqlalchemy import Connection, RowMapping, Select, Update, exists, func, sel
 
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.checkpoint import Checkpoint, CheckpointState
-from kagent_apply.model.instance import Instance, Snapshot, State
+from kagent_apply.model.instance import NO_SNAPSHOT, Instance, Snapshot, State
 from kagent_apply.model.requests import CheckpointName, Page
 from kagent_apply.store import history, queries
 from kagent_apply.store.database import Database
@@ -48,6 +48,9 @@ _FORK: Final = INSTANCE.alias("fork")
 _HAS_FORKS: Final = exists().where(
     _FORK.c.forked_from == CHECKPOINT.c.id, _FORK.c.state != State.DELETED.value
 )
+
+_SHARER: Final = CHECKPOINT.alias("sharer")
+_IS_SHARED: Final = exists().where(_SHARER.c.shares_with == CHECKPOINT.c.id)
 
 _IN_ROOT_HISTORY: Final = history.IN_HISTORY & (TASK.c.path == "")
 _HEAD_TASK: Final = select(TASK.c.id).where(_IN_ROOT_HISTORY).order_by(TASK.c.key.desc()).limit(1)
@@ -95,6 +98,9 @@ class CheckpointStore:
         """
         leased = exists().where(INSTANCE.c.id == checkpoint.instance, INSTANCE.c.holder == holder)
         statement = _update(checkpoint).where(_CREATING, leased).values(snapshots=_snapshot_values(snapshots))
+        if any(snapshot != NO_SNAPSHOT and not checkpoint.owns(snapshot) for snapshot in snapshots.values()):
+            source = select(INSTANCE.c.forked_from).where(INSTANCE.c.id == checkpoint.instance)
+            statement = statement.values(shares_with=source.scalar_subquery())
         self.database.write_one(lambda connection: connection.execute(statement).rowcount)
 
     def checkpoint(self, name: CheckpointName) -> Checkpoint | None:
@@ -110,13 +116,18 @@ class CheckpointStore:
         """Look up the checkpoint that is being created for an instance."""
         return self._first(_select_unfinished(instance_id))
 
-    def checkpoints(self, namespace: str, creator: str, instance_id: str, page: Page) -> Sequence[Checkpoint]:
+    def checkpoints(
+        self, namespace: str, creator: str | None, instance_id: str, page: Page
+    ) -> Sequence[Checkpoint]:
         """Return a page of READY checkpoints ordered by ID, with one extra item if there is a next page.
 
-        An empty `instance_id` matches all of the creator's instances in the namespace.
+        A `creator` of None matches all creators, and an empty `instance_id` all of their instances.
         """
-        key = listing_key(namespace, creator, None)
-        query = _SELECT.where(CHECKPOINT.c.listing_key == key, CHECKPOINT.c.id > page.after, _READY)
+        query = _SELECT.where(CHECKPOINT.c.id > page.after, _READY)
+        if creator is None:
+            query = query.where(INSTANCE.c.namespace == namespace)
+        else:
+            query = query.where(CHECKPOINT.c.listing_key == listing_key(namespace, creator, None))
         if instance_id:
             query = query.where(CHECKPOINT.c.instance == instance_id)
         return self._all(query.order_by(CHECKPOINT.c.id).limit(page.limit + 1))
@@ -134,8 +145,8 @@ class CheckpointStore:
         return self.database.write(write)
 
     def list_garbage(self, checkpoint_id: str = "") -> Sequence[Checkpoint]:
-        """List the deleted and failed checkpoints whose snapshots can be removed, as no fork uses them."""
-        query = _SELECT.where(_DELETING, ~_HAS_FORKS)
+        """List the deleted and failed checkpoints whose snapshots can be removed, as nothing uses them."""
+        query = _SELECT.where(_DELETING, ~_HAS_FORKS, ~_IS_SHARED)
         return self._all(query.where(CHECKPOINT.c.id == checkpoint_id) if checkpoint_id else query)
 
     def mark_deleted(self, checkpoint: Checkpoint, grace_seconds: float) -> None:
@@ -148,7 +159,7 @@ class CheckpointStore:
         def write(connection: Connection) -> None:
             settled = func.coalesce(CHECKPOINT.c.failed_at, 0) <= Now() - grace_seconds
             statement = _update(checkpoint).where(_DELETING, settled)
-            values = {"state": CheckpointState.DELETED.value, "revision_key": None}
+            values = {"state": CheckpointState.DELETED.value, "revision_key": None, "shares_with": None}
             if connection.execute(statement.values(values)).rowcount:
                 queries.delete_revision_if_unused(connection, checkpoint.agent, checkpoint.revision)
 
@@ -173,6 +184,8 @@ def publish_or_discard(connection: Connection, instance_id: str) -> None:
         if all(snapshot.uid for snapshot in checkpoint.snapshots.values()):
             history.inherit(connection, checkpoint.id, instance_id)
             connection.execute(_update(checkpoint).values(state=CheckpointState.READY.value))
+            # Every actor was suspended for its snapshot.
+            connection.execute(update(INSTANCE).where(INSTANCE.c.id == instance_id).values(active_at=None))
         else:
             values = {"state": CheckpointState.DELETING.value, "request_key": None, "failed_at": Now()}
             connection.execute(_update(checkpoint).values(values))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from functools import cache
 from typing import Any, Final
 
@@ -36,6 +37,8 @@ from kagent_apply.model.instance import (
     AgentName,
     Instance,
     Lease,
+    MemberProgress,
+    Operation,
     PreparedRevision,
     State,
 )
@@ -144,7 +147,11 @@ _RENEW: Final = (
 def insert_instance(connection: Connection, instance: Instance, lease_request: LeaseRequest) -> bool:
     """Insert an instance. Return False if its `request_id` is already used."""
     values = {**immutable_values(instance), **mutable_values(instance), **_lease_values(lease_request)}
-    more = {"version": instance.version, "revision_key": pinned_revision_key(instance)}
+    more = {
+        "version": instance.version,
+        "revision_key": pinned_revision_key(instance),
+        "used_at": instance.created_at,
+    }
     return _INSERT_INSTANCE.execute(connection, {**values, **more})
 
 
@@ -153,15 +160,28 @@ def replace_instance(
 ) -> Instance | None:
     """Update an instance by compare-and-swap. Return the new version, or None on conflict."""
     values = {**_version_values(before), **mutable_values(after), **_lease_values(lease_request)}
-    # Only its first task starts the actors of an instance that a message has created.
-    is_unstarted = before.status.state is State.CREATING and after.is_from_message
-    values["is_awake"] = after.status.state is State.READY and not is_unstarted
+    values["is_awake"] = _may_hold_workers(before, after)
     statement = _TOMBSTONE if after.status.state is State.DELETED else _REPLACE
     return (
         _next_version(before, after, lease_request)
         if connection.execute(statement, values).rowcount
         else None
     )
+
+
+def _may_hold_workers(before: Instance, after: Instance) -> bool:
+    if after.status.state is not State.READY:
+        return False
+    # These operations record the state in which they leave the actors. A turn starts them without a record.
+    if before.status.operation in (Operation.CREATE, Operation.RESUME, Operation.UPDATE):
+        return any(member.progress is MemberProgress.RUNNING for member in after.members)
+    return True
+
+
+def mark_used(connection: Connection, instance_id: str, at: datetime) -> None:
+    """Record that its creator used an instance at the time `at`, unless a later use is known."""
+    statement = update(INSTANCE).where(INSTANCE.c.id == instance_id, INSTANCE.c.used_at < at)
+    connection.execute(statement.values(used_at=at))
 
 
 def renew_lease(connection: Connection, instance: Instance, lease_request: LeaseRequest) -> Instance | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from enum import Enum, StrEnum, auto
 from typing import Any, Final, NamedTuple
 
@@ -29,12 +30,13 @@ from kagent_apply.model.instance import (
     AgentName,
     Instance,
     LifecycleStatus,
+    Operation,
     admits_messages,
 )
 from kagent_apply.store.database import Database
 from kagent_apply.store.history import IN_HISTORY, PREVIOUS_TASK
 from kagent_apply.store.interface import LeaseRequest
-from kagent_apply.store.queries import SELECT_INSTANCE
+from kagent_apply.store.queries import SELECT_INSTANCE, mark_used
 from kagent_apply.store.schema import (
     INSTANCE,
     IS_ACTIVE,
@@ -64,6 +66,8 @@ class Stop(StrEnum):
     """The reason why an unfinished task must stop."""
 
     CANCELED = "canceled"
+    OPERATOR = "operator"
+    """Someone other than the instance's creator canceled the task."""
     DRAINED = "drained"
     DEADLINE = "deadline"
     RESTORED = "restored"
@@ -178,6 +182,8 @@ _IN_KEYS: Final = TASK.c.key.in_(bindparam("keys", expanding=True))
 _OF_INSTANCE: Final = TASK.c.instance == bindparam("instance_id")
 _OF_MEMBER: Final = _OF_INSTANCE & (TASK.c.path == bindparam("member"))
 _THE_INSTANCE: Final = INSTANCE.c.id == bindparam("instance_id")
+_OPERATION: Final = select(INSTANCE.c.operation).where(_THE_INSTANCE).scalar_subquery()
+_MUST_DRAIN: Final = ~_WAITING | (Operation.DELETE.value == _OPERATION)
 _LEASE_END: Final = Now() + bindparam("seconds", type_=SECONDS)
 _SUSPENDING: Final = func.coalesce(INSTANCE.c.suspending_until, 0) > Now()
 
@@ -483,21 +489,32 @@ class TaskStore:
         """Record that a crash made the actor forget this turn of the conversation."""
         self._write(update(TASK).where(_BY_KEY), task_key=key, lost=True)
 
-    def cancel(self, key: int) -> None:
+    def cancel(self, key: int, stop: Stop = Stop.CANCELED) -> None:
         """Record that a task should be canceled. The replica that runs the task will see this and stop it."""
-        self.database.write_one(lambda connection: _request_stop(connection, [key], Stop.CANCELED))
+
+        def write(connection: Connection) -> None:
+            # An operator's cancellation is no use of the instance, but overwrites the time of the last one.
+            query = select(TASK.c.instance, TASK.c.status_micros).where(TASK.c.key == key, _OPEN)
+            if task := connection.execute(query).first():
+                mark_used(connection, task.instance, datetime.fromtimestamp(task.status_micros / 1e6, UTC))
+                _request_stop(connection, [key], stop)
+
+        self.database.write(write)
 
     def drain(self, instance_id: str) -> bool:
         """Ask an instance's running tasks to stop, and return True if there are none left.
 
-        A task that is waiting for input stays open, so it can be answered after the instance is resumed.
+        A task that is waiting for input stays open, so it can be answered after the instance is resumed. A
+        deletion ends it too, so that the calls that it has already made reach the audit log.
         """
 
         def write(connection: Connection) -> None:
-            running = connection.scalars(_LOCK_RUNNING.where(~_WAITING), {"instance_id": instance_id}).all()
+            running = connection.scalars(_LOCK_RUNNING.where(_MUST_DRAIN), {"instance_id": instance_id}).all()
             _request_stop(connection, running, Stop.DRAINED)
 
-        rows = self._read(select(TASK.c.stop).where(_OPEN, ~_WAITING, _OF_INSTANCE), instance_id=instance_id)
+        rows = self._read(
+            select(TASK.c.stop).where(_OPEN, _MUST_DRAIN, _OF_INSTANCE), instance_id=instance_id
+        )
         if any(row.stop is None for row in rows):
             self.database.write(write)
         return not rows

@@ -24,3 +24,5 @@ policy: /etc/kagent-apply/settings/policy.yaml
 # delete-idle-after: 30d
 drain: 25
 log-format: json
+# Audit records go to standard output, and the server's log goes to standard error.
+audit: "-"

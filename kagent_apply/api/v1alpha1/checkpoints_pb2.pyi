@@ -26,7 +26,7 @@ CHECKPOINT_STATE_FAILED: CheckpointState
 CHECKPOINT_STATE_DELETING: CheckpointState
 
 class Checkpoint(_message.Message):
-    __slots__ = ("id", "namespace", "agent_instance_id", "head_task_id", "history_sequence", "state", "created_at", "failure")
+    __slots__ = ("id", "namespace", "agent_instance_id", "head_task_id", "history_sequence", "state", "created_at", "failure", "creator", "harness", "agent_template", "prepared_revision")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     AGENT_INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
@@ -35,6 +35,10 @@ class Checkpoint(_message.Message):
     STATE_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    CREATOR_FIELD_NUMBER: _ClassVar[int]
+    HARNESS_FIELD_NUMBER: _ClassVar[int]
+    AGENT_TEMPLATE_FIELD_NUMBER: _ClassVar[int]
+    PREPARED_REVISION_FIELD_NUMBER: _ClassVar[int]
     id: str
     namespace: str
     agent_instance_id: str
@@ -43,7 +47,11 @@ class Checkpoint(_message.Message):
     state: CheckpointState
     created_at: _timestamp_pb2.Timestamp
     failure: _agent_instances_pb2.Failure
-    def __init__(self, id: _Optional[str] = ..., namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., head_task_id: _Optional[str] = ..., history_sequence: _Optional[int] = ..., state: _Optional[_Union[CheckpointState, str]] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[_Union[_agent_instances_pb2.Failure, _Mapping]] = ...) -> None: ...
+    creator: str
+    harness: _common_pb2.ResourceReference
+    agent_template: _common_pb2.ResourceReference
+    prepared_revision: str
+    def __init__(self, id: _Optional[str] = ..., namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., head_task_id: _Optional[str] = ..., history_sequence: _Optional[int] = ..., state: _Optional[_Union[CheckpointState, str]] = ..., created_at: _Optional[_Union[datetime.datetime, _timestamp_pb2.Timestamp, _Mapping]] = ..., failure: _Optional[_Union[_agent_instances_pb2.Failure, _Mapping]] = ..., creator: _Optional[str] = ..., harness: _Optional[_Union[_common_pb2.ResourceReference, _Mapping]] = ..., agent_template: _Optional[_Union[_common_pb2.ResourceReference, _Mapping]] = ..., prepared_revision: _Optional[str] = ...) -> None: ...
 
 class CreateCheckpointRequest(_message.Message):
     __slots__ = ("namespace", "agent_instance_id", "request_id")
@@ -76,14 +84,16 @@ class GetCheckpointResponse(_message.Message):
     def __init__(self, checkpoint: _Optional[_Union[Checkpoint, _Mapping]] = ...) -> None: ...
 
 class ListCheckpointsRequest(_message.Message):
-    __slots__ = ("namespace", "agent_instance_id", "page")
+    __slots__ = ("namespace", "agent_instance_id", "page", "all_creators")
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     AGENT_INSTANCE_ID_FIELD_NUMBER: _ClassVar[int]
     PAGE_FIELD_NUMBER: _ClassVar[int]
+    ALL_CREATORS_FIELD_NUMBER: _ClassVar[int]
     namespace: str
     agent_instance_id: str
     page: _common_pb2.PageRequest
-    def __init__(self, namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., page: _Optional[_Union[_common_pb2.PageRequest, _Mapping]] = ...) -> None: ...
+    all_creators: bool
+    def __init__(self, namespace: _Optional[str] = ..., agent_instance_id: _Optional[str] = ..., page: _Optional[_Union[_common_pb2.PageRequest, _Mapping]] = ..., all_creators: _Optional[bool] = ...) -> None: ...
 
 class ListCheckpointsResponse(_message.Message):
     __slots__ = ("checkpoints", "page")

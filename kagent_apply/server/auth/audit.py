@@ -1,4 +1,4 @@
-"""The audit log, which has one JSON line per request.
+"""The audit log, which has one JSON line per request and one per ended turn.
 
 Write failures do not fail requests; see docs/design/decisions.md.
 """
@@ -11,12 +11,21 @@ import os
 import stat
 import threading
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from itertools import pairwise
 from typing import Final
 
+from a2a.types.a2a_pb2 import ROLE_AGENT, Task, TaskState
+
+from kagent_apply.model.instance import Instance
 from kagent_apply.server.auth.files import UNSAFE_MODE_BITS
 from kagent_apply.server.auth.model import AccessConfigError, Caller, Verb, Warn
+from kagent_runtime import approvals, protocol, usage
+
+STANDARD_OUTPUT: Final = ("-", "/dev/stdout")
+"""The values of `--audit` that select standard output."""
 
 _MAX_VALUE_CHARS: Final = 300
 """The length at which fields of an audit record are truncated. Only invalid requests have longer values."""
@@ -54,13 +63,23 @@ class RpcRecord:
     dry_run: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class TurnRecord:
+    """An ended task of an instance's top agent. Its text and arguments never reach the log."""
+
+    instance: Instance
+    task: Task
+
+
 def request_digest(request_id: str) -> str:
     """Hash a request ID, so that retries can be correlated without logging the ID."""
     return hashlib.sha256(request_id.encode(errors="surrogatepass")).hexdigest()[:16]
 
 
-def encode_record(record: RpcRecord) -> bytes:
+def encode_record(record: RpcRecord | TurnRecord) -> bytes:
     """Encode a record as one line of ASCII JSON."""
+    if isinstance(record, TurnRecord):
+        return _encode_line(_describe_turn(record.instance, record.task))
     caller = record.caller
     return _encode_line(
         {
@@ -81,12 +100,46 @@ def encode_record(record: RpcRecord) -> bytes:
     )
 
 
-def _encode_line(values: Mapping[str, str | float]) -> bytes:
+def _describe_turn(instance: Instance, task: Task) -> dict[str, object]:
+    failure, tokens = protocol.read_failure(task.status), usage.read_usage(task.metadata).total
+    decisions = _list_decisions(task)
+    return {
+        "time": datetime.now(UTC).isoformat(timespec="milliseconds"),
+        "subject": instance.creator,  # Nobody else can send a message or an answer.
+        "call": "Turn",
+        "namespace": instance.agent.namespace,
+        "target": instance.id,
+        "task": task.id,
+        "agent": instance.agent.agent_template,
+        "revision": instance.revision,
+        "status": TaskState.Name(task.status.state).removeprefix("TASK_STATE_"),
+        "reason": failure.reason if failure else "",
+        "tokens": {name: tokens[name] for name in usage.COUNTS} if tokens else None,
+        "approved": [_describe_tool(decision.call) for decision in decisions if decision.approved],
+        "rejected": [_describe_tool(decision.call) for decision in decisions if not decision.approved],
+    }
+
+
+def _list_decisions(task: Task) -> list[approvals.Decision]:
+    decisions = []
+    for question, answer in pairwise(task.history):
+        # Only the agent's own questions count, or a caller could put any text into the log.
+        if question.role == ROLE_AGENT and (calls := approvals.requested_calls(question)):
+            with suppress(approvals.InvalidAnswerError):
+                decisions += approvals.read_decisions(answer, calls)
+    return decisions
+
+
+def _describe_tool(call: approvals.ToolCall) -> dict[str, object]:
+    return {"server": _truncate(call.server), "tool": _truncate(call.name)}
+
+
+def _encode_line(values: Mapping[str, object]) -> bytes:
     truncated = {key: _truncate(value) for key, value in values.items()}
     return json.dumps(truncated, ensure_ascii=True, separators=(",", ":")).encode("ascii") + b"\n"
 
 
-def _truncate(value: str | float) -> str | float:
+def _truncate(value: object) -> object:
     return (
         value[:_MAX_VALUE_CHARS] + "..."
         if isinstance(value, str) and len(value) > _MAX_VALUE_CHARS
@@ -99,11 +152,13 @@ class AuditFileError(AccessConfigError):
 
 
 def open_audit_file(path: str) -> int:
-    """Open a file for appending and return its descriptor. A new file gets mode 0600.
+    """Open a file or standard output for appending, and return its descriptor. A new file gets mode 0600.
 
     Raises:
         AuditFileError: The file cannot be opened, is not a regular file, or has unsafe permissions.
     """
+    if path in STANDARD_OUTPUT:
+        return os.dup(1)
     flags = os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK
     try:
         descriptor = os.open(path, flags, 0o600)
@@ -115,7 +170,9 @@ def open_audit_file(path: str) -> int:
     if not stat.S_ISREG(status.st_mode) or status.st_mode & UNSAFE_MODE_BITS:
         os.close(descriptor)
         message = "the audit log is not a regular file, or its permissions are too open"
-        raise AuditFileError(message, "use a regular file and run `chmod 640` on it")
+        raise AuditFileError(
+            message, "use a regular file and run `chmod 640` on it, or use `-` for standard output"
+        )
     return descriptor
 
 
@@ -134,7 +191,7 @@ class AuditLog:
         self.lost = self._unreported_losses = 0
         self._partial_line = _ends_mid_line(self._descriptor)
 
-    def write(self, record: RpcRecord) -> None:
+    def write(self, record: RpcRecord | TurnRecord) -> None:
         """Append a record, or count it as lost if the write fails."""
         line = encode_record(record)
         with self._lock:

@@ -81,7 +81,7 @@ def test_kill_during_fork(deployment: Deployment) -> None:
         assert history(deployment.client, fork(str(step))) == ["one"]
         # The source and each fork have the echo agent's record of the first task.
         assert len(list(deployment.backend.glob("actors/*/data/tasks/*"))) == step + 2
-    assert step > 3 + 4 * MEMBERS
+    assert step > 3 + 3 * MEMBERS
 
 
 def test_kill_during_deletion(deployment: Deployment) -> None:

@@ -124,7 +124,7 @@ def test_pagination_is_unaffected(scene: Scene) -> None:
 def test_operation_in_progress_runs_once(scene: Scene, hours: int) -> None:
     """The jump makes the lease appear either expired or valid for hours."""
     scene.served.release.clear()
-    scene.control.fail("ResumeActor", HANG)
+    scene.control.fail("CreateActorEgressPolicy", HANG)
     args = ("create", *AGENT, "--request-id", f"held{hours}", "--server", scene.server.address, "-o", "json")
     thread = threading.Thread(target=call, args=args)
     thread.start()

@@ -15,6 +15,7 @@ from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import Served, serve
 from tests.apply.cli.real_server import AGENT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
 from tests.apply.cli.substrates import is_serving
+from tests.apply.e2e.actors import start_actors
 
 pytestmark = pytest.mark.process
 
@@ -68,6 +69,7 @@ def assert_creates(scene: Scene, request: str) -> None:
     result = scene.create(request)
     assert result["state"].endswith("READY"), result
     assert _actors(scene, result) == {f"ai-{result['id']}", f"ai-{result['id']}-1"}
+    start_actors(scene.control, result["id"])
     assert_deletes(scene, result)
 
 
@@ -136,7 +138,7 @@ def test_invalid_read_is_retried(scene: Scene, case: str) -> None:
     with ThreadPoolExecutor(1) as pool:
         creating = pool.submit(assert_creates, scene, case)
         wait_for(lambda: scene.control.calls.count(method) > 2)
-        assert "ResumeActor" not in scene.control.calls
+        assert "CreateActorEgressPolicy" not in scene.control.calls
         scene.heal()
         creating.result()
 
@@ -144,8 +146,7 @@ def test_invalid_read_is_retried(scene: Scene, case: str) -> None:
 BAD_MUTATIONS: dict[str, Callable[[Scene], None]] = {
     "an oversized reply": _raw("CreateActor", 64 * MIB),
     "an unknown state of a new Actor": _changed("CreateActor", _state),
-    "unknown state after resume": _changed("ResumeActor", _state),
-    "wrong UID after resume": _changed("ResumeActor", _another_uid),
+    "wrong UID after suspend": _changed("SuspendActor", _another_uid),
     "the name of another Actor": _changed("CreateActor", _name),
     "no UID": _changed("CreateActor", _no_uid),
     "invalid UID": _changed("CreateActor", _odd_uid),

@@ -16,6 +16,7 @@ from kagent_apply.instances.expiry import IdleDeleter
 from kagent_apply.model.instance import InstanceName
 from kagent_apply.store.interface import TaskOpenError
 from kagent_apply.store.schema import TASK
+from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import get_probe
 from tests.apply.cli.service import serving
 from tests.apply.e2e.client import until
@@ -52,7 +53,7 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(
 
         for command in ("get", "suspend", "update", "delete"):
             assert "NOT_FOUND" in service.call("other", command, outdated).err
-        for args in (("tasks", outdated), ("transcript", outdated), ("send", outdated, "hello")):
+        for args in (("transcript", outdated), ("send", outdated, "hello")):
             assert "NOT_FOUND" in service.call("operator", *args).err
 
         update = ("update", "--agent", "incident-coordinator", "--all-creators")
@@ -73,7 +74,7 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(
     on_behalf = {
         (record["subject"], record["verb"], record["owner"]) for record in records if "owner" in record
     }
-    assert on_behalf == {("operator", "update", "owner"), ("operator", "delete", "owner")}
+    assert on_behalf == {("operator", verb, "owner") for verb in ("get", "update", "delete")}
     logged = [vars(record) for record in caplog.records if hasattr(record, "operator")]
     assert {(record["operator"], record["owner"], record["instance"]) for record in logged} == {
         ("operator", "owner", instance_id) for instance_id in (outdated, removed)
@@ -202,3 +203,36 @@ def test_only_an_operator_undoes_an_operators_suspension(tmp_path: Path) -> None
             assert service.call("owner", "send", instance, "hello").status == 1
             assert service.call("operator", "resume", instance).status == 0
         assert [service.call("owner", verb, instance).status for verb in ("suspend", "resume")] == [0, 0]
+
+
+def test_only_its_owner_keeps_an_instance_from_expiring(tmp_path: Path, url: str) -> None:
+    with serving(tmp_path, store=url) as service:
+        updated, stopped, suspended, saved = (service.create("coordinator") for _ in range(4))
+        service.deploy_second_edition_without_the_reviewer()
+        an_hour_after_creation = datetime.now(UTC) + timedelta(hours=1)
+        for command in (
+            ("owner", "update", updated),
+            ("operator", "update", "--agent", "incident-coordinator", "--all-creators"),
+            ("operator", "suspend", stopped),
+            ("operator", "resume", stopped),
+            ("owner", "suspend", suspended),
+            ("owner", "checkpoint", "create", saved),
+        ):
+            assert service.call(*command).status == 0
+        IdleDeleter(service.components.dependencies.operations, 3600).delete_idle(an_hour_after_creation)
+        assert {row.split()[0] for row in service.call("owner", "list").out.splitlines()[1:]} == {
+            suspended,
+            saved,
+        }
+
+
+def test_full_id_is_found_without_a_list(tmp_path: Path) -> None:
+    with serving(tmp_path) as service:
+        instance = service.create("reviewer")
+        checkpoint = service.call("owner", "checkpoint", "create", instance).out.split()[1]
+        for caller, status in ("owner", 0), ("operator", 0), ("other", 1):
+            flags = "--server", f"127.0.0.1:{service.port}", "--token-file", str(tmp_path / caller)
+            assert call("get", instance, *flags).status == status
+            assert call("checkpoint", "get", checkpoint, *flags).status == status
+    assert "ListAgentInstances" not in (tmp_path / "audit").read_text()
+    assert "ListCheckpoints" not in (tmp_path / "audit").read_text()

@@ -115,7 +115,7 @@ def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
 
 
 def _stop_during_creation(server: ServerProcess, control: V1Control, served: Served) -> None:
-    control.fail("ResumeActor", HANG, forever=True)
+    control.fail("CreateActorEgressPolicy", HANG, forever=True)
     client = Client(server.address)
     thread = threading.Thread(target=client.create, args=("coordinator", "first"))
     thread.start()

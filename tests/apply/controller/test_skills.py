@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kagent_apply.controller.client import Object
+from kagent_apply.controller.client import SKILLS, Kubernetes, Object, load_configuration
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from tests.apply.controller.cluster import Cluster, Replica
 from tests.apply.revisions.harness import NAMESPACE
@@ -79,3 +79,16 @@ def test_any_bytes_survive_in_any_order_and_after_a_rollback(
     assert served(replica) == large
     cluster.apply(old_rest)
     assert served(replica) == served(Replica(cluster, tmp_path / "other")) == SKILL
+
+
+def test_only_equal_copies_share_their_memory(
+    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (skill,), _ = build(Shop.create(tmp_path, monkeypatch), SKILL)
+    forged = yaml.safe_load(yaml.safe_dump(skill).replace("description", "descriptiom"))
+    api = Kubernetes(load_configuration(cluster.kubeconfig, {}))
+    for name, copy in ("a", skill), ("b", skill), ("c", forged):
+        cluster.apply([copy | {"metadata": {"namespace": NAMESPACE, "name": name}}])
+        specs = [value["spec"] for value in api.list(SKILLS) or ()]
+    assert specs[0] is specs[1]
+    assert specs[0] != specs[2]

@@ -46,6 +46,14 @@ def in_substrate(control: V1Control) -> dict[str, ActorStatus]:
     }
 
 
+def start_actors(control: V1Control, instance_id: str) -> None:
+    """Start an instance's actors, as its first message would."""
+    for (atespace, name), actor in control.actors.copy().items():
+        if name.startswith(f"ai-{instance_id}"):
+            control.sandboxes.start(name, control.templates[atespace, actor.actor_template.name])
+            actor.status.state = ateapi_v1_pb2.ACTOR_STATE_RUNNING
+
+
 def _mark_ready(template: ateapi_v1_pb2.ActorTemplate) -> None:
     template.status.golden_snapshot_status.golden_tag.name = "golden"
 

@@ -135,7 +135,7 @@ def state(found: api.AgentInstance) -> str:
 
 
 ACTOR_STATES = {"READY": "RUNNING", "SUSPENDED": "SUSPENDED"}
-"""The expected actor state for each instance state."""
+"""The expected actor state for each state of an instance whose actors were started."""
 
 
 def actor_names(instance_id: str, members: int) -> list[str]:

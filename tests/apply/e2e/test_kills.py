@@ -11,14 +11,16 @@ from typing import Any
 
 import pytest
 
+import kagent_apply
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import agents
-from tests.apply.e2e.actors import in_state
+from tests.apply.e2e.actors import in_state, start_actors
 from tests.apply.e2e.agents import BOUNDARIES
-from tests.apply.e2e.client import ACTOR_STATES, Client, actor_names, actors_of, retrying, state
+from tests.apply.e2e.client import Client, actor_names, actors_of, retrying, state
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_server
 from tests.apply.e2e.workload import run_workload
+from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Reply
 from tests.support import repeats
 
@@ -112,6 +114,8 @@ class KillSweep:
         self.request, self.instance_id = f"r{self.kills}", ""
         for before in BEFORE[self.operation]:
             self._record(self._send(before), ENDS[before])
+            if before == "Create":
+                self._start_actors()
         self.original_actors = actors_of(self.instance_id, self.server.actors()) if self.instance_id else []
         self.server.arm(self.kills)
         reply = self._send(self.operation)
@@ -120,6 +124,15 @@ class KillSweep:
             return False
         assert reply.code == "UNAVAILABLE", reply
         return True
+
+    def _start_actors(self) -> None:
+        """Make the kills hit running actors."""
+        if self.server.control:
+            start_actors(self.server.control, self.instance_id)
+            return
+        (token_file := self.server.directory / "token").write_text(token(0))
+        with kagent_apply.Client(self.server.address, token_file=token_file) as client:
+            assert client.send(NAMESPACE, self.instance_id, "hello").artifacts
 
     def _send(self, operation: str) -> Reply:
         if operation == "Create":
@@ -170,13 +183,9 @@ class KillSweep:
         )
         seen = self.server.actors()
         members = BOUNDARIES[self.name]
-        wanted = {
-            name: ACTOR_STATES[lifecycle]
-            for instance_id, lifecycle in left.items()
-            for name in actor_names(instance_id, members)
-        }
-        assert seen.keys() == wanted.keys(), context
-        assert all(in_state([seen[name]], wanted[name]) for name in seen), context
+        wanted = {name for instance_id in left for name in actor_names(instance_id, members)}
+        assert seen.keys() == wanted, context
+        assert in_state(seen.values(), "SUSPENDED"), context  # No operation leaves an actor on a worker.
         now = actors_of(self.instance_id, seen)
         assert (
             not self.original_actors
@@ -213,7 +222,7 @@ def test_concurrent_clients_survive_random_kills(start_server: Any, configuratio
     server: KillableServer = start_server("crowd")
     clients = [Client(server.address, token(place)) for place in range(CLIENTS)]
     server.until_serving(clients[0])
-    with run_workload(clients, seed=len(configuration)) as working:
+    with run_workload(clients, seed=len(configuration), control=server.control) as working:
         for _ in range(ROUNDS):
             _kill_randomly(server, rng)
             working.until_each(lambda member: member.done, 1)

@@ -19,7 +19,7 @@ from kagent_apply.settings.model import Settings
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.agents import BOUNDARIES
-from tests.apply.e2e.client import ACTOR_STATES, Client, actor_names, state, until
+from tests.apply.e2e.client import Client, actor_names, state, until
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import Upstream, edition, revision
@@ -192,7 +192,7 @@ class Machine(RuleBasedStateMachine):
         for known in self.requests.values():
             members = actor_names(known.id, BOUNDARIES[known.name])
             found = [seen[name].state for name in members if name in seen]
-            assert found == ([ACTOR_STATES[known.lifecycle]] * len(members) if known.exists else [])
+            assert found == (["SUSPENDED"] * len(members) if known.exists else [])
 
     def _any(self, data: st.DataObject) -> ModelInstance:
         known = list(self.requests.values())

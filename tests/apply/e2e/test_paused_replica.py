@@ -23,7 +23,7 @@ pytestmark = pytest.mark.server
 
 CALLS = [3, 5, 6, 8]
 """Freeze points, in calls: before creating the ActorTemplate, after creating the actor, before setting
-the egress policy, and before resuming the actor.
+the egress policy, and before finishing.
 """
 
 
@@ -51,11 +51,11 @@ def test_frozen_replica_only_reads_after_takeover(postgresql_server: PostgreSQL,
         other = replica(url, address, theirs.append, SkippingClock())
         created = other.create(CREATOR, CREATION, 60.0)
         assert created.status.state is State.READY
-        assert "ResumeActor" in theirs
+        assert "CreateActorEgressPolicy" in theirs
         first.send_signal(signal.SIGCONT)
         *more, ended = list(first.stdout or ())
         assert all(call.startswith("Get") for call in more), more
         assert ended == f"ended READY {created.version}\n"
         (seen,) = actors.in_substrate(control).values()
-        assert seen.state == "RUNNING"
+        assert seen.state == "SUSPENDED"
         assert other.drain(60)

@@ -104,9 +104,7 @@ def test_conflicting_requests_leave_consistent_actors(replicas: Replicas) -> Non
     assert replicas.two.listed() == list(left.values())
     seen = replicas.deployments[0].actors()
     for number in numbers:
-        wanted = (
-            [{"READY": "RUNNING", "SUSPENDED": "SUSPENDED"}[state(left[number])]] if number in left else []
-        )
+        wanted = ["SUSPENDED"] if number in left else []
         assert [actor.state for actor in actors_of(number, seen)] == wanted
 
 

@@ -16,7 +16,7 @@ from kagent_apply.instances.steps import StepContext
 from kagent_apply.settings.model import Settings
 from tests.apply.backends.substrate import fake_control
 from tests.apply.e2e import agents
-from tests.apply.e2e.actors import ActorStatus, in_substrate, substrate
+from tests.apply.e2e.actors import ActorStatus, in_substrate, start_actors, substrate
 from tests.apply.e2e.client import RETRYABLE, Client, actor_names, actors_of, instance_of, retrying, state
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
@@ -100,10 +100,9 @@ METHODS = {
         "CreateActor",
         "CreateActorEgressPolicy",
         "GetActor",
-        "ResumeActor",
     ),
     "Suspend": ("GetActor", "SuspendActor"),
-    "Resume": ("GetActor", "CreateActorEgressPolicy", "GetActorEgressPolicy", "ResumeActor"),
+    "Resume": ("GetActor", "CreateActorEgressPolicy", "GetActorEgressPolicy"),
     "Delete": ("GetActor", "SuspendActor", "DeleteActor"),
 }
 """The Substrate methods that each operation calls once the atespace exists."""
@@ -117,6 +116,8 @@ def test_single_fault_does_not_change_result(
     fault: Fault, verb: str, method: str, scene: Scene, caller: Client
 ) -> None:
     instance_id = "" if verb == "Create" else caller.create_ok("coordinator", "first").id
+    if instance_id:
+        start_actors(scene.control, instance_id)
     if verb == "Resume":
         caller.act_ok("Suspend", instance_id)
     uids = [actor.uid for actor in actors_of(instance_id, scene.actors())] if instance_id else []
@@ -133,19 +134,14 @@ def test_single_fault_does_not_change_result(
         instance_id = reply.message.agent_instance.id
     assert scene.control.injected == {(method, fault): 1}
     now = actors_of(instance_id, scene.actors())
-    assert {actor.state for actor in now} == {
-        "Create": {"RUNNING"},
-        "Suspend": {"SUSPENDED"},
-        "Resume": {"RUNNING"},
-        "Delete": set(),
-    }[verb]
+    assert {actor.state for actor in now} == (set() if verb == "Delete" else {"SUSPENDED"})
     assert not uids or not now or [actor.uid for actor in now] == uids
 
 
 def test_concurrent_clients_survive_random_faults(scene: Scene, caller: Client) -> None:
     clients = [scene.caller() for _ in range(8)]
     scene.control.begin(storm(1, share=0.15))
-    with run_workload(clients, seed=1) as working:
+    with run_workload(clients, seed=1, control=scene.control) as working:
         working.until_each(lambda member: member.done, 6)
     scene.heal()
     theirs = {instance_id for member in working.members for instance_id in member.own}
@@ -173,18 +169,15 @@ def test_recovers_after_outage(scene: Scene, caller: Client) -> None:
     assert {state(found) for found in caller.settled().values()} == {"READY"}  # No client retry needed.
 
 
-@pytest.mark.parametrize("method", ["CreateActor", "CreateActorEgressPolicy", "ResumeActor"])
-def test_permanent_rejection_fails_creation(method: str, scene: Scene, caller: Client) -> None:
-    scene.control.fail(method, fake_control.Fault("INVALID_ARGUMENT"), forever=True)
+@pytest.mark.parametrize("method", ["CreateActor", "CreateActorEgressPolicy"])
+def test_permanent_rejection_leaves_nothing_behind(method: str, scene: Scene, caller: Client) -> None:
+    before = scene.actors()
+    scene.control.fail(method, None, fake_control.Fault("INVALID_ARGUMENT"))
     refused = caller.create("coordinator", "first")
     scene.heal()
     assert (refused.code, refused.details["ErrorInfo"].reason) == ("FAILED_PRECONDITION", "ActorRefused")
-    (failed,) = caller.listed()
-    assert (state(failed), failed.failure.reason) == ("FAILED", "ActorRefused")
+    assert (caller.listed(), scene.actors()) == ([], before)
     assert caller.create("coordinator", "first").code == "FAILED_PRECONDITION"
-    assert {caller.act(verb, failed.id).code for verb in ("Suspend", "Resume")} == {"ABORTED"}
-    caller.act_ok("Delete", failed.id)
-    assert actors_of(failed.id, scene.actors()) == []
 
 
 def test_denied_creation_stays_pending_and_can_be_deleted(scene: Scene, caller: Client) -> None:

@@ -10,7 +10,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 
-from tests.apply.e2e.actors import ActorStatus, in_state
+from tests.apply.backends.substrate.fake_v1 import V1Control
+from tests.apply.e2e.actors import ActorStatus, in_state, start_actors
 from tests.apply.e2e.agents import BOUNDARIES
 from tests.apply.e2e.client import ACTOR_STATES, RETRYABLE, Client, actor_names, actors_of, state, until
 from tests.apply.server.serving import Reply
@@ -40,6 +41,7 @@ class Worker:
     client: Client
     dice: random.Random
     stop: threading.Event
+    control: V1Control | None
     own: dict[str, Expected] = field(default_factory=dict)
     created: int = 0
     done: int = 0
@@ -64,6 +66,7 @@ class Worker:
         assert state(created) == "READY"
         assert created.id not in self.own
         self.own[created.id] = Expected(name, "READY", created.prepared_revision)
+        self._start(created.id)
 
     def _change(self, instance_id: str) -> None:
         own = self.own[instance_id]
@@ -75,6 +78,11 @@ class Worker:
             assert again, reply
             assert reply.code == ALREADY_DONE[verb], reply
         own.lifecycle = ENDS[verb]
+        self._start(instance_id)
+
+    def _start(self, instance_id: str) -> None:
+        if self.control and self.own[instance_id].lifecycle == "READY":
+            start_actors(self.control, instance_id)
 
     def _retry(self, send: Callable[[], Reply]) -> tuple[Reply, bool]:
         """Retry transient errors. Return the final reply and whether there was a retry."""
@@ -97,7 +105,8 @@ class Worker:
             assert {name for name in seen if name.startswith(f"ai-{instance_id}")} == set(
                 actor_names(instance_id, BOUNDARIES[own.name])
             )
-            assert in_state(actors_of(instance_id, seen), ACTOR_STATES[own.lifecycle])
+            wanted = ACTOR_STATES[own.lifecycle] if self.control else "SUSPENDED"
+            assert in_state(actors_of(instance_id, seen), wanted)
         for instance_id in self.own.keys() - left.keys():
             assert self.client.act("Get", instance_id).code == "NOT_FOUND"
 
@@ -147,10 +156,13 @@ class Workload:
 
 
 @contextmanager
-def run_workload(clients: list[Client], seed: int) -> Iterator[Workload]:
-    """Run one worker per client for the duration of the block."""
+def run_workload(clients: list[Client], seed: int, control: V1Control | None = None) -> Iterator[Workload]:
+    """Run one worker per client for the duration of the block. With `control`, ready actors run."""
     stop = threading.Event()
-    members = [Worker(client, random.Random(f"{seed}-{place}"), stop) for place, client in enumerate(clients)]
+    members = [
+        Worker(client, random.Random(f"{seed}-{place}"), stop, control)
+        for place, client in enumerate(clients)
+    ]
     with ThreadPoolExecutor(len(members)) as pool:
         created = Workload(members, [pool.submit(member.work) for member in members], stop)
         try:

@@ -206,3 +206,17 @@ def test_workers_are_reserved_again_after_a_break() -> None:
     assert len(pool.queue.running) == 2
     pool.wait(rules.MAX_RESERVED_SECONDS)
     assert [pool.finish_oldest() for _ in range(2)] == [[], ["tree"]]
+
+
+@pytest.mark.parametrize(("found_free", "rounds"), [(True, [1, 8, 51]), (False, [1] * 60)])
+def test_attempts_multiply_only_when_the_pool_has_grown(found_free: bool, rounds: list[int]) -> None:
+    pool = Simulation(4)
+    pool.send("ann", count=64)
+    pool.queue.advance({}, pool.now + 1)
+    seen = []
+    while starting := list(pool.queue.starting):
+        seen.append(len(starting))
+        for ticket in starting:
+            pool.queue.started(ticket, found_free=found_free)
+        pool.queue.advance({}, pool.now + 1)
+    assert seen == rounds

@@ -1,4 +1,7 @@
-"""Test slow restores and a full worker pool, with the real drivers and a fake Substrate."""
+"""Test slow restores and a full worker pool, with the real drivers and a fake Substrate.
+
+Only on `ate.dev/v1alpha1` does an operation start actors. For turns, see tests/apply/server.
+"""
 
 from __future__ import annotations
 
@@ -30,16 +33,15 @@ from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError, Po
 from kagent_apply.model.instance import Instance, Operation, State
 from kagent_apply.model.requests import CreateRequest
 from tests.apply.backends.substrate.fake_control import FakeControl, Fault
-from tests.apply.backends.substrate.fake_v1 import CRASHED, RUNNING, V1Control
+from tests.apply.backends.substrate.fake_v1 import CRASHED, V1Control
 from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.backends.substrate.harness import DOCUMENT, TEMPLATE, make_harness, member, revision
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.real_server import wait_for
+from tests.apply.e2e.actors import start_actors
 from tests.apply.instances.scenario import AGENT, CREATOR, MemoryRevisions, Scenario
-from tests.apply.store import builders
 from tests.apply.store.builders import with_state
 
-EACH_API = pytest.mark.parametrize("server", [V1Control, V1Alpha1Control])
 TIMEOUT = 60
 
 
@@ -72,18 +74,16 @@ def _create(operations: Operations, number: int = 0) -> Instance:
     return operations.create(CREATOR, CreateRequest(AGENT, f"request-{number}"), TIMEOUT)
 
 
-@EACH_API
 @pytest.mark.parametrize("seconds", [12, 25, 115])
-def test_slow_restore_is_not_interrupted(server: type[FakeControl], seconds: int) -> None:
-    control = server()
+def test_slow_restore_is_not_interrupted(seconds: int) -> None:
+    control = V1Alpha1Control()
     control.restore_seconds = seconds
     assert _create(_scenario(control, make_harness(control).driver).process()).status.state is State.READY
     assert control.canceled_restores == 0
 
 
-@EACH_API
-def test_timed_out_restore_names_the_flag_and_is_not_repeated(server: type[FakeControl]) -> None:
-    control = server()
+def test_timed_out_restore_names_the_flag_and_is_not_repeated() -> None:
+    control = V1Alpha1Control()
     control.restore_seconds = 25
     with pytest.raises(OperationError) as caught:
         _create(_scenario(control, make_harness(control).driver, step_timeout=20).process())
@@ -101,7 +101,7 @@ def test_long_call_renews_its_lease_until_it_is_canceled(cause: str, monkeypatch
             return rpc_timeout(lease, requested)
 
     monkeypatch.setattr(HeldLease, "rpc_timeout", locked_rpc_timeout)
-    control = V1Control()
+    control = V1Alpha1Control()
     control.restore_seconds = TIMEOUT
     with ThreadPoolExecutor(1) as thread, _over_grpc(control) as scenario:
         operations = scenario.process()
@@ -125,25 +125,13 @@ def test_long_call_renews_its_lease_until_it_is_canceled(cause: str, monkeypatch
         wait_for(lambda: control.canceled_restores == 1)
 
 
-def test_creation_survives_one_slow_start_but_not_two() -> None:
-    control = V1Control()
-    with _over_grpc(control) as scenario:
-        operations = scenario.process()
-        control.ends["ResumeActor"] = CRASHED  # Substrate's result if the wakeup probe times out.
-        with pytest.raises(OperationError) as caught:
-            _create(operations)
-        assert caught.value.reason == "ActorCrashed"
-        control.changed["ResumeActor"] = lambda _: control.ends.update(ResumeActor=RUNNING)
-        assert _create(operations, 1).status.state is State.READY
-        assert control.busy_workers() == 2
-
-
 def test_crashes_during_suspend_and_resume_do_not_fail_the_instance() -> None:
     control = V1Control()
     with _over_grpc(control) as scenario:
         operations = scenario.process()
         first, second = (instance_name(_create(operations, number)) for number in range(2))
         operations.suspend(CREATOR, first, TIMEOUT)
+        start_actors(control, second.id)
         control.ends.update(ResumeActor=CRASHED, SuspendActor=CRASHED)
         assert operations.resume(CREATOR, first, TIMEOUT).status.state is State.READY
         assert operations.suspend(CREATOR, second, TIMEOUT).status.state is State.SUSPENDED
@@ -151,7 +139,7 @@ def test_crashes_during_suspend_and_resume_do_not_fail_the_instance() -> None:
 
 @pytest.mark.parametrize("end", [State.FAILED, State.SUSPENDED])
 def test_instance_that_is_larger_than_its_pool_stops_trying(end: State) -> None:
-    control = V1Control()
+    control = V1Alpha1Control()
     scenario = _scenario(control, make_harness(control).driver)
     operations = scenario.process()
     start = partial(_create, operations)
@@ -177,10 +165,9 @@ def _collide(control: FakeControl) -> None:
     control.changed["ResumeActor"] = wait_for_the_others
 
 
-@EACH_API
 @pytest.mark.parametrize("operation", ["create", "resume"])
-def test_two_of_four_instances_get_the_four_workers(server: type[FakeControl], operation: str) -> None:
-    control = server()
+def test_two_of_four_instances_get_the_four_workers(operation: str) -> None:
+    control = V1Alpha1Control()
     with _over_grpc(control) as scenario, ThreadPoolExecutor(4) as threads:
         operations = scenario.process()
         names = [instance_name(_create(operations, number)) for number in range(4) if operation == "resume"]
@@ -195,11 +182,16 @@ def test_two_of_four_instances_get_the_four_workers(server: type[FakeControl], o
         _collide(control)
         results = [threads.submit(start, number) for number in range(4)]
         errors: list[Any] = [result.exception() for result in results if result.exception()]
-        assert [error.status for error in errors] == [StatusCode.UNAVAILABLE] * 2
+        assert {error.status for error in errors} == {StatusCode.UNAVAILABLE}
+        assert control.busy_workers() == 2 * (4 - len(errors))
 
-        for ready in (result.result() for result in results if not result.exception()):
-            assert ready.status.state is State.READY
-            operations.suspend(CREATOR, instance_name(ready), TIMEOUT)
+        for number in range(4):
+            with suppress(OperationError):
+                start(number)
+        ready = [instance for instance in scenario.store.all() if instance.status.state is State.READY]
+        assert len(ready) == 2
+        for instance in ready:
+            operations.suspend(CREATOR, instance_name(instance), TIMEOUT)
         assert control.busy_workers() == 0
 
         scenario.settle()  # The other two continue without another request.
@@ -207,12 +199,9 @@ def test_two_of_four_instances_get_the_four_workers(server: type[FakeControl], o
         assert control.busy_workers() == 4
 
 
-@EACH_API
 @pytest.mark.parametrize("code", ["UNAVAILABLE", "FAILED_PRECONDITION"])
-def test_failed_release_of_a_worker_is_retried(
-    server: type[FakeControl], code: str, caplog: pytest.LogCaptureFixture
-) -> None:
-    control = server()
+def test_failed_release_of_a_worker_is_retried(code: str, caplog: pytest.LogCaptureFixture) -> None:
+    control = V1Alpha1Control()
     scenario = _scenario(control, make_harness(control).driver, ("first", "second"))
     operations = scenario.process()
     control.workers = 2
@@ -239,8 +228,7 @@ def test_actor_whose_transition_was_interrupted_is_released(state: ActorState) -
     suspended: list[str] = []
     actors = {"child": replace(root, state=ActorState.SUSPENDED), "": root}
     group = ActorGroup(revision(member(DOCUMENT)), actors, start, suspended.append)
-    with pytest.raises(PoolFullError):
-        WorkerPool().start_for_operation(builders.instance(), group, check=lambda: None)
+    assert group.release() == 1
     assert suspended == [""]
 
 
@@ -305,16 +293,15 @@ def test_actor_is_not_replaced_once_an_operation_has_begun() -> None:
 
 
 def test_members_of_a_tree_start_together() -> None:
-    control, both_started = V1Control(), threading.Barrier(2)
+    control, both_started = V1Alpha1Control(), threading.Barrier(2)
     control.changed["ResumeActor"] = lambda _: both_started.wait(TIMEOUT)
     with _over_grpc(control, concurrent_starts=2) as scenario:
         assert _create(scenario.process()).status.state is State.READY
     assert not both_started.broken
 
 
-@EACH_API
-def test_instance_whose_start_was_interrupted_can_be_deleted(server: type[FakeControl]) -> None:
-    control = server()
+def test_instance_whose_start_was_interrupted_can_be_deleted() -> None:
+    control = V1Alpha1Control()
     control.restore_seconds = 25
     scenario = _scenario(control, make_harness(control).driver, (), step_timeout=20)
     operations = scenario.process()

@@ -85,6 +85,9 @@ class MemoryStore:
     def activities(self, instances: Sequence[Instance]) -> Mapping[str, Activity]:
         return {item.id: Activity.PAUSED for item in instances if item.status.state is State.READY}
 
+    def mark_used(self, instance_id: str, at: datetime) -> None:
+        self.ping()
+
     def actor_templates(self) -> Mapping[str, Sequence[str]]:
         self.ping()
         return self.templates

@@ -19,10 +19,11 @@ from tests.apply.backends.substrate.workers import serve_router
 from tests.apply.cli.real_server import get_probe, wait_for
 from tests.apply.e2e.actors import in_substrate, substrate
 from tests.apply.e2e.conftest import token
-from tests.apply.revisions.harness import NAMESPACE
+from tests.apply.revisions.harness import NAMESPACE, Upstream
 from tests.apply.runtime.actors import NO_CA_BUNDLE
 from tests.apply.server.a2a_calls import Caller, message
 from tests.ports import free_port
+from tests.running import run, tree
 
 
 @dataclass
@@ -52,6 +53,15 @@ class Pool:
             wait_for(lambda: sum(bool(pair.serving) for pair in client.list_revisions().pairs) == 2)
         self.replicas.append(Caller(server, "JSONRPC", f"{NAMESPACE}/assistant"))
         return self.replicas[-1]
+
+    def deploy_new_revision(self, client: Client) -> None:
+        """Change the agents' image, and wait until the server, which must poll often, serves the change."""
+        source, old = self.directory / "source", {pair.serving for pair in client.list_revisions().pairs}
+        for path in source.glob("agents/*.yaml"):
+            path.write_text(re.sub("@sha256:[0-9a-f]{64}", "@sha256:" + "2" * 64, path.read_text()))
+        assert run("render", "--offline", ".", cwd=source).status == 0
+        Upstream(self.directory / "repo").commit(tree(source))
+        wait_for(lambda: old.isdisjoint(pair.serving for pair in client.list_revisions().pairs))
 
     def stop_replicas(self) -> None:
         self.servers.close()

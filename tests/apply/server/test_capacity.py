@@ -54,6 +54,8 @@ def test_longest_idle_is_paused_first_by_any_replica(pool: Pool, postgresql_serv
     assert pool.awake() == {running, waiting, new, oldest}
     with Client(other.server.address) as client:
         created = client.create(NAMESPACE, harness=HARNESS, template="assistant").id
+    assert pool.awake() == {running, waiting, new, oldest}
+    send(other, "f", created)
     assert pool.awake() == {running, waiting, oldest, created}
     pool.assistant.release.set()
 
