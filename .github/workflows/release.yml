@@ -109,6 +109,10 @@ jobs:
           docker buildx imagetools inspect "$1" --format '{{json .Manifest}}' | jq --exit-status --raw-output .digest
         }
         base=$(sed -n 's/^ARG PYTHON_IMAGE=//p' "$FILE")
+        if [[ $FILE == images/runtime/* && $base != *-bookworm ]]; then
+          echo "::error file=$FILE::The runtime needs Debian 12 to survive a restore on Arm"
+          exit 1
+        fi
         base_digest=$(resolve_digest "$base")
         build() {
           docker buildx build --file "$FILE" --target "$TARGET" --build-arg "PYTHON_IMAGE=$base@$base_digest" \

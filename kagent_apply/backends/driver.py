@@ -38,7 +38,7 @@ class Actor:
     """The observed state of an actor.
 
     `uid` is empty if the API version has no UIDs. `upload_pending` is true if the actor's newest snapshot
-    exists only on one node, and would be lost with that node.
+    exists only on one node, and would be lost with that node. `crash` says why a CRASHED actor crashed.
     """
 
     name: ActorName
@@ -47,6 +47,7 @@ class Actor:
     actor_template: str
     state: ActorState
     upload_pending: bool = False
+    crash: str = ""
 
 
 class Match(Enum):

@@ -28,6 +28,7 @@ from kagent_apply.backends.driver import (
     Route,
     compare_actor,
 )
+from kagent_apply.causes import report_cause
 from kagent_apply.instances.actors import InstanceActors, find_own_actor
 from kagent_apply.instances.queue import Ticket
 from kagent_apply.instances.workers import ActorGroup, WorkerPool
@@ -251,6 +252,7 @@ class Actors:
                 await client.upload_skill(digest, archive)
         except grpc.aio.AioRpcError as error:
             if error.code() is grpc.StatusCode.INVALID_ARGUMENT:
+                report_cause("an agent refused a skill", error.details() or "", instance=instance.id)
                 raise DriverRejectedError(
                     f"the stored copy of the skill `{name}` does not match its pinned digest",
                     "check the database for tampering, then delete and recreate this revision's instances",

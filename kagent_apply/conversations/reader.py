@@ -23,6 +23,7 @@ from grpc import StatusCode
 from grpc.aio import AioRpcError
 
 from kagent_apply.background import FailureLog
+from kagent_apply.causes import report_cause
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.catchup import mark_lost_turns, restore_turns
 from kagent_apply.conversations.delivery import Observation, initial_delivery, observe
@@ -265,9 +266,7 @@ class TaskReader:
                     return self._failed(failure)
                 self._note_revert()  # The failed call may have reverted the actor.
             except AioRpcError as error:
-                # The error's text is omitted because it may contain internal addresses.
-                message = f"the call to the agent failed with {error.code().name}"
-                failure = Failure("ACTOR_UNAVAILABLE", message, _LOG_HINT)
+                failure = self._report_call_error(error)
                 if error.code() in _PERMANENT_CODES:
                     return self._failed(failure)
                 if self._received_events > received_before:  # Routers limit the duration of healthy streams.
@@ -280,6 +279,13 @@ class TaskReader:
                 return self._give_up(failure)
             await asyncio.sleep(backoff.next_delay())
         return self._stopped()
+
+    def _report_call_error(self, error: AioRpcError) -> Failure:
+        # The router serves all tenants, and its text may name their identities or addresses.
+        code, event = error.code().name, "a call to an agent failed, in the agent or in the router before it"
+        report_cause(event, error.details() or "", instance=self._instance.id, code=code)
+        hint = "the server's log has the cause, and `kagent-apply doctor` checks Substrate's router"
+        return Failure("ACTOR_UNAVAILABLE", f"the call to the agent failed with {code}", hint)
 
     async def _attach_when_worker_is_free(self) -> StreamResponse | None:
         """Call `_attach`, and wait in the queue each time that the instance gets no workers."""

@@ -261,10 +261,11 @@ def _suspend(context: StepContext, member: Member) -> Actor | None:
             return actor
     elif _can_catch_up(context, member):
         return None
+    problem = f"has crashed: {actor.crash}" if actor and actor.crash else "has crashed or is gone"
     # A fork would lack turns that the history contains.
     raise OperationError(
         StatusCode.FAILED_PRECONDITION,
         Reason.ACTOR_UNUSABLE,
-        f"cannot create a checkpoint, because the Actor for {describe_member(member)} has crashed or is gone",
+        f"cannot create a checkpoint, because the Actor for {describe_member(member)} {problem}",
         "restart that agent by sending a message that uses it, then retry the checkpoint",
     )

@@ -369,7 +369,7 @@ def _require_alive(member: Member, actor: Actor | None) -> Actor:
     if actor is None or actor.state is ActorState.DELETING:
         raise _member_failure(member, FailureReason.ACTOR_MISSING)
     if actor.state is ActorState.CRASHED:
-        raise _member_failure(member, FailureReason.ACTOR_CRASHED)
+        raise _member_failure(member, FailureReason.ACTOR_CRASHED, actor.crash)
     return actor
 
 
@@ -445,10 +445,9 @@ def find_actor(context: StepContext, member: Member) -> Actor | None:
     return actor if match is Match.OUTDATED and operation in {Operation.SUSPEND, Operation.DELETE} else None
 
 
-def _member_failure(member: Member, reason: FailureReason) -> MemberFailedError:
-    return MemberFailedError(
-        Failure(reason, f"the Actor for {describe_member(member)} {_FAILURE_TEXT[reason]}")
-    )
+def _member_failure(member: Member, reason: FailureReason, cause: str = "") -> MemberFailedError:
+    message = f"the Actor for {describe_member(member)} {_FAILURE_TEXT[reason]}"
+    return MemberFailedError(Failure(reason, f"{message}: {cause}" if cause else message))
 
 
 def describe_member(member: Member) -> str:

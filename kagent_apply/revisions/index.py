@@ -28,6 +28,7 @@ from kagent_apply.model.errors import (
     DriverRejectedError,
     DriverUnavailableError,
     GoldenSnapshotError,
+    GoldenSnapshotPendingError,
 )
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot, PairEntry, RevisionSource
@@ -433,7 +434,7 @@ class ReadinessTracker:
         try:
             return self._driver.prepare(revision, PREPARE_SECONDS), False
         except DriverUnavailableError as error:
-            return error, True
+            return error, not isinstance(error, GoldenSnapshotPendingError)
         except DriverError as error:
             return error, False
         except Exception as error:  # A driver bug must not block other revisions.
@@ -455,6 +456,8 @@ class ReadinessTracker:
 
 
 def _describe_error(error: DriverError) -> str:
+    if isinstance(error, GoldenSnapshotPendingError):
+        return f"{error.message}; {error.hint}"
     verb = "denied access" if isinstance(error, DriverDeniedError) else "is unavailable"
     return f"Substrate {verb}: {error.message}; {error.hint}"
 

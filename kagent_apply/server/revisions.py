@@ -46,7 +46,7 @@ class RevisionHandlers:
         found = [pair for pair in visible if list(astuple(pair.agent)) > page.page_token.split("/")]
         next_token = "/".join(astuple(found[limit - 1].agent)) if len(found) > limit else ""
         return api.ListRevisionsResponse(
-            pairs=[_pair_message(pair) for pair in found[:limit]],
+            pairs=[_pair_message(pair, self._find_failure(pair, call)) for pair in found[:limit]],
             page=PageResponse(next_page_token=next_token),
             problem=self.dependencies.revisions.problem()
             if visible or self._may_see_ref_problem(namespace, call)
@@ -78,6 +78,13 @@ class RevisionHandlers:
         )
         return api.UpdateInstanceResponse(previous_revision=before.revision, revision=after.revision)
 
+    def _find_failure(self, pair: PairStatus, call: RpcContext) -> str:
+        outage = self.dependencies.outages.find(pair.agent, pair.serving)
+        if outage is None:
+            return ""
+        is_own = outage.caller == call.authenticate().subject
+        return outage.problem if is_own or call.is_allowed(Verb.ALL_CREATORS, pair.agent.namespace) else ""
+
     def _may_see_ref_problem(self, namespace: str, call: RpcContext) -> bool:
         """Return whether to show Git errors to a caller whose request matched no agents.
 
@@ -100,7 +107,7 @@ class RevisionHandlers:
         return [pair for pair in pairs if pair.agent.namespace in visible]
 
 
-def _pair_message(pair: PairStatus) -> api.Pair:
+def _pair_message(pair: PairStatus, last_failure: str) -> api.Pair:
     return api.Pair(
         namespace=pair.agent.namespace,
         harness=pair.agent.harness,
@@ -109,4 +116,5 @@ def _pair_message(pair: PairStatus) -> api.Pair:
         committed=pair.committed,
         commit=pair.commit,
         problem=pair.problem,
+        last_failure=last_failure,
     )

@@ -31,6 +31,7 @@ from tests.pods.cluster import (
 
 _DEPLOYMENT = "deployment/kagent-apply -n kagent"
 _IN_FAKES = "kubectl exec fakes -n ate-system --"
+_OPTIONS = "--server kagent-apply.kagent:8084 --tls-ca /tls/ca.crt --token-file /tls/token -n agent-team"
 
 
 @pytest.fixture(scope="module")
@@ -83,8 +84,7 @@ def _containers() -> dict[str, Any]:
 
 def _call(arguments: str) -> str:
     """Run the client in another Pod, so that it goes through the Service."""
-    options = "--server kagent-apply.kagent:8084 --tls-ca /tls/ca.crt --token-file /tls/token -n agent-team"
-    return shell(f"{_IN_FAKES} kagent-apply {arguments} {options}").strip()
+    return shell(f"{_IN_FAKES} kagent-apply {arguments} {_OPTIONS}").strip()
 
 
 def _model_calls(message: str) -> int:
@@ -154,7 +154,18 @@ def test_doctor_misses_only_the_worker_pool_and_a_real_digest() -> None:
     doctor = "kagent-apply doctor --config /etc/kagent-apply/settings/settings.yaml"
     report = shell(f"! kubectl exec {_DEPLOYMENT} -- {doctor}")
     problems = [line.partition(":")[0] for line in report.splitlines() if line.startswith(("✗", "?"))]
-    assert problems == ["✗ worker pools", "✗ images"], report
+    assert problems == ["✗ worker pools", "✗ images", "? not checked"], report
+
+
+@pytest.mark.usefixtures("replicas")
+def test_smoke_script_passes_and_its_turns_are_audited() -> None:
+    report = shell(f'{_IN_FAKES} sh -c "$(cat examples/cluster/smoke.sh)" smoke.sh assistant {_OPTIONS} 2>&1')
+    assert "warning" not in report
+    assert json.loads(_call("list -o json")) == json.loads(_call("checkpoint list -o json")) == {}
+    log = "".join(shell(f"kubectl logs {pod} -n kagent") for pod in _containers())
+    turns = [json.loads(line) for line in log.splitlines() if '"call":"Turn"' in line]
+    assert [turn["status"] for turn in turns] == ["COMPLETED"] * 2
+    assert "juniper" not in log
 
 
 @pytest.mark.usefixtures("replicas")

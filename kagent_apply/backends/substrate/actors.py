@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import partial
 from typing import Any, Final, Protocol
@@ -24,11 +24,11 @@ from kagent_apply.backends.substrate.calls import (
     call_with_retry,
     is_safe_name,
     read_resource,
-    sanitize_text,
     to_driver_error,
     unconfirmed_error,
 )
 from kagent_apply.background import SystemClock
+from kagent_apply.causes import report_cause
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverDeniedError,
@@ -208,9 +208,8 @@ class ControlDriver:
         call = build_call(describe_actor(name), request)
         while isinstance(reply := call_once(self._transport, call, deadline), StatusError):
             if from_snapshot and reply.code == "DATA_LOSS":
-                raise SnapshotUnusableError(
-                    f"the saved snapshot is damaged ({sanitize_text(reply.text) or reply.code})"
-                )
+                cause = report_cause("a snapshot is damaged", reply.text, actor=name.name)
+                raise SnapshotUnusableError(f"the saved snapshot is damaged ({cause or reply.code})")
             if reply.code not in AMBIGUOUS_CODES and reply.code != "ALREADY_EXISTS":
                 raise to_driver_error(call.method, call.subject, reply)
             if found := self._get_actor(name, deadline):
@@ -342,7 +341,7 @@ class Transition:
 
     `_accepted_in` is the state, such as RESUMING, that the last successful RPC returned. The RPC is not
     repeated while the actor stays in that state. `_rejected_in` is the actor's state when Substrate refused
-    an RPC because the opposite change was in progress.
+    an RPC because the opposite change was in progress. `_cause` is the text of the last failed RPC.
     """
 
     transport: Transport
@@ -352,6 +351,7 @@ class Transition:
     deadline: RetryBudget
     _accepted_in: ActorState | None = field(default=None, init=False)
     _rejected_in: ActorState | None = field(default=None, init=False)
+    _cause: str = field(default="", init=False)
 
     def run(self, actor: Actor) -> Actor:
         """Resume or suspend the actor, and return it once it has reached the desired state or crashed.
@@ -360,6 +360,8 @@ class Transition:
         """
         while actor.state not in FINAL_STATES[self.goal]:
             actor = self._advance(actor)
+        if actor.state is ActorState.CRASHED and not actor.crash:
+            return replace(actor, crash=self._cause)
         return actor
 
     def _advance(self, actor: Actor) -> Actor:
@@ -382,13 +384,18 @@ class Transition:
         If another attempt may succeed, read the actor again and return it. Otherwise raise DriverError.
         """
         driver_error = to_driver_error(method.value, describe_actor(actor.name), error)
-        if _POOL_IS_FULL.search(error.text):
-            raise PoolFullError(driver_error.message, _POOL_HINT)
+        if full := _POOL_IS_FULL.search(error.text):
+            # Everyone who waits for this pool gets this error, so it names no actor or worker.
+            raise PoolFullError("Substrate cannot start the agent", _POOL_HINT, full[0])
+        if error.code != "DEADLINE_EXCEEDED":
+            self._cause = driver_error.detail
         if error.code == "DEADLINE_EXCEEDED" and self.deadline.is_read_back_due():
             # Another call would start the restore or snapshot from the beginning, with no time to finish.
             if (current := self.find()).state in FINAL_STATES[self.goal]:
                 return current
-            raise DriverUnavailableError(driver_error.message, _TIMEOUT_HINT)
+            raise DriverUnavailableError(
+                driver_error.summary, _TIMEOUT_HINT, self._cause or driver_error.detail
+            )
         if error.code in AMBIGUOUS_CODES:
             return self._poll(driver_error)
         # `ate.dev/v1alpha1` answers INVALID_ARGUMENT to suspending an actor whose start was interrupted.

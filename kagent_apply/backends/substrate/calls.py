@@ -1,4 +1,4 @@
-"""Call Substrate within a deadline, classify its errors and sanitize their text.
+"""Call Substrate within a deadline, and classify and log its errors.
 
 Failed reads are simply retried. A failed write may still have taken effect, so the caller must read the
 resource before repeating the write. See docs/design/decisions.md.
@@ -6,17 +6,18 @@ resource before repeating the write. See docs/design/decisions.md.
 
 from __future__ import annotations
 
-import json
+import logging
 import random
 import re
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final, Generic, Protocol
 
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
 from kagent_apply.backends.channels import CALL_CHECK, ReplyT, StatusError, Transport
+from kagent_apply.causes import report_cause
 from kagent_apply.model.errors import (
     DriverDeniedError,
     DriverError,
@@ -24,7 +25,6 @@ from kagent_apply.model.errors import (
     DriverUnavailableError,
 )
 from kagent_render.common.net import Backoff, Deadline
-from kagent_render.manifests.credentials import looks_like_credential
 
 _MIN_REMAINING_SECONDS: Final = 0.02
 _INITIAL_DELAY_SECONDS: Final = 0.05
@@ -39,8 +39,13 @@ AMBIGUOUS_CODES: Final = frozenset(
 """The gRPC statuses of temporary failures after which the call may or may not have taken effect."""
 
 _RETRY_HINT: Final = "retry; if the error persists, check the Substrate API server's logs"
+_UNREACHABLE_HINT: Final = (
+    "check that this server's namespace has the label `ate.dev/api-access=true`, without which Substrate's"
+    " NetworkPolicy drops the connection; then check Substrate's API server, its address and the certificates"
+)
 _UNAVAILABLE_HINTS: Final = {
-    "UNAVAILABLE": "check that the Substrate API server is running, and check its address and certificates",
+    "UNAVAILABLE": _UNREACHABLE_HINT,
+    "DEADLINE_EXCEEDED": _UNREACHABLE_HINT,
     "NOT_FOUND": "check that the resource exists in Substrate; a retry recreates missing templates",
 }
 _REJECTED_HINTS: Final = {
@@ -48,21 +53,16 @@ _REJECTED_HINTS: Final = {
     "FAILED_PRECONDITION": "check the Actor's state and that the resources it refers to exist",
 }
 _DENIED_HINTS: Final = {
-    "PERMISSION_DENIED": "grant kagent-apply a role in the atespace's access policy",
+    "PERMISSION_DENIED": "grant kagent-apply the role `editor` in the atespace's access policy",
     "UNAUTHENTICATED": "set `--substrate-cert` or `--substrate-token` to a credential that Substrate trusts",
     "UNIMPLEMENTED": "run a Substrate release that matches the render target",
 }
 _DEFAULT_HINT: Final = "check the Substrate API server's logs"
 
-MAX_TEXT_LENGTH: Final = 200
-"""Maximum number of characters of server text to include in an error message."""
-
 MAX_NAME_LENGTH: Final = 253
 """Maximum length of a name or UID in a response."""
 
 _NAME: Final = re.compile(r"[0-9A-Za-z](?:[0-9A-Za-z._-]*[0-9A-Za-z])?")
-_MIN_SECRET_LENGTH: Final = 4
-_MAX_SCAN_LENGTH: Final = 20_000
 
 
 class DriverClock(Protocol):
@@ -123,6 +123,8 @@ class Call(Generic[ReplyT]):
     subject: str
     request: Message
     reply: type[ReplyT]
+    secrets: Collection[str] = field(default=(), repr=False)
+    """The values in the request that an error must not quote."""
 
 
 def build_call(subject: str, request: Message) -> Call[Any]:
@@ -179,7 +181,16 @@ def _invoke(transport: Transport, call: Call[ReplyT], timeout: float) -> ReplyT 
     try:
         return transport.call(call.method, call.request, call.reply, timeout)
     except StatusError as error:
+        if error.code in AMBIGUOUS_CODES:  # A retry's outcome may replace this error.
+            _report(call.method, error.code, error.text, call.secrets)
         return error.with_traceback(None)
+
+
+def _report(method: str, code: str, text: str, secrets: Iterable[str]) -> str:
+    # The operation or the task warns if this makes it fail.
+    return report_cause(
+        "a call to Substrate failed", text, secrets, level=logging.INFO, method=method, code=code
+    )
 
 
 def to_driver_error(
@@ -192,7 +203,7 @@ def to_driver_error(
     """
     code = error.code if error.code.isascii() and error.code.isidentifier() else "UNKNOWN"
     message = f"`{method}` for {subject} failed with `{code}`"
-    detail = sanitize_text(error.text, secrets)
+    detail = _report(method, code, error.text, secrets)
     if code in AMBIGUOUS_CODES or code in _UNAVAILABLE_HINTS:
         return DriverUnavailableError(message, _hint(code), detail)
     if code in _DENIED_HINTS:
@@ -212,31 +223,6 @@ def _hint(code: str) -> str:
     return _UNAVAILABLE_HINTS.get(code, _RETRY_HINT)
 
 
-def sanitize_text(text: str, secrets: Iterable[str] = ()) -> str:
-    """Reduce untrusted text to one printable line of at most 200 characters, with `secrets` redacted.
-
-    Returns an empty string if the result still appears to contain a credential.
-    """
-    text = text[:_MAX_SCAN_LENGTH]
-    for value in sorted(secrets, key=len, reverse=True):
-        if len(value) >= _MIN_SECRET_LENGTH:
-            text = text.replace(value, "…").replace(_json_escape(value), "…")
-    line = " ".join("".join(_printable(character) for character in text).split()).rstrip(" .")
-    if looks_like_credential("", line):
-        return ""
-    return line if len(line) <= MAX_TEXT_LENGTH else line[: MAX_TEXT_LENGTH - 1].rstrip() + "…"
-
-
 def is_safe_name(text: str) -> bool:
     """Return whether a name or UID from the server is safe to store and display."""
     return len(text) <= MAX_NAME_LENGTH and _NAME.fullmatch(text) is not None
-
-
-def _printable(character: str) -> str:
-    if character == "`":
-        return "'"
-    return character if character.isprintable() else " "
-
-
-def _json_escape(value: str) -> str:
-    return json.dumps(value, ensure_ascii=False)[1:-1]

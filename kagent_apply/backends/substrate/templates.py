@@ -22,10 +22,10 @@ from kagent_apply.backends.substrate.calls import (
     call_once,
     is_safe_name,
     read_resource,
-    sanitize_text,
     to_driver_error,
     unconfirmed_error,
 )
+from kagent_apply.causes import report_cause
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, GoldenSnapshotError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision
 from kagent_render.common.diagnostics.model import FieldPath, format_field
@@ -43,8 +43,8 @@ _DRIFT_HINT: Final = (
     " `kubectl ate delete actor-template` so that it is recreated from the committed manifest"
 )
 _SNAPSHOT_FAILED_HINT: Final = (
-    "check the logs of the Actor that Substrate started to snapshot this template (its golden Actor), then"
-    " commit a working image and command; meanwhile, the server keeps trying this one"
+    "Substrate must pull the image, without `imagePullSecrets`, start it and store a snapshot; its workers'"
+    " logs say more; meanwhile, the server keeps trying"
 )
 
 _CACHED_TEMPLATES: Final = 256
@@ -140,18 +140,33 @@ def ensure_template(
     """
     name = ActorName(template.metadata.atespace, template.metadata.name)
     request = ateapi_v1_pb2.CreateActorTemplateRequest(actor_template=template)
-    create = Call("CreateActorTemplate", _describe_template(name), request, ateapi_v1_pb2.ActorTemplate)
+    create = Call(
+        "CreateActorTemplate",
+        _describe_template(name),
+        request,
+        ateapi_v1_pb2.ActorTemplate,
+        _env_values(template),
+    )
     while (live := get_template(transport, name, deadline)) is None:
         before_create()
         reply = call_once(transport, create, deadline)
         if not isinstance(reply, StatusError):
             return _is_ready(template, _validate_template(reply, name), name)
         if reply.code not in AMBIGUOUS_CODES and reply.code != "ALREADY_EXISTS":
-            error = to_driver_error(create.method, create.subject, reply, _env_values(template))
+            error = to_driver_error(create.method, create.subject, reply, create.secrets)
             raise _explain_preview_gate(create.subject, reply) or error
         if not deadline.pause():
-            raise unconfirmed_error(create.method, create.subject, reply, _env_values(template))
+            raise unconfirmed_error(create.method, create.subject, reply, create.secrets)
     return _is_ready(template, live, name)
+
+
+def check_template(
+    transport: Transport, template: ateapi_v1_pb2.ActorTemplate, deadline: RetryBudget
+) -> bool:
+    """Return whether an ActorTemplate exists and is ready. Raises as `ensure_template` does."""
+    name = ActorName(template.metadata.atespace, template.metadata.name)
+    live = get_template(transport, name, deadline)
+    return live is not None and _is_ready(template, live, name)
 
 
 def _explain_preview_gate(subject: str, reply: StatusError) -> DriverDeniedError | None:
@@ -211,8 +226,11 @@ def list_templates(transport: Transport, atespace: str, deadline: RetryBudget) -
 
 
 def _has_rendered_layout(template: ateapi_v1_pb2.ActorTemplate) -> bool:
-    """Return whether a template has the one container, and the mounts, that the renderer always writes."""
+    """Return whether a template has the container, variable and mounts that the renderer always writes."""
     if [container.name for container in template.containers] != [FIXED[f"{CONTAINER}.name"]]:
+        return False
+    # kagent 1.0 writes the same container and mounts. It never sets this variable, nor lets a Harness set it.
+    if all(variable.name != "KAGENT_CONFIG_JSON" for variable in template.containers[0].env):
         return False
     mounts = {mount.name: mount.mount_path for mount in template.containers[0].volume_mounts}
     return all(
@@ -235,11 +253,11 @@ def _is_ready(
         raise DriverRejectedError(message, _DRIFT_HINT)
     golden = live.status.golden_snapshot_status
     if golden.error_message:
-        text = sanitize_text(golden.error_message, _env_values(template))
-        raise GoldenSnapshotError(
-            f"{_describe_template(name)} cannot be used" + (f": {text}" if text else ""),
-            _SNAPSHOT_FAILED_HINT,
+        event, secrets = "Substrate cannot snapshot an ActorTemplate", _env_values(template)
+        cause = report_cause(
+            event, golden.error_message, secrets, namespace=name.atespace, template=name.name
         )
+        raise GoldenSnapshotError(f"{_describe_template(name)} cannot be used", _SNAPSHOT_FAILED_HINT, cause)
     return bool(golden.golden_tag.name)
 
 

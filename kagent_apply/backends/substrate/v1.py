@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
@@ -31,6 +31,7 @@ from kagent_apply.backends.substrate.calls import (
 from kagent_apply.backends.substrate.tags import create_tag, delete_tag, read_tag, require_tag
 from kagent_apply.backends.substrate.templates import (
     API_NAME,
+    check_template,
     committed_rules,
     committed_template,
     delete_template,
@@ -40,11 +41,13 @@ from kagent_apply.backends.substrate.templates import (
     object_ref,
     storage_layout,
 )
+from kagent_apply.causes import report_cause
 from kagent_apply.model.errors import (
     DriverError,
     DriverRejectedError,
     DriverUnavailableError,
     GoldenSnapshotError,
+    GoldenSnapshotPendingError,
     StartFailedError,
 )
 from kagent_apply.model.instance import NO_SNAPSHOT, PreparedMember, PreparedRevision, Snapshot
@@ -73,6 +76,7 @@ class _GoldenRetry:
 
     delay: float = 0.0
     due: float | None = None
+    cause: str = ""
 
 
 class V1Driver(ControlDriver):
@@ -98,6 +102,13 @@ class V1Driver(ControlDriver):
             self._atespaces.discard(atespace)
             raise
         self._atespaces.add(atespace)
+        return all(ready)
+
+    def is_prepared(self, revision: PreparedRevision, timeout: float) -> bool:
+        """Return whether a revision's ActorTemplates are ready, without creating any. Raises DriverError."""
+        deadline = self._begin(timeout)
+        templates = [committed_template(revision, member) for member in revision.members]
+        ready = [check_template(self._transport, template, deadline) for template in templates]
         return all(ready)
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
@@ -145,7 +156,9 @@ class V1Driver(ControlDriver):
         if actor.state is not ActorState.RUNNING:
             actor = self.resume(self.restrict(actor, member, timeout), timeout)
         if actor.state is not ActorState.RUNNING:
-            raise StartFailedError("the agent crashed while starting", "check the Actor's log in Substrate")
+            raise StartFailedError(
+                "the agent crashed while starting", "check the Actor's log in Substrate", actor.crash
+            )
         return self._router, reverted
 
     def _transition(self, goal: Goal, actor: Actor, timeout: float) -> Actor:
@@ -252,19 +265,22 @@ class V1Driver(ControlDriver):
         name = ActorName(atespace, template.metadata.name)
         try:
             is_ready = ensure_template(self._transport, template, deadline, recreate_atespace)
-        except GoldenSnapshotError:
+        except GoldenSnapshotError as error:
             # Substrate never tries again, even if the cause was a worker that went away.
             retry = self._golden_retries.get(name, _GoldenRetry())
             due = self._clock.now() + retry.delay if retry.due is None else retry.due
             if self._clock.now() < due:
-                self._golden_retries[name] = _GoldenRetry(retry.delay, due)
+                self._golden_retries[name] = _GoldenRetry(retry.delay, due, error.detail)
                 raise
             delete_template(self._transport, name, deadline, only_failed=True)
             delay = min(2 * retry.delay or _MIN_GOLDEN_DELAY_SECONDS, _MAX_GOLDEN_DELAY_SECONDS)
-            self._golden_retries[name] = _GoldenRetry(delay)
-            return False
+            self._golden_retries[name] = _GoldenRetry(delay, cause=error.detail)
+            is_ready = False
         if is_ready:
             self._golden_retries.pop(name, None)
+        elif failed := self._golden_retries.get(name):  # Deleting the template has erased Substrate's record.
+            message = f"the ActorTemplate `{atespace}/{name.name}` is being tried again, after this failure"
+            raise GoldenSnapshotPendingError(message, "fix the cause if it persists", failed.cause)
         return is_ready
 
 
@@ -320,6 +336,11 @@ class V1Messages:
             parse_state(sent.status.state, ateapi_v1_pb2.ActorState.DESCRIPTOR, name, API_NAME),
             _is_upload_pending(sent),
         )
+        if actor.state is ActorState.CRASHED:  # Log it at once, because a revert erases the message.
+            cause = report_cause(
+                "an Actor has crashed", sent.status.crash.message, namespace=name.atespace, actor=name.name
+            )
+            actor = replace(actor, crash=cause)
         return validate_actor(actor, name, API_NAME, has_uid=True)
 
 

@@ -9,11 +9,11 @@ from typing import Final
 from a2a.types.a2a_pb2 import TASK_STATE_FAILED, TASK_STATE_REJECTED, Task, TaskState
 from google.protobuf.struct_pb2 import Value
 
+from kagent_apply.causes import Deduplicator
 from kagent_apply.controller.events import ControllerEvent, EventKind
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.model.instance import Instance
 from kagent_apply.server.auth.audit import RpcRecord
-from kagent_apply.server.telemetry.logs import Deduplicator
 from kagent_apply.server.telemetry.metrics import Metrics
 from kagent_runtime.protocol import DRIFT_KEY, NOTICES_KEY, read_failure
 from kagent_runtime.usage import read_usage
@@ -80,7 +80,11 @@ class EventReporter:
                 "MCP server's tool set differs from its pin", extra=fields | {"server": server.string_value}
             )
         if task.status.state in (TASK_STATE_FAILED, TASK_STATE_REJECTED):
-            cause = {"reason": failure.reason, "problem": failure.message} if failure else {}
+            cause = (
+                {"reason": failure.reason, "problem": failure.message, "hint": failure.hint}
+                if failure
+                else {}
+            )
             _TASK_LOG.warning("task failed", extra=fields | cause)
 
     def on_operation(self, event: OperationEvent) -> None:

@@ -11,9 +11,7 @@ import json
 import logging
 import re
 import threading
-import time
 import traceback
-from collections import OrderedDict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -23,9 +21,9 @@ from typing import IO, Any, Final, Literal
 
 from opentelemetry.trace import format_span_id, format_trace_id, get_current_span
 
+from kagent_apply.causes import MAX_LOGGED_CHARS, REDACTED, Deduplicator, redact_text
 from kagent_render.common.diagnostics.text import printable
-from kagent_render.manifests.credentials import looks_like_credential, redact_credentials
-from kagent_render.sources.git.command import strip_credentials_in_text
+from kagent_render.manifests.credentials import looks_like_credential
 
 APP_LOGGER: Final = "kagent_apply"
 """The parent of all loggers in this package."""
@@ -33,27 +31,18 @@ APP_LOGGER: Final = "kagent_apply"
 
 _MAX_MESSAGE_CHARS: Final = 4096
 _MAX_VALUE_CHARS: Final = 1024
+_CAUSE_FIELDS: Final = ("cause", "problem", "error")
+"""The fields that quote another program's error, whose end matters most."""
 _STANDARD_ATTRIBUTES: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime", "taskName"})
 
 FieldValue = str | int | float | bool | None
 
-REDACTED: Final = "(withheld)"
-
-_SECRET_ASSIGNMENT: Final = re.compile(
-    r"(password|passwd|secret|token|api[_-]?key)=[^\s&;,'\"]+", re.IGNORECASE
-)
-_AUTH_HEADER: Final = re.compile(r"\b(Bearer|Basic)\s+[A-Za-z0-9._~+/-]{8,}=*", re.IGNORECASE)
 _SECRET_NAME: Final = re.compile(
     r"password|passwd|secret|token$|authorization|cookie|api_?key", re.IGNORECASE
 )
 
 _PROJECT_PACKAGES: Final = ("kagent_apply.", "kagent_local.", "kagent_render.")
 _MAX_FRAMES: Final = 8
-
-REPEAT_AFTER_SECONDS: Final = 3600.0
-
-_MAX_SUBJECTS: Final = 2048
-
 
 LogFormat = Literal["auto", "json", "text"]
 """The values of `--log-format`. `auto` selects text on a terminal and JSON otherwise."""
@@ -190,7 +179,8 @@ def _sanitize_value(name: str, value: object) -> FieldValue:
         return int(value)
     if isinstance(value, float) and abs(value) < float("inf"):
         return float(value)
-    return _redact_and_truncate(_safe_str(value), _MAX_VALUE_CHARS, partial(redact_field, name))
+    limit = MAX_LOGGED_CHARS if name in _CAUSE_FIELDS else _MAX_VALUE_CHARS
+    return _redact_and_truncate(_safe_str(value), limit, partial(redact_field, name))
 
 
 def _safe_str(value: object) -> str:
@@ -214,16 +204,11 @@ def _redact_and_truncate(text: str, max_chars: int, mask: Callable[[str], str]) 
     return masked if len(masked) <= max_chars else f"{masked[: max_chars - 1]}…"
 
 
-def redact_text(text: str) -> str:
-    """Remove credentials in known formats, including those in URLs."""
-    text = redact_credentials(strip_credentials_in_text(text), REDACTED)
-    return _AUTH_HEADER.sub(rf"\1 {REDACTED}", _SECRET_ASSIGNMENT.sub(rf"\1={REDACTED}", text))
-
-
 def redact_field(name: str, value: str) -> str:
     """Remove credentials from a log field's value. Hide all of it if `name` is sensitive, like `password`."""
     sensitive = _SECRET_NAME.search(name) is not None
-    return REDACTED if sensitive or looks_like_credential(name, value) else redact_text(value)
+    value = redact_text(value)
+    return REDACTED if sensitive or looks_like_credential(name, value) else value
 
 
 def exception_message(error: BaseException | None) -> str:
@@ -237,42 +222,6 @@ def project_frames(trace: TracebackType | None) -> list[str]:
     frames = ((frame.f_globals.get("__name__"), line) for frame, line in traceback.walk_tb(trace))
     found = [f"{name}:{line}" for name, line in frames if str(name).startswith(_PROJECT_PACKAGES)]
     return found[::-1][:_MAX_FRAMES]
-
-
-class Deduplicator:
-    """Suppresses repeated log messages about the same problem.
-
-    It remembers the last problem of up to `max_subjects` subjects. A subject is the thing that has the
-    problem, such as a readiness check.
-    """
-
-    def __init__(
-        self, clock: Callable[[], float] = time.monotonic, max_subjects: int = _MAX_SUBJECTS
-    ) -> None:
-        self._clock = clock
-        self._max_subjects = max_subjects
-        self._logged: OrderedDict[str, tuple[str, float]] = OrderedDict()
-        self._lock = threading.Lock()
-
-    def should_log(self, subject: str, problem: str) -> bool:
-        """Return whether to log the state of `subject`, such as the name of a readiness check.
-
-        The result is True if `problem` is new, has changed, has just been resolved or was last logged at
-        least an hour ago. Pass an empty `problem` if the subject is healthy. After returning True, this
-        method assumes that the caller logs the message.
-        """
-        with self._lock:
-            if not problem:
-                return self._logged.pop(subject, None) is not None
-            now = self._clock()
-            last, logged_at = self._logged.get(subject, ("", now))
-            if last == problem and now - logged_at < REPEAT_AFTER_SECONDS:
-                return False
-            self._logged[subject] = problem, now
-            self._logged.move_to_end(subject)
-            while len(self._logged) > self._max_subjects:
-                self._logged.popitem(last=False)
-            return True
 
 
 class _LibraryRepeatFilter(logging.Filter):

@@ -20,7 +20,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from kagent_apply.background import run_in_thread
-from kagent_apply.server.telemetry.logs import Deduplicator, redact_text
+from kagent_apply.causes import Deduplicator, redact_text
 
 _LOGGER: Final = logging.getLogger(__name__)
 

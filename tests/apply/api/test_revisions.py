@@ -7,7 +7,7 @@ import pytest
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 
 FIELDS = {
-    "Pair": "namespace=1 harness=2 agent_template=3 serving=4 committed=5 commit=6 problem=7",
+    "Pair": "namespace=1 harness=2 agent_template=3 serving=4 committed=5 commit=6 problem=7 last_failure=8",
     "ListRevisionsRequest": "namespace=1 page=2",
     "ListRevisionsResponse": "pairs=1 page=2 problem=3",
     "ListNamespacesRequest": "",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from kagent_apply.backends.driver import ActorName, ActorState
@@ -98,6 +98,7 @@ class Scenario:
         self.store = observed_store(self.seconds)
         self.driver = self.driver_type(self.store, self.seconds)
         self.revisions = MemoryRevisions(revision(self.members))
+        self._had_a_turn = False
 
     def process(self, **changed: Any) -> Operations:
         """Create a replica that runs operations synchronously."""
@@ -129,6 +130,10 @@ class Scenario:
         process = self.process()
         for before in BEFORE[operation]:
             self.request(process, before)
+            self._had_a_turn = before is Operation.CREATE
+            if self._had_a_turn:  # Faults and kills must hit running actors.
+                for name, actor in self.driver.actors.items():
+                    self.driver.actors[name] = replace(actor, state=ActorState.RUNNING)
         self.driver.calls.clear()
         self.store.written.clear()
 
@@ -149,6 +154,13 @@ class Scenario:
             for actor in [self.driver.actors.get(ActorName(AGENT.namespace, member.actor))]
         ]
 
+    def expected_state(self, state: State) -> ActorState | None:
+        """Return the state of an instance's actors. If the driver can wake them, only a turn starts them."""
+        is_started = self._had_a_turn and all(call != "suspend" for call, _ in self.driver.calls)
+        if state is State.READY and isinstance(self.driver, WakingDriver) and not is_started:
+            return ActorState.SUSPENDED
+        return ACTORS[state]
+
     def assert_consistent(self, damaged: Collection[str] = ()) -> None:
         """Assert that the instance is idle, its actors match its state, and none was created twice.
 
@@ -160,7 +172,7 @@ class Scenario:
         if status.state in ACTORS:
             for member, state in zip(self.instance().members, self.states(), strict=True):
                 is_lost = member.actor in damaged and state in (None, ActorState.CRASHED, ActorState.DELETING)
-                assert is_lost or state is ACTORS[status.state]
+                assert is_lost or state is self.expected_state(status.state)
         assert all(created == 1 for created in self.driver.created.values()), "an Actor was made twice"
 
 

@@ -55,8 +55,8 @@ class Case:
 
 
 @cache
-def _calls(operation: Operation) -> list[str]:
-    scenario = Scenario(2)
+def _calls(driver: type[MemoryDriver], operation: Operation) -> list[str]:
+    scenario = Scenario(2, driver)
     scenario.advance_to(operation)
     scenario.request(scenario.process(), operation)
     return [call for call, _ in scenario.driver.calls]
@@ -64,7 +64,7 @@ def _calls(operation: Operation) -> list[str]:
 
 def _cases() -> Iterator[Case]:
     for driver, operation in product(DRIVERS, OPERATIONS):
-        for index, call in enumerate(_calls(operation)):
+        for index, call in enumerate(_calls(driver, operation)):
             for fault in Fault:
                 if (fault is Fault.NOT_READY) <= (call == "prepare"):
                     yield Case(driver, operation, index, call, fault)
@@ -124,35 +124,41 @@ def test_fault_at_each_call(case: Case) -> None:
     assert not scenario.driver.faults, "the call was not made"
     reason = _reason(case)
     if reason is not None:
-        assert error is not None
-        assert (error.status, error.reason) == (StatusCode.FAILED_PRECONDITION, reason)
-        if case.operation in {Operation.CREATE, Operation.RESUME}:
-            assert ActorState.RUNNING not in scenario.states()
-        _assert_deletable(scenario, reason)
+        _assert_failed(scenario, case, error, reason)
     elif case.fault in STATUSES:
         assert error is not None
         assert error.status is STATUSES[case.fault]
         assert error.reason in RETRYABLE_REASONS
         _assert_completes(scenario, case, state)
-    elif (
-        case.fault is Fault.SLOW
-        and case.call in {"resume", "suspend"}
-        and case.operation is not Operation.DELETE
-    ):
-        assert error is not None  # One such call uses up the time for the whole step.
-        assert error.status is StatusCode.UNAVAILABLE
-        _assert_completes(scenario, case, state)
-    elif _loses_actor_during_call(case):
-        assert error is not None  # The next attempt skips that actor.
+    elif _uses_up_the_step(case) or _loses_actor_during_call(case):
+        assert error is not None
         assert error.status is StatusCode.UNAVAILABLE
         _assert_completes(scenario, case, state)
     else:
         assert error is None
     if scenario.instance().status.state is not State.FAILED:
-        may_lose = case.driver is WakingDriver and case.operation is not Operation.CREATE
+        may_lose = case.driver is WakingDriver
         _, actor = scenario.driver.calls[case.index]
         scenario.assert_consistent([actor] if may_lose and case.fault in ACTOR_FAULTS else [])
         _assert_leaves_only_foreign_actors(scenario)
+
+
+def _uses_up_the_step(case: Case) -> bool:
+    is_long = case.call in {"resume", "suspend"} and case.operation is not Operation.DELETE
+    return is_long and case.fault is Fault.SLOW
+
+
+def _assert_failed(
+    scenario: Scenario, case: Case, error: OperationError | None, reason: FailureReason
+) -> None:
+    assert error is not None
+    assert (error.status, error.reason) == (StatusCode.FAILED_PRECONDITION, reason)
+    if case.operation in {Operation.CREATE, Operation.RESUME}:
+        assert ActorState.RUNNING not in scenario.states()
+    if reason is FailureReason.ACTOR_REFUSED:
+        assert (scenario.instance().status.state, scenario.driver.actors) == (State.DELETED, {})
+    else:
+        _assert_deletable(scenario, reason)
 
 
 def _loses_actor_during_call(case: Case) -> bool:

@@ -13,6 +13,7 @@ from a2a.types import a2a_pb2, a2a_pb2_grpc
 from kagent_apply import Client
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AGENT_INSTANCE_ACTIVITY_PAUSED
 from kagent_runtime.protocol import NOTICES_KEY, reply_text
+from tests.apply.backends.substrate.fake_control import Fault
 from tests.apply.backends.substrate.fake_v1 import CRASHED, RUNNING
 from tests.apply.cli.real_server import wait_for
 from tests.apply.conversations.harness import message
@@ -139,3 +140,11 @@ def test_added_workers_are_taken_together(pool: Pool, monkeypatch: pytest.Monkey
     wait_for(lambda: len(pool.assistant.held) == 7)
     assert not others.broken
     pool.assistant.release.set()
+
+
+def test_refusal_names_no_other_tenant(pool: Pool) -> None:
+    full = Fault("RESOURCE_EXHAUSTED", "no worker has room for the actor: all are used by payroll")
+    pool.control.fail("ResumeActor", full, forever=True)
+    with Client(pool.replica(queue_timeout=1).server.address) as client:
+        (error,) = client.send(NAMESPACE, client.start("assistant").instance_id, "hello").status.message.parts
+    assert [text in error.text for text in ("no worker has room", "payroll", "ai-")] == [True, False, False]

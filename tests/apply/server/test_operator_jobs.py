@@ -154,3 +154,20 @@ def test_each_ended_turn_has_one_audit_record(
     ]
     assert {(turn["subject"], turn["revision"]) for turn in turns} == {("caller-1", revision)}
     assert all(turn["tokens"]["totalTokens"] for turn in turns)
+
+
+def test_broken_start_is_shown_only_to_its_caller_and_to_operators(team: Team) -> None:
+    def list_informed() -> list[Client]:
+        return [
+            client
+            for client in (team.operator, team.ann, team.bob)
+            if "SIGILL" in str(client.list_revisions())
+        ]
+
+    instance = team.ann.start("assistant").instance_id
+    team.pool.control.crashes["ResumeActor"] = "killed by SIGILL"
+    assert "SIGILL" in str(team.ann.send(NAMESPACE, instance, "hello").status)
+    assert list_informed() == [team.operator, team.ann]
+    team.pool.control.crashes.clear()
+    assert team.ann.send(NAMESPACE, instance, "hello").artifacts
+    assert list_informed() == []

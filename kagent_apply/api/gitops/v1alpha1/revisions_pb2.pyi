@@ -8,7 +8,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class Pair(_message.Message):
-    __slots__ = ("namespace", "harness", "agent_template", "serving", "committed", "commit", "problem")
+    __slots__ = ("namespace", "harness", "agent_template", "serving", "committed", "commit", "problem", "last_failure")
     NAMESPACE_FIELD_NUMBER: _ClassVar[int]
     HARNESS_FIELD_NUMBER: _ClassVar[int]
     AGENT_TEMPLATE_FIELD_NUMBER: _ClassVar[int]
@@ -16,6 +16,7 @@ class Pair(_message.Message):
     COMMITTED_FIELD_NUMBER: _ClassVar[int]
     COMMIT_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    LAST_FAILURE_FIELD_NUMBER: _ClassVar[int]
     namespace: str
     harness: str
     agent_template: str
@@ -23,7 +24,8 @@ class Pair(_message.Message):
     committed: str
     commit: str
     problem: str
-    def __init__(self, namespace: _Optional[str] = ..., harness: _Optional[str] = ..., agent_template: _Optional[str] = ..., serving: _Optional[str] = ..., committed: _Optional[str] = ..., commit: _Optional[str] = ..., problem: _Optional[str] = ...) -> None: ...
+    last_failure: str
+    def __init__(self, namespace: _Optional[str] = ..., harness: _Optional[str] = ..., agent_template: _Optional[str] = ..., serving: _Optional[str] = ..., committed: _Optional[str] = ..., commit: _Optional[str] = ..., problem: _Optional[str] = ..., last_failure: _Optional[str] = ...) -> None: ...
 
 class ListRevisionsRequest(_message.Message):
     __slots__ = ("namespace", "page")

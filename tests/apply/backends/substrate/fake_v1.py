@@ -25,6 +25,15 @@ SUSPENDING, RESUMING, CRASHED = (
 REVERTING = api.ACTOR_STATE_REVERTING
 
 
+def wrap_error(action: str, actor: str, cause: str) -> str:
+    """Put each layer's context before a cause, as Substrate does. The wording is ours."""
+    return (
+        f"{action} workflow of actor {actor} failed at step CallAtelet: while calling the node agent of"
+        " shared-pool-7d9f8b6c5d-x2k4q: rpc error: code = Internal desc = while calling the sandbox runtime:"
+        f' rpc error: code = Unknown desc = container "kagent" of actor {actor}: {cause}'
+    )
+
+
 class Sandboxes:
     """What runs on the workers: by default, nothing. See `workers.Workers`. Arguments are resource names."""
 
@@ -56,6 +65,9 @@ class V1Control(FakeControl):
         self.tags: dict[Key, api.Tag] = {}
         self.golden = True
         self.failing_goldens = 0
+        self.golden_cause = "the worker is gone"
+        self.crashes: dict[str, str] = {}
+        """Makes each ResumeActor or SuspendActor crash its actor with this cause."""
         self.failing_reverts = 0
         self.saves_exited = False  # The real server of June does, and then cannot restore the snapshot.
         self._unrestorable: set[str] = set()
@@ -96,7 +108,7 @@ class V1Control(FakeControl):
         with self.moving:
             if self.actors[key].status.state == RUNNING:
                 self.sandboxes.discard(key[1])
-                _put(self.actors[key], CRASHED)
+                _crash(self.actors[key], "Sync", "the worker is gone")
 
     def _set_metadata(self, metadata: api.ResourceMetadata) -> None:
         number = next(self._numbers)
@@ -140,7 +152,8 @@ class V1Control(FakeControl):
         template.status.SetInParent()
         if self.failing_goldens:
             self.failing_goldens -= 1
-            template.status.golden_snapshot_status.error_message = "GoldenActorCrashed: the worker is gone"
+            cause = wrap_error("ResumeActor", f"golden-{key[1]}", self.golden_cause)
+            template.status.golden_snapshot_status.error_message = f"GoldenActorCrashed: {cause}"
         self.templates[key] = template
         return template
 
@@ -237,15 +250,16 @@ class V1Control(FakeControl):
             if state not in allowed:
                 raise StatusError("FAILED_PRECONDITION", f"prerequisite not met: {state}")
             if method == "ResumeActor" and actor.metadata.uid in self._unrestorable:
-                _put(actor, CRASHED)
-                raise StatusError("INTERNAL", "while running `runsc restore`: exit status 128")
+                raise _crash(actor, method, "while running `runsc restore`: exit status 128")
+            if method in self.crashes:
+                self.sandboxes.discard(ref.name)
+                raise _crash(actor, method, self.crashes[method])
             if method == "ResumeActor" and state != RUNNING:
                 template = self.templates.get(_key(actor.actor_template), api.ActorTemplate())
                 self.sandboxes.start(ref.name, template)
             elif method == "SuspendActor" and state != SUSPENDED and not self.sandboxes.save(ref.name):
                 if not self.saves_exited:
-                    _put(actor, CRASHED)
-                    raise StatusError("INTERNAL", "the actor crashed")
+                    raise _crash(actor, method, "while running `runsc checkpoint`: container is stopped")
                 self._unrestorable.add(actor.metadata.uid)
             elif method == "RevertActor":
                 self.sandboxes.discard(ref.name)
@@ -337,6 +351,15 @@ def _check_uid(options: api.DeleteOptions, metadata: api.ResourceMetadata) -> No
         raise StatusError("ABORTED", "UID conflict")
 
 
+def _crash(actor: api.Actor, action: str, cause: str) -> StatusError:
+    """Crash an actor, and return the call's error. Only the actor's status has the cause."""
+    actor.status.crash.message = wrap_error(action, actor.metadata.name, cause)
+    _put(actor, CRASHED)
+    return StatusError("INTERNAL", "the actor crashed")
+
+
 def _put(actor: Any, state: int) -> None:
+    if state != CRASHED:
+        actor.status.ClearField("crash")
     actor.status.state = state
     actor.metadata.version += 1

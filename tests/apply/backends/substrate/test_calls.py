@@ -9,13 +9,12 @@ from hypothesis import strategies as some
 from kagent_apply.backends.channels import StatusError
 from kagent_apply.backends.substrate.calls import (
     AMBIGUOUS_CODES,
-    MAX_TEXT_LENGTH,
     RetryBudget,
     is_safe_name,
-    sanitize_text,
     to_driver_error,
 )
 from kagent_apply.background import SystemClock
+from kagent_apply.causes import MAX_QUOTED_CHARS, report_cause
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from tests.apply.backends.substrate.fake_control import FakeClock
 
@@ -63,8 +62,8 @@ def test_system_clock_advances() -> None:
 
 @given(some.text(max_size=400))
 def test_output_is_one_short_printable_line(text: str) -> None:
-    line = sanitize_text(text)
-    assert len(line) <= MAX_TEXT_LENGTH
+    line = report_cause("failed", text)
+    assert len(line) <= MAX_QUOTED_CHARS
     assert line.isprintable()
     assert "`" not in line
     assert not line.endswith((".", " "))
@@ -74,8 +73,8 @@ def test_output_is_one_short_printable_line(text: str) -> None:
 def test_secrets_are_redacted(hidden: str, before: str, after: str) -> None:
     text = f"{before} {hidden} {after}"
     # The rest of the text can spell the secret by accident, for example once newlines have become spaces.
-    assume(hidden not in sanitize_text(text.replace(hidden, "…")))
-    assert hidden not in sanitize_text(text, [hidden])
+    assume(hidden not in report_cause("failed", text.replace(hidden, "…")))
+    assert hidden not in report_cause("failed", text, [hidden])
 
 
 @pytest.mark.parametrize(
@@ -86,18 +85,22 @@ def test_secrets_are_redacted(hidden: str, before: str, after: str) -> None:
         ("\x1b[31mred\x07", "[31mred"),
         ("see `rm -rf`", "see 'rm -rf'"),
         ("right\u202eleft", "right left"),
-        ("x" * 500, "x" * 199 + "…"),
-        ("key sk-" + "a1B2" * 8 + " is wrong", ""),
-        ("https://user:hunter2@example.com", ""),
+        ("x" * 900 + "cause", "x" * 150 + "…" + "x" * 444 + "cause"),
+        ("key sk-" + "a1B2" * 8 + " is wrong", "key (withheld) is wrong"),
+        ("https://user:hunter2@example.com", "https://example.com"),
+        ("PUT /a?X-Amz-Signature=1f2e 507", "PUT /a?X-Amz-Signature=(withheld) 507"),
     ],
 )
 def test_sanitizes_text(text: str, line: str) -> None:
-    assert sanitize_text(text) == line
+    assert report_cause("failed", text) == line
 
 
 @pytest.mark.parametrize("quoted", ['line 1\\nsaid \\"yes\\"', 'line 1\nsaid "yes"'])
 def test_redacts_raw_and_escaped_secret(quoted: str) -> None:
-    assert sanitize_text(f'Invalid value: "{quoted}": no', ['line 1\nsaid "yes"']) == 'Invalid value: "…": no'
+    assert (
+        report_cause("failed", f'Invalid value: "{quoted}": no', ['line 1\nsaid "yes"'])
+        == 'Invalid value: "…": no'
+    )
 
 
 @pytest.mark.parametrize("text", ["", "a b", "<b>", "-a", "a-", "ü", "a" * 254, "a\n"])

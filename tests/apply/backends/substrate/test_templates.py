@@ -12,7 +12,12 @@ import pytest
 from kagent_apply.backends.substrate.templates import committed_template, first_difference
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.backends.substrate.v1 import V1Driver
-from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.errors import (
+    DriverDeniedError,
+    DriverRejectedError,
+    DriverUnavailableError,
+    GoldenSnapshotPendingError,
+)
 from kagent_apply.revisions.index import ReadinessTracker
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.targets.ateapi_v1 import FIXED
@@ -92,7 +97,9 @@ def test_not_ready_without_golden_snapshot(v1: DriverHarness) -> None:
 
 def test_snapshot_error_redacts_env_values(v1: DriverHarness) -> None:
     v1.control.failing_goldens = 1
-    assert [v1.driver.prepare(revision(), 1) for _ in range(2)] == [False, False]
+    for _ in range(2):  # The cause outlasts the template, which is deleted and created again.
+        with pytest.raises(GoldenSnapshotPendingError, match="the worker is gone"):
+            v1.driver.prepare(revision(), 1)
     golden = v1.control.templates[KEY].status.golden_snapshot_status
     golden.error_message = 'exec failed:\n env "a private greeting"\x1b[31m'
     with pytest.raises(DriverRejectedError) as caught:
@@ -293,7 +300,7 @@ def _add_templates(harness: DriverHarness, *names: str, atespace: str = "team") 
     for name in names:
         metadata = api.ResourceMetadata(atespace=atespace, name=name, uid=f"uid-{name}")
         harness.control.templates[atespace, name] = template = api.ActorTemplate(metadata=metadata)
-        container = template.containers.add(name="kagent")
+        container = template.containers.add(name="kagent", env=[{"name": "KAGENT_CONFIG_JSON"}])
         for mount in FIXED["containers[0].volumeMounts"]:
             container.volume_mounts.add(name=mount["name"], mount_path=mount["mountPath"])
 
@@ -403,3 +410,9 @@ def test_defaults_of_a_newer_substrate_are_accepted(
     v1.control.templates[KEY].MergeFromString(inner(99, text(1, "x")))
     assert v1.driver.prepare(revision(), 1)
     assert "field 99" in [getattr(record, "field", None) for record in caplog.records]
+
+
+def test_template_of_kagent_is_not_offered_for_deletion(v1: DriverHarness) -> None:
+    _add_templates(v1, "ours", "theirs")
+    v1.control.templates["team", "theirs"].containers[0].env[0].name = "KAGENT_BOOTSTRAP_JSON"
+    assert v1.driver.templates("team", 1) == ("ours",)

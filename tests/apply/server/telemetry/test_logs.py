@@ -17,15 +17,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kagent_apply.causes import REDACTED, REPEAT_AFTER_SECONDS, Deduplicator, redact_text, report_cause
 from kagent_apply.server.telemetry.logs import (
-    REDACTED,
-    REPEAT_AFTER_SECONDS,
-    Deduplicator,
     JsonFormatter,
     LogFormat,
     logging_to,
     redact_field,
-    redact_text,
 )
 from kagent_apply.server.telemetry.tracing import continue_trace
 from tests.tokens import pem_marker
@@ -386,3 +383,12 @@ def test_oldest_subject_is_evicted() -> None:
     assert all(deduplicator.should_log(str(number), "a") for number in range(4))
     assert not deduplicator.should_log("3", "a")
     assert deduplicator.should_log("0", "a")
+
+
+def test_shortened_cause_is_logged_once_in_full() -> None:
+    layers = " ".join(f"layer {number}:" for number in range(900))
+    with capture_logs() as text:
+        for _ in range(2):
+            quoted = report_cause("it failed", f"{layers} token {_JWT} is expired")
+        assert json.loads(text())["fields"]["cause"] == f"{layers} token {REDACTED} is expired"
+    assert (quoted[:8], quoted[-10:], "layer 450" in quoted) == ("layer 0:", "is expired", False)
