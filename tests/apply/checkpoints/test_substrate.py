@@ -25,6 +25,7 @@ from tests.apply.backends.substrate.fake_control import Fault
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.backends.substrate.harness import DOCUMENT, TEMPLATE, make_harness, member, revision
+from tests.apply.e2e.actors import start_actors
 
 TIMEOUT = 60
 
@@ -63,6 +64,8 @@ def scenario(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Scenari
         )
         checkpoints = Checkpoints(operations, CheckpointStore(store.database, 10))
         source = operations.create("alice", CreateRequest(served.agent, "create"), TIMEOUT)
+        if isinstance(harness.control, V1Control):
+            start_actors(harness.control, source.id)
         harness.control.take_calls()
         yield Scenario(harness.control, operations, checkpoints, InstanceName("team", source.id))
         operations.drain(TIMEOUT)

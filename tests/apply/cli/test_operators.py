@@ -18,7 +18,7 @@ from kagent_apply.store.interface import TaskOpenError
 from kagent_apply.store.schema import TASK
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import get_probe
-from tests.apply.cli.service import serving
+from tests.apply.cli.service import Service, serving
 from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import NAMESPACE, agent, edition, revision
 from tests.apply.store.conftest import empty_file, shared_database, url
@@ -44,12 +44,7 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(
             outdated: "outdated",
             removed: "removed",
         }
-        for reason in ("outdated", "removed"):
-            sample = f'kagent_apply_outdated_instances{{reason="{reason}"}} 1.0'
-            until(lambda sample=sample: sample in get_probe(service.probes, "/metrics")[1])  # type: ignore[misc]
-        metrics = get_probe(service.probes, "/metrics")[1]
-        read_at = metrics.partition("\nkagent_apply_ref_read_timestamp_seconds ")[2].split()[0]
-        assert float(read_at) > 1_700_000_000
+        _check_metrics(service)
 
         for command in ("get", "suspend", "update", "delete"):
             assert "NOT_FOUND" in service.call("other", command, outdated).err
@@ -69,6 +64,20 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(
         assert service.call("operator", "suspend", removed).status == 0
         assert service.call("owner", "send", removed, "hello").status == 1
         assert service.call("operator", "delete", removed).status == 0
+    _check_records(tmp_path, caplog, outdated, removed)
+
+
+def _check_metrics(service: Service) -> None:
+    for reason in ("outdated", "removed"):
+        sample = f'kagent_apply_outdated_instances{{reason="{reason}"}} 1.0'
+        until(lambda sample=sample: sample in get_probe(service.probes, "/metrics")[1])  # type: ignore[misc]
+    metrics = get_probe(service.probes, "/metrics")[1]
+    read_at = metrics.partition("\nkagent_apply_ref_read_timestamp_seconds ")[2].split()[0]
+    assert float(read_at) > 1_700_000_000
+
+
+def _check_records(tmp_path: Path, caplog: pytest.LogCaptureFixture, outdated: str, removed: str) -> None:
+    """Check that the audit log and the server's log name what the operator did."""
     records = list(map(json.loads, (tmp_path / "audit").read_text().splitlines()))
     assert [record["target"] for record in records if record.get("dryRun")] == [outdated]
     on_behalf = {

@@ -220,7 +220,8 @@ def test_event_reports_outcome_of_attempt(fault: Fault | None, outcome: PhaseRes
         reported = ""
     except OperationError as error:
         reported = error.message
-    assert (events[-1].phase, events[-1].outcome, events[-1].problem) == (Phase.WHOLE, outcome, reported)
+    *_, last = (event for event in events if event.operation is Operation.CREATE)
+    assert (last.phase, last.outcome, last.problem) == (Phase.WHOLE, outcome, reported)
 
 
 @pytest.mark.parametrize("operation", OPERATIONS)
@@ -228,7 +229,7 @@ def test_replica_with_wrong_target_does_not_fail_instance(operation: Operation) 
     """After a mistyped `--target` is corrected, the operation must be able to continue."""
     scenario = Scenario(2)
     scenario.advance_to(operation)
-    scenario.driver.faults[len(_calls(operation)) - 1] = Fault.REQUEST_LOST
+    scenario.driver.faults[len(_calls(WakingDriver, operation)) - 1] = Fault.REQUEST_LOST
     _try_request(scenario, operation)
     scenario.seconds.now += 2 * scenario.limits.lease_seconds
 
@@ -303,7 +304,11 @@ def test_operation_handles_every_actor_state(
     error = _try_request(scenario, operation)
     reason = FAILING_STATES[operation].get(state)
     assert (error.reason if error else None) == (reason if driver is MemoryDriver else None)
-    if error is None:
+    if driver is WakingDriver and operation is Operation.RESUME and not reason:
+        # The actors are left as they are. If they hold workers, the store knows that it must pause them.
+        assert scenario.states() == [state] * 2
+        assert (scenario.instance().members[0].progress == "running") == (state is not ActorState.SUSPENDED)
+    elif error is None:
         scenario.assert_consistent([name.name for name in scenario.driver.actors] if reason else [])
 
 
@@ -318,7 +323,7 @@ def test_operation_handles_every_actor_state(
 def test_incomplete_transition_is_not_reported_as_success(
     operation: Operation, call: str, state: ActorState
 ) -> None:
-    scenario = Scenario()
+    scenario = Scenario(1, MemoryDriver)
     scenario.advance_to(operation)
     with patch.object(scenario.driver, call, lambda actor, timeout: replace(actor, state=state)):
         error = _try_request(scenario, operation)

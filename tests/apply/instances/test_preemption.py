@@ -9,7 +9,7 @@ from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.service import Operations
 from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import Operation, State
-from tests.apply.instances.memory_driver import Fault
+from tests.apply.instances.memory_driver import Fault, MemoryDriver, WakingDriver
 from tests.apply.instances.observed_store import no_hook
 from tests.apply.instances.scenario import AGENT, Scenario
 
@@ -30,7 +30,10 @@ CASES = [
 
 def _stall(operation: Operation, index: int, fault: Fault) -> tuple[Scenario, Operations]:
     """Stall an issued operation with a fault. Return the scenario and the lease holder."""
-    scenario = Scenario(2)
+    starts_actors = (operation is Operation.CREATE and index > 4) or (
+        operation is Operation.RESUME and index > 3
+    )
+    scenario = Scenario(2, MemoryDriver if starts_actors else WakingDriver)
     scenario.advance_to(operation)
     process = scenario.process()
     scenario.driver.faults[index] = fault

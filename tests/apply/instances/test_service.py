@@ -29,7 +29,7 @@ from kagent_apply.model.instance import (
 )
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import NotServed
-from tests.apply.instances.memory_driver import MemoryDriver
+from tests.apply.instances.memory_driver import DRIVERS, MemoryDriver, WakingDriver
 from tests.apply.instances.scenario import CREATION, CREATOR, ENDS, OPERATIONS, TIMEOUT, Scenario, revision
 
 CALLS = {
@@ -78,14 +78,19 @@ def _writes(scenario: Scenario) -> str:
 
 
 @pytest.mark.parametrize("operation", OPERATIONS)
-def test_operation_makes_three_writes_and_ordered_calls(operation: Operation) -> None:
-    scenario = Scenario(members=3)
+@pytest.mark.parametrize("driver", DRIVERS)
+def test_operation_makes_three_writes_and_ordered_calls(
+    driver: type[MemoryDriver], operation: Operation
+) -> None:
+    scenario = Scenario(3, driver)
     scenario.advance_to(operation)
     result = scenario.request(scenario.process(), operation)
     assert result.status.state is ENDS[operation]
     assert result == scenario.instance()
-    assert _calls(scenario) == CALLS[operation]
-    assert _writes(scenario) == WRITES[operation]
+    calls, writes = CALLS[operation], WRITES[operation]
+    if driver is WakingDriver:  # Only a turn starts the actors.
+        calls, writes = calls.partition("; resume")[0], writes.replace("running", "suspended")
+    assert (_calls(scenario), _writes(scenario)) == (calls, writes)
     scenario.assert_consistent()
 
 
@@ -195,7 +200,6 @@ def test_emits_event_per_call_and_per_attempt() -> None:
         Phase.PREPARE,
         Phase.CREATE,
         Phase.RESTRICT,
-        Phase.RESUME,
         Phase.WHOLE,
     ]
     assert {(event.operation, event.instance, event.outcome) for event in events} == {

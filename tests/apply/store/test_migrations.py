@@ -21,7 +21,7 @@ from sqlalchemy.types import TypeEngine
 from kagent_apply.model.requests import Page
 from kagent_apply.store import migrations
 from kagent_apply.store.interface import StoreOpenError
-from kagent_apply.store.schema import METADATA, ORIGIN, TASK
+from kagent_apply.store.schema import METADATA, ORIGIN
 from kagent_apply.store.sql import check_store, open_store
 from kagent_runtime.protocol import reply_text
 from tests.apply.conversations.harness import Harness, message, outcome, with_harness
@@ -97,6 +97,7 @@ def test_migrations_are_never_edited() -> None:
         "v0003_no_shares.py": "6676cb10d5fa5192",
         "v0004_active_rows.py": "b8e0a5fc95668e26",
         "v0005_token_index.py": "36cd2339f7f64f61",
+        "v0006_use.py": "535f8e6326976b3d",
     }
 
 
@@ -132,7 +133,11 @@ def _write_first_schema(url: str, tmp_path: Path) -> str:
             config.set_main_option("script_location", str(Path(migrations.__file__).parent))
             command.upgrade(config, "0001")
             for table in METADATA.sorted_tables:
-                old_columns = [column for column in table.columns if column is not TASK.c.caller]
+                old_columns = [
+                    column
+                    for column in table.columns
+                    if column.name not in ("caller", "used_at", "shares_with")
+                ]
                 if table is not ORIGIN and (rows := source.execute(select(*old_columns)).mappings().all()):
                     target.execute(table.insert(), [dict(row) for row in rows])
     return url
@@ -173,6 +178,7 @@ def test_conversation_of_the_first_schema_continues_after_an_upgrade(url: str, t
         assert connection.execute(text(f"INSERT INTO share SELECT {columns} FROM instance")).rowcount == 1
     with closing(open_store(url)) as store:
         (instance,) = store.instances(AGENT.namespace, None, {}, Page(limit=10, after=""))
+    assert instance.used_at == instance.updated_at
     with connected(url) as connection:
         assert "share" not in inspect(connection).get_table_names()
 
