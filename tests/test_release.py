@@ -50,3 +50,8 @@ def test_wheel_has_every_package_and_no_placeholder_link(dist: Path) -> None:
         packages = {name.partition("/")[0] for name in wheel.namelist() if name.endswith(".py")}
         assert packages == {path.parent.name for path in REPOSITORY.glob("kagent_*/__init__.py")}
         assert [name for name in wheel.namelist() if b"OWNER/kagent" in wheel.read(name)] == []
+
+
+def test_runtime_stays_on_the_base_that_survives_a_restore_on_arm() -> None:
+    containerfile = (REPOSITORY / "images/runtime/Containerfile").read_text()
+    assert re.search(r"^ARG PYTHON_IMAGE=\S+-bookworm$", containerfile, re.MULTILINE)

@@ -32,10 +32,18 @@ class PinResolver:
 
     def image_digest(self, reference: str) -> str:
         """Return the `sha256:...` digest of an image, such as `registry.example.com/runtime:1.2`."""
-        try:
+        with _name_image(reference):
             return self._oci.resolve_digest(reference, FetchContext())
-        except OciError as error:
-            raise error.with_source(OciSource(reference)) from None
+
+    def check_image(self, reference: str) -> None:
+        """Check that a pinned container image exists for the project's platform."""
+        with _name_image(reference):
+            self._oci.check_image(reference, FetchContext())
+
+    def list_builds(self, reference: str) -> list[str]:
+        """Return the digest of each platform's build in a pinned multi-platform image."""
+        with _name_image(reference):
+            return self._oci.list_builds(reference, FetchContext())
 
     def git_commit(self, url: str, ref: str) -> str:
         """Return the full commit ID of a branch or tag. A branch wins over a tag of the same name."""
@@ -65,14 +73,21 @@ class PinResolver:
             with _connect(origin.url) as access:
                 refs = list_refs(access, ["refs/tags/*"], FetchContext())
             return [name.removeprefix("refs/tags/") for name in refs if not name.endswith("^{}")]
-        try:
+        with _name_image(origin.reference):
             return self._oci.list_tags(origin.reference, FetchContext())
-        except OciError as error:
-            raise error.with_source(origin) from None
 
     def s3_version(self, source: S3Source) -> str:
         """Return the ID of an object's latest version. The version in `source` is ignored."""
         return self._s3.resolve_version(source, FetchContext())
+
+
+@contextmanager
+def _name_image(reference: str) -> Iterator[None]:
+    """Turn a registry's failure into an ArtifactError that names the image."""
+    try:
+        yield
+    except OciError as error:
+        raise error.with_source(OciSource(reference)) from None
 
 
 @contextmanager

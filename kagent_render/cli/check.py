@@ -21,6 +21,8 @@ from kagent_render.cli.options import (
 from kagent_render.cli.progress import show_progress
 from kagent_render.cli.report import format_subject_counts, print_reports
 from kagent_render.common.console import Command, ExitCode
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import plural
 from kagent_render.pipeline.results import exit_code_for
 
 if TYPE_CHECKING:
@@ -36,12 +38,11 @@ def command(options: CliOptions) -> None:
 
     Exits with 1 if a lock or manifest is stale, missing or edited, and shows which input changed.
     """
-    sys.exit(run_check(options))
+    sys.exit(report_check(check_projects(options), options))
 
 
-def run_check(options: CliOptions) -> ExitCode:
-    """Check the projects at the PATH argument, print the results and return the exit code."""
-    reports = check_projects(options)
+def report_check(reports: list[ProjectReport], options: CliOptions) -> ExitCode:
+    """Print the results of checking projects, and return the exit code."""
     print_reports(reports, options, partial(format_check_summary, verified=options.refresh))
     return exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics)
 
@@ -67,6 +68,8 @@ def format_check_summary(report: ProjectReport, *, verified: bool) -> str:
         return "no agents"
     if stale:
         return f"{stale} of {subjects} not current"
+    if unchecked := sum(found.reason is Reason.PIN_NOT_CHECKED for found in report.diagnostics):
+        return f"{subjects} {'current' if report.ok else 'checked'}, {plural(unchecked, 'pin')} not checked"
     if not report.ok:
         return f"{subjects} checked"
     return f"{subjects} verified" if verified else f"{subjects} current"

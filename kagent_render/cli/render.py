@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from kagent_render.cli.check import run_check
+from kagent_render.cli.check import check_projects, report_check
 from kagent_render.cli.options import (
     CI_FORMATS,
     FORMATS,
@@ -63,7 +63,7 @@ def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty:
     the Git index, writes to the working tree and lists the files to stage.
     """
     if options.locked:
-        sys.exit(run_check(options))
+        sys.exit(report_check(check_projects(options), options))
     reports, stopped = render_projects(options, keep_going=keep_going, allow_empty=allow_empty)
     print_results(reports, options, stopped=stopped, exit_code=exit_code)
     sys.exit(_exit_code(reports, exit_code=exit_code))

@@ -7,7 +7,7 @@ import sys
 
 import click
 
-from kagent_render.cli.check import run_check
+from kagent_render.cli.check import check_projects, report_check
 from kagent_render.cli.options import (
     CI_FORMATS,
     FORMATS,
@@ -17,6 +17,7 @@ from kagent_render.cli.options import (
     shared_options,
     source_options,
 )
+from kagent_render.cli.progress import show_progress
 from kagent_render.common.console import Command
 
 
@@ -27,5 +28,16 @@ def command(options: CliOptions) -> None:
 
     This downloads every artifact again and compares it with the lock and with the copies in the output. With
     `--offline`, it reads the cache instead.
+
+    It also asks the publishers whether each image exists, and whether each release tag matches its pin.
     """
-    sys.exit(run_check(dataclasses.replace(options, refresh=True)))
+    from kagent_render.upgrade.verification import verify_pins  # deferred to keep `--help` fast
+
+    options = dataclasses.replace(options, refresh=True)
+    checked, reports = check_projects(options), []
+    with show_progress(options) as progress:
+        progress("Asking the publishers")
+        for report in checked:
+            diagnostics = [*report.diagnostics, *verify_pins(report.project, options)]
+            reports.append(dataclasses.replace(report, diagnostics=diagnostics))
+    sys.exit(report_check(reports, options))

@@ -21,6 +21,8 @@ class Lookups:
     def __init__(self, config: RenderConfig) -> None:
         self._resolver = PinResolver(config)
         self.find_version = cache(self._resolve)
+        self.check_image = cache(self._check_image)
+        self.find_builds = cache(self._list_builds)
         self._find_tags = cache(self._list_tags)
 
     def prefetch(self, pins: Iterable[Pin], jobs: int) -> None:
@@ -55,6 +57,19 @@ class Lookups:
             if isinstance(origin, GitSource):
                 return self._resolver.git_commit(origin.url, origin.commit)
             return self._resolver.s3_version(origin)
+        except ArtifactError as error:
+            return error
+
+    def _check_image(self, reference: str) -> ArtifactError | None:
+        try:
+            self._resolver.check_image(reference)
+        except ArtifactError as error:
+            return error
+        return None
+
+    def _list_builds(self, reference: str) -> list[str] | ArtifactError:
+        try:
+            return self._resolver.list_builds(reference)
         except ArtifactError as error:
             return error
 

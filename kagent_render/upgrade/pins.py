@@ -80,6 +80,11 @@ class Pin:
         return self.field[-1] not in ("commit", "versionId")
 
     @property
+    def is_container(self) -> bool:
+        """Whether this is an image that the cluster runs. Rendering never downloads those."""
+        return self.document.ref.kind in ("Harness", "RenderConfig")
+
+    @property
     def has_credentials(self) -> bool:
         """Whether the address contains a user name or password, and so must not be used or shown."""
         if self.is_image:
@@ -179,6 +184,10 @@ class Pin:
             return GitSource(tracks.url, tag)
         assert isinstance(tracks, OciSource)
         return OciSource(f"{tracks.reference.rpartition(':')[0]}:{tag}")
+
+    def image_at(self, digest: str) -> str:
+        """Return the reference of another digest in the same repository, without a tag."""
+        return f"{re.sub(r':[^/]*$', '', self.value.partition('@')[0])}@{digest}"
 
     def _sibling(self, key: str) -> str:
         return str(get_field(self.document.value, *self.field[:-1], key) or "")

@@ -229,7 +229,10 @@ class _UpdateFinder:
         sources = discover_sources(project.reader, config, checkout=project.checkout)
         yield from (diagnostic for diagnostic in sources.diagnostics if diagnostic.is_error)
         pins += find_pins(
-            project.checkout, sources.documents, sources.entrypoints, partial(_rebuild, project, config)
+            project.checkout,
+            sources.documents,
+            sources.entrypoints,
+            partial(rebuild_objects, project, config),
         )
         if unsafe := next((pin for pin in pins if pin.has_credentials), None):
             message, hint = "the address must not contain credentials", "remove the user name and password"
@@ -272,8 +275,7 @@ class _UpdateFinder:
         lookups = self._lookups[project.directory]
         version = lookups.find_version(pin.tracks)
         if isinstance(version, ArtifactError):
-            # Without a version, the project would not compile.
-            yield _FailedLookup(_report_error(pin, version)) if current else _report_error(pin, version)
+            yield _report_failed_lookup(pin, current, version)
             return
         if current and version != current.lower() and _was_tag_moved(project, pin, current):
             yield _report_moved_tag(pin)
@@ -302,6 +304,10 @@ class _UpdateFinder:
         if not update.tag and (
             update.latest == update.current or self._can_keep(update.project, config, pin, update.latest)
         ):
+            return
+        lookups = self._lookups[update.project.directory]
+        if pin.is_container and (error := lookups.check_image(pin.image_at(update.latest))):
+            yield _report_failed_lookup(pin, update.current, error)
             return
         if pin.occurrences or (pin.is_in_lock and not update.tag):
             yield update
@@ -346,7 +352,9 @@ class _UpdateFinder:
         return versions[0] == versions[1]
 
 
-def _rebuild(project: OpenedProject, config: RenderConfig, texts: Mapping[str, str]) -> Sequence[Document]:
+def rebuild_objects(
+    project: OpenedProject, config: RenderConfig, texts: Mapping[str, str]
+) -> Sequence[Document]:
     """Return the objects that a project would have if some files had other contents. Nothing is written."""
     contents = {
         Path(normpath(project.directory / path)): text.encode(errors="surrogateescape")
@@ -393,6 +401,11 @@ def _was_tag_moved(project: OpenedProject, pin: Pin, pinned: str) -> bool:
 
 def _report_error(pin: Pin, error: ArtifactError) -> Diagnostic:
     return pin.document.diagnostic(error.reason, pin.field, error.message, hint=error.hint, sensitive=True)
+
+
+def _report_failed_lookup(pin: Pin, current: str, error: ArtifactError) -> _Finding:
+    """Report a pin that cannot move. One without a version blocks all edits, as it would not compile."""
+    return _FailedLookup(_report_error(pin, error)) if current else _report_error(pin, error)
 
 
 def _report_moved_tag(pin: Pin) -> Diagnostic:

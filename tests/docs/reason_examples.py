@@ -302,6 +302,7 @@ def _restore_registry_name(item: dict[str, Any], server: ScriptedServer) -> dict
 _CHECKS = {
     Reason.FIX_REFUSED: lambda root: run("harden", "read-only", "--offline", "-o", "json", cwd=root),
     Reason.PIN_NOT_UPGRADABLE: lambda root: run("upgrade", "--dry-run", "--output", "json", cwd=root),
+    Reason.PIN_NOT_CHECKED: lambda root: run("verify", "--offline", "--output", "json", cwd=root),
     Reason.PLACEHOLDER_DIGEST: lambda root: run("verify", "--offline", "--output", "json", cwd=root),
     Reason.BUILD_TOOL_MISSING: lambda root: run("check", "--output", "json", cwd=root, env={"PATH": ""}),
 }

@@ -80,3 +80,9 @@ def mixed(team: Path) -> Path:
     result = run("render", "--offline", cwd=team)
     assert result.status == 0, result.err
     return team
+
+
+@pytest.fixture
+def published_images(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make `verify` accept the examples' container images, which no registry has."""
+    monkeypatch.setattr("kagent_render.artifacts.resolve.PinResolver.check_image", lambda *_: None)

@@ -63,6 +63,16 @@ class OciFetcher:
         image = parse_image(reference)
         return self._open_registry(image, context).resolve_digest(image)
 
+    def check_image(self, reference: str, context: FetchContext) -> None:
+        """Raise OciError unless a pinned container image exists for the configured platform."""
+        image = parse_reference(reference)
+        self._open_registry(image, context).check_platform(image.digest, self._settings.platform)
+
+    def list_builds(self, reference: str, context: FetchContext) -> list[str]:
+        """Return the digests in a pinned multi-platform image. Raises OciError on failure."""
+        image = parse_reference(reference)
+        return self._open_registry(image, context).list_builds(image.digest)
+
     def list_tags(self, reference: str, context: FetchContext) -> list[str]:
         """Return the tags of an image's repository. Raises OciError on failure."""
         return self._open_registry(parse_image(reference), context).list_tags()

@@ -28,7 +28,7 @@ from kagent_render.artifacts.oci.manifest import (
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.net import Backoff, Deadline, FetchContext, run_with_timeout
-from kagent_render.manifests.objects import get_list
+from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.packages.errors import ArchiveError, Violation
 from kagent_render.manifests.packages.oci_errors import (
     OciError,
@@ -44,6 +44,10 @@ MAX_DOCUMENT_BYTES: Final = 4 << 20
 """Maximum size of a manifest or config blob. Registries are expected to accept manifests of this size."""
 
 _MAX_INDEX_DEPTH: Final = 3
+_IMAGE_CONFIG_TYPES: Final = (
+    "application/vnd.oci.image.config.v1+json",
+    "application/vnd.docker.container.image.v1+json",
+)
 _WELL_KNOWN_BLOBS: Final = {compute_digest(data): data for data in (b"", b"{}")}
 _DIGEST_HEADER: Final = re.compile(r"(sha256|sha512):[0-9a-f]+")
 
@@ -97,6 +101,31 @@ class Registry:
                 return document
             descriptor = select_manifest(document.manifests, parse_platform(platform))
         raise unsafe_error(f"its image indexes are nested more than {_MAX_INDEX_DEPTH - 1} levels deep")
+
+    def check_platform(self, digest: str, platform: str) -> None:
+        """Raise OciError unless `digest` is a container image for `platform`. No layer is downloaded."""
+        descriptor = self.fetch_manifest(digest, platform).config
+        if (descriptor.size or 0) > MAX_DOCUMENT_BYTES:
+            raise too_large_error("its image configuration is larger than 4 MiB")
+        if descriptor.media_type not in _IMAGE_CONFIG_TYPES:
+            raise unsafe_error("it is not a container image")
+        try:
+            config = json.loads(self.fetch_blob(descriptor))
+        except (ValueError, RecursionError):
+            raise unsafe_error("its image configuration is not valid JSON") from None
+        wanted = parse_platform(platform)
+        system = get_field(config, "os") or wanted.os
+        architecture = get_field(config, "architecture") or wanted.architecture
+        if (system, architecture) != (wanted.os, wanted.architecture):
+            raise not_found_error(
+                f"it has no image for `{platform}`, only for `{sanitize_text(f'{system}/{architecture}')}`",
+                f"build it with `--platform {platform}`, or set `artifacts.oci.platform` to your workers'",
+            )
+
+    def list_builds(self, digest: str) -> list[str]:
+        """Return the digests in a multi-platform image, or none if `digest` is a single image."""
+        document = parse_document(self._fetch("manifests", Descriptor(digest)).data)
+        return [] if isinstance(document, ImageManifest) else [entry.digest for entry in document.manifests]
 
     def fetch_layers(self, manifest: ImageManifest) -> list[TarLayer | FileLayer]:
         """Download a manifest's layers in order. Raises ArchiveError if their total size is too large."""

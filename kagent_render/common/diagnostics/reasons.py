@@ -41,6 +41,7 @@ class Reason(StrEnum):
     SOURCE_NOT_IMMUTABLE = "SourceNotImmutable"
     PIN_NOT_UPGRADABLE = "PinNotUpgradable"
     RELEASE_TAG_MOVED = "ReleaseTagMoved"
+    PIN_NOT_CHECKED = "PinNotChecked"
     PLACEHOLDER_DIGEST = "PlaceholderDigest"
     CONFIG_INVALID = "ConfigInvalid"
     SOURCE_SKIPPED = "SourceSkipped"

@@ -44,7 +44,7 @@ CALLS: dict[str, tuple[tuple[str, ...], str]] = {
     "graph": (("graph",), "Credential              authorization of api.openai.com"),
     "a drawing": (("graph", "-o", "dot"), "assistant"),
     "impact": (("graph", "--impact", "Secret/model-credentials"), "agent-team/assistant"),
-    "verify": (("verify", "--offline"), "1 agent verified"),
+    "verify": (("verify", "--offline"), "1 agent current, 1 pin not checked"),
     "commit": (("commit", "--branch", "output"), "`output` is at"),
     "generate": (("generate",), "kagent-credential-injected"),
     "schema": (("schema",), "AgentTemplate"),

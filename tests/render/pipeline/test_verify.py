@@ -16,7 +16,7 @@ from tests.render.pipeline.tampering import COPY, build_tampered
 from tests.render.team import edit
 from tests.running import run, tree
 
-pytestmark = pytest.mark.usefixtures("fresh_cache")
+pytestmark = pytest.mark.usefixtures("fresh_cache", "published_images")
 
 
 def serve(package: Package, monkeypatch: pytest.MonkeyPatch) -> list[object]:
@@ -79,4 +79,4 @@ def test_stale_lock_is_reported_as_in_check(incident: Path) -> None:
     edit(incident / "agents/incident-coordinator.yaml", "Coordinate the", "Lead the")
     checked = run("check", "--offline", "-o", "json", cwd=incident)
     verified = run("verify", "--offline", "-o", "json", cwd=incident)
-    assert (verified.status, verified.json) == (checked.status, checked.json)
+    assert (verified.status, verified.errors) == (checked.status, checked.errors)

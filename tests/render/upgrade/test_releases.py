@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -72,6 +73,19 @@ def test_moved_release_tag_is_a_warning(shop: Shop) -> None:
     assert tree(shop.root) == before
     done = shop.run("upgrade", "returns")
     assert (done.status, [found["reason"] for found in done.json["diagnostics"]]) == (0, ["ReleaseTagMoved"])
+
+
+@pytest.mark.parametrize(
+    ("ref", "reasons"), [("v1.0.0", ["ReleaseTagMoved"]), ("v9.0.0", ["ArtifactNotFound"]), ("main", [])]
+)
+def test_verify_compares_a_commit_with_its_release(shop: Shop, ref: str, reasons: list[str]) -> None:
+    assert shop.reasons("verify") == []
+    manifest = shop.root / "clerk.yaml"
+    stranger = publish(shop, "Refund everything.")
+    publish(shop, "Later.")
+    manifest.write_text(re.sub(r"\w{40}  # v1.0.0", f"{stranger}  # {ref}", manifest.read_text()))
+    assert shop.reasons("render") == []
+    assert shop.reasons("verify") == reasons
 
 
 def test_edited_tag_has_not_moved(shop: Shop) -> None:

@@ -1,0 +1,97 @@
+"""Ask the publishers whether a project's pins are what its manifests say."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from functools import partial
+
+from kagent_render.artifacts.fetch import run_parallel
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate, escalate_warnings
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.projects import OpenedProject
+from kagent_render.sources.discovery import discover_sources
+from kagent_render.upgrade.lookups import Lookups
+from kagent_render.upgrade.pins import Pin, find_pins
+from kagent_render.upgrade.releases import parse_release
+from kagent_render.upgrade.run import rebuild_objects
+
+
+def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]:
+    """Report each image that cannot run, each pin that is not its release, and each that was not checked."""
+    if project.config is None or project.is_review_only:
+        return []
+    diagnostics = []
+    equal_pins = defaultdict(list)
+    for pin in _list_pins(project, project.config):
+        if not pin.version.removeprefix("sha256:").strip("0"):
+            diagnostics.append(_report_unchecked(pin, "it is a placeholder", Severity.INFO))
+        elif options.offline:
+            diagnostics.append(_report_unchecked(pin, "`--offline` asks no publisher", Severity.INFO))
+        else:
+            equal_pins[pin.value, pin.tracks, pin.is_container].append(pin)
+    lookups = Lookups(project.config)
+    checks = [partial(_ask_publisher, pins[0], lookups) for pins in equal_pins.values()]
+    for pins, error in zip(equal_pins.values(), run_parallel(checks, options.jobs), strict=True):
+        if error:
+            diagnostics += (_report_error(pin, error) for pin in pins)
+    return escalate_warnings(deduplicate(diagnostics), strict=options.strict)
+
+
+def _list_pins(project: OpenedProject, config: RenderConfig) -> list[Pin]:
+    """Return the pins that downloading the project's artifacts does not prove."""
+    checkout = project.checkout
+    sources = discover_sources(project.reader, config, checkout=checkout)
+    pins = [
+        *find_pins(checkout, checkout.documents(checkout.to_repository(CONFIG_FILE))),
+        *find_pins(
+            checkout, sources.documents, sources.entrypoints, partial(rebuild_objects, project, config)
+        ),
+    ]
+    valid = (pin for pin in pins if pin.version and not pin.has_credentials)
+    return [pin for pin in valid if pin.is_container or _names_release(pin)]
+
+
+def _names_release(pin: Pin) -> bool:
+    """Return whether a pin's tag should never move, unlike `main` or `1.2`."""
+    release = parse_release(pin.tag)
+    return release is not None and release.is_exact
+
+
+def _ask_publisher(pin: Pin, lookups: Lookups) -> ArtifactError | None:
+    if pin.is_container and (error := lookups.check_image(pin.value)):
+        return error
+    if pin.tracks is None or not _names_release(pin):
+        return None
+    published = lookups.find_version(pin.tracks)
+    if isinstance(published, ArtifactError):
+        return published
+    if published == pin.version.lower():
+        return None
+    builds = lookups.find_builds(pin.image_at(published)) if pin.is_image else []
+    if isinstance(builds, ArtifactError):
+        return builds
+    if pin.version in builds:
+        return None
+    return ArtifactError(
+        Reason.RELEASE_TAG_MOVED,
+        f"the pin is not the publisher's `{pin.tag}`, which is `{published}`",
+        "the tag was edited or moved, or the pin is from a fork; find out which, then run"
+        " `kagent-render upgrade`",
+    )
+
+
+def _report_error(pin: Pin, error: ArtifactError) -> Diagnostic:
+    if error.reason is Reason.ARTIFACT_FETCH_FAILED:
+        return _report_unchecked(pin, error.message, Severity.WARNING, error.hint)
+    return pin.document.diagnostic(error.reason, pin.field, error.message, hint=error.hint, sensitive=True)
+
+
+def _report_unchecked(pin: Pin, cause: str, severity: Severity, hint: str | None = None) -> Diagnostic:
+    message = f"the {'image' if pin.is_container else 'release tag'} was not checked: {cause}"
+    return pin.document.diagnostic(
+        Reason.PIN_NOT_CHECKED, pin.field, message, hint=hint, severity=severity, sensitive=True
+    )

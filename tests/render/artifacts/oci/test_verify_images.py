@@ -1,0 +1,121 @@
+"""`verify` and `upgrade` ask a real registry about a Harness's image."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+import requests
+import trustme
+
+from tests.render.artifacts.oci.documents import CONFIG, EMPTY, Json, Library
+from tests.render.artifacts.oci.registry import RegistryServer
+from tests.running import run, tree
+
+pytestmark = [pytest.mark.server, pytest.mark.usefixtures("fresh_cache")]
+
+
+@dataclass
+class Publisher:
+    server: RegistryServer
+    library: Library = field(default_factory=Library)
+    digests: dict[str, str] = field(default_factory=dict)
+
+    def build(self, architecture: str, author: str = "") -> Json:
+        platform = {"os": "linux", "architecture": architecture}
+        config = self.library.blob(json.dumps({**platform, "author": author}).encode(), CONFIG)
+        return {**self.library.image(config=config), "platform": platform}
+
+    def push(self, tag: str, image: Json) -> None:
+        self.server.upload(self.library, "runtime")
+        data, media_type = self.library.contents[image["digest"]]
+        url = f"http://{self.server.host}/v2/runtime/manifests/{tag}"
+        requests.put(url, data, headers={"Content-Type": media_type}).raise_for_status()
+        self.digests[tag] = image["digest"]
+
+
+@pytest.fixture
+def publisher(registry_server: RegistryServer) -> Publisher:
+    publisher = Publisher(registry_server, digests={"missing": f"sha256:{'7' * 64}"})
+    library, intel, arm = publisher.library, publisher.build("amd64"), publisher.build("arm64")
+    publisher.push("1.0.0", publisher.build("amd64", "earlier"))
+    publisher.push("1.1.0", library.index(intel, arm))
+    publisher.push("intel", intel)
+    publisher.push("arm", arm)
+    publisher.push("arm-index", library.index(arm))
+    publisher.push("artifact", library.image(config=library.blob(b"{}", EMPTY)))
+    return publisher
+
+
+@pytest.fixture
+def project(tmp_path: Path, registry_server: RegistryServer) -> Path:
+    assert run("init", "project", "--target", "ateapi/v1", cwd=tmp_path).status == 0
+    with (tmp_path / "project/kagent-render.yaml").open("a") as config:
+        config.write(f"  artifacts: {{oci: {{insecure: ['{registry_server.host}']}}}}\n")
+    return tmp_path / "project"
+
+
+def use_image(project: Path, image: str) -> None:
+    harness = project / "agents/python-runtime.yaml"
+    harness.write_text(re.sub(r"image: \S+", f"image: {image}", harness.read_text()))
+
+
+@pytest.mark.parametrize(
+    ("tag", "pinned", "status", "text"),
+    [
+        (":1.1.0", "1.1.0", 0, "1 agent verified"),
+        (":1.1.0", "intel", 0, "1 agent verified"),
+        (":intel", "1.0.0", 0, "1 agent verified"),
+        ("", "missing", 1, "does not have"),
+        ("", "arm", 1, "no image for `linux/amd64`"),
+        ("", "arm-index", 1, "no image for `linux/amd64`"),
+        ("", "artifact", 1, "not a container image"),
+        (":1.1.0", "1.0.0", 1, "not the publisher's `1.1.0`"),
+        (":2.0.0", "1.0.0", 1, "does not have"),
+    ],
+)
+def test_only_verify_asks_the_registry(
+    project: Path, publisher: Publisher, tag: str, pinned: str, status: int, text: str
+) -> None:
+    use_image(project, f"{publisher.server.host}/runtime{tag}@{publisher.digests[pinned]}")
+    assert [run(command, "--strict", cwd=project).status for command in ("render", "check")] == [0, 0]
+    done = run("verify", cwd=project)
+    assert (done.status, text in " ".join(done.err.split())) == (status, True), done.err
+    offline = run("verify", "--offline", "--strict", cwd=project)
+    assert (offline.status, "1 pin not checked" in offline.err) == (0, True)
+
+
+def test_placeholder_is_not_checked(project: Path) -> None:
+    run("render", cwd=project)
+    done = run("verify", cwd=project)
+    assert (done.status, "1 pin not checked" in done.err) == (0, True)
+
+
+@pytest.mark.parametrize("cause", ["access was denied", "the connection to"])
+def test_private_or_unreachable_image_is_neither_missing_nor_verified(
+    project: Path, publisher: Publisher, guarded_server: RegistryServer, authority: trustme.CA, cause: str
+) -> None:
+    host = guarded_server.host if "denied" in cause else "127.0.0.1:1"
+    use_image(project, f"{host}/runtime:1.0.0@{publisher.digests['1.0.0']}")
+    run("render", cwd=project)
+    with authority.cert_pem.tempfile() as bundle:
+        done = run("verify", "--strict", "-o", "json", cwd=project, env={"REQUESTS_CA_BUNDLE": bundle})
+    assert [(error["reason"], cause in error["message"]) for error in done.errors] == [
+        ("PinNotChecked", True)
+    ]
+
+
+@pytest.mark.parametrize("is_pinned", [False, True])
+@pytest.mark.parametrize("tag", ["arm", "arm-index"])
+def test_upgrade_does_not_pin_an_image_that_cannot_run(
+    project: Path, publisher: Publisher, tag: str, is_pinned: bool
+) -> None:
+    digest = f"@{publisher.digests['1.0.0']}" if is_pinned else ""
+    use_image(project, f"{publisher.server.host}/runtime:{tag}{digest}")
+    before = tree(project)
+    (error,) = run("upgrade", "-o", "json", cwd=project).errors
+    assert "no image for `linux/amd64`" in error["message"]
+    assert tree(project) == before
