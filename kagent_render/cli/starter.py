@@ -12,6 +12,12 @@ spec:
   target: {target}
 """
 
+_SUBSTRATE_DEFAULTS = """\
+  substrate:
+    # Use Substrate's own bucket. A Harness's snapshot location needs `PerTemplateSnapshotLocation` here.
+    previewGates: []
+"""
+
 _HARNESS = """\
 # A Harness is a reusable runtime for agents. `kagent-apply run` works with the placeholders below.
 # `kagent-render show -v` shows which features the runtime supports.
@@ -23,7 +29,7 @@ metadata:
 spec:
   kagent: {{}}
   substrate:
-    # Before you deploy, set your WorkerPool and your snapshot location.
+    # Before you deploy, set your WorkerPool, and your snapshot location unless Substrate's own is used.
     workerPoolRef:
       name: default
     snapshotPolicy:
@@ -140,6 +146,8 @@ def example_files(target: str, namespace: str) -> dict[str, str]:
     elif target == "ate.dev/v1alpha1":
         api, config = "kagent.dev/v1alpha2", _CONFIG + _V1ALPHA2_DEFAULTS
         harness, agent = _V1ALPHA2_HARNESS, _V1ALPHA2_TEMPLATE
+    else:
+        config += _SUBSTRATE_DEFAULTS
     texts = {CONFIG_FILE: config, f"agents/{name}.yaml": harness, "agents/assistant.yaml": agent + _MODEL}
     values = {"target": target, "namespace": namespace, "api": api, "harness": name, "zeros": "0" * 64}
     return {path: text.format(**values) for path, text in texts.items()}

@@ -105,7 +105,7 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
         yield from _check_addresses(config)
     written = config.document.value["spec"].get("substrate") or {}
     for field in ("workerPoolNamespace", "resources", "previewGates", "snapshots", "probeTimeoutSeconds"):
-        if written.get(field) is not None and config.target != ateapi_v1.TARGET:
+        if written.get(field) not in (None, []) and config.target != ateapi_v1.TARGET:
             message = f"`{field}` has no effect on the target `{config.target}`"
             hint = f"remove `{field}`, or set `target: {ateapi_v1.TARGET}`"
             yield _config_error(config, f"substrate.{field}", message, hint)

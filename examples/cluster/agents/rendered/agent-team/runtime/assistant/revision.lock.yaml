@@ -47,7 +47,7 @@ spec:
   settings:
     spec.controller.name: kagent-controller
     spec.controller.namespace: kagent
-    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.previewGates: ""
     spec.substrate.resources: 1000m 1073741824
     spec.substrate.workerPoolNamespace: ""
   harness:
@@ -55,7 +55,7 @@ spec:
     name: runtime
     variant: kagent
     image: registry.example.com/kagent-runtime:v0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:fb921f8799f3cd67accfbeec4f5f6b5c41c1a48f8249430c19396c797380d8a1
+    specDigest: sha256:b5d94ab9fa0c4a4a890261e9d5b5e608a7b12ed1aabb36e096a41b478f4afabb
   agent:
     apiVersion: api.kagent.dev/v1alpha3
     name: assistant
@@ -85,10 +85,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: assistant-runtime-634fb3ed08b9
-      specDigest: sha256:bab178d07991910e7cb679417a8b2c6e034e22fddecdb8505afb3f7bfe5209cf
+      actorTemplate: assistant-runtime-215aa5caa534
+      specDigest: sha256:6644b755d4790c86a2c6906cfc6d98ac26d61ef479883e75390c160cdd5b680f
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:108fb84cb89b5bcb26c99db73459279b8211e9e5df79a43af3a9ec207c13422f
+  revision: sha256:af739b7a60179fed63ad586c268b7c2d4150ef71ad4dc85a468ee822abdb6043

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-runtime-634fb3ed08b9
+  name: assistant-runtime-215aa5caa534
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-runtime-634fb3ed08b9
+    name: assistant-runtime-215aa5caa534
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -79,7 +79,6 @@ spec:
                 - egress-mitm.ate.dev
               path: trust-bundle.pem
   snapshotConfig:
-    storageLocation: s3://example-snapshots/agent-team
     preferredFidelity: SNAPSHOT_FIDELITY_MEMORY
     goldenSnapshotConfig:
       mode: GOLDEN_SNAPSHOT_MODE_ENABLED
