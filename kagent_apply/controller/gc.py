@@ -82,22 +82,8 @@ class GarbageCollector:
         `state` must come from a poll that has just succeeded. `now` is a monotonic time in seconds.
         """
         self._agents.update(pair.agent for pair in pairs)
-        # It is unknown which templates an invalid lock names, so its whole namespace is left alone.
-        held = {object_key(revision.value)[0] for revision in state.revisions if revision.lock is None}
-        # While an agent's applied revision is not ready, this or another replica serves an earlier one.
-        behind = [pair.agent for pair in pairs if not pair.serving or pair.serving != pair.committed]
-        locks = [revision.lock for revision in state.revisions if revision.lock is not None]
-        named = {(lock.pair.namespace, name) for lock in locks for name in lock.actor_templates}
         try:
-            in_use = self._in_use()
-            unused = {
-                template: delete
-                for template, delete in self._find_owned(state)
-                if template.namespace not in held
-                and (template.namespace, template.name) not in named
-                and template.name not in in_use.get(template.namespace, ())
-                and not any(_belongs_to(agent, template.namespace, template.name) for agent in behind)
-            }
+            unused = dict(self._find_unused(state, pairs))
             self._unused_since = {template: self._unused_since.get(template, now) for template in unused}
             due = [template for template, since in self._unused_since.items() if now - since >= self._grace]
             for template in due[:MAX_DELETIONS]:
@@ -114,6 +100,24 @@ class GarbageCollector:
         if reason != self._pause_reason:
             self._pause_reason = reason
             self._on_event(ControllerEvent(EventKind.DELETION_HELD, reason))
+
+    def _find_unused(
+        self, state: AppliedState, pairs: Sequence[PairStatus]
+    ) -> Iterator[tuple[_Template, Callable[[], None]]]:
+        """Yield each of our ActorTemplates that no lock, instance or replica can still need."""
+        # It is unknown which templates an invalid lock names, so its whole namespace is left alone.
+        held = {object_key(revision.value)[0] for revision in state.revisions if revision.lock is None}
+        # While an agent's applied revision is not ready, this or another replica serves an earlier one.
+        behind = [pair.agent for pair in pairs if not pair.serving or pair.serving != pair.committed]
+        locks = [revision.lock for revision in state.revisions if revision.lock is not None]
+        named = {(lock.pair.namespace, name) for lock in locks for name in lock.actor_templates}
+        in_use = self._in_use()
+        for template, delete in self._find_owned(state):
+            namespace, name = template.namespace, template.name
+            if namespace in held or (namespace, name) in named or name in in_use.get(namespace, ()):
+                continue
+            if not any(_belongs_to(agent, namespace, name) for agent in behind):
+                yield template, delete
 
     def _find_owned(self, state: AppliedState) -> Iterator[tuple[_Template, Callable[[], None]]]:
         """Yield each ActorTemplate that this server may delete, with a function that deletes it."""

@@ -510,7 +510,8 @@ def _set_context_id(message: ProtobufMessage, context_id: str) -> None:
         if field.name == "context_id":
             setattr(message, field.name, context_id)
         elif field.message_type and field.message_type.file == a2a_pb2.DESCRIPTOR:
-            for child in [value] if isinstance(value, ProtobufMessage) else value:
+            children = [value] if isinstance(value, ProtobufMessage) else value
+            for child in children:
                 _set_context_id(child, context_id)
 
 

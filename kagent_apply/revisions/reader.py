@@ -260,7 +260,9 @@ class CommitReader:
 
         They are reported as invalid instead of deleted, so their last valid revision is still served.
         """
-        for agent, found in before.pairs.items() if before else ():
+        if before is None:
+            return
+        for agent, found in before.pairs.items():
             if agent not in listing.locations and (problem := listing.problem(agent, found.root)):
                 yield agent, (found.root, InvalidPair(problem))
 

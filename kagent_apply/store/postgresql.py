@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Generator
 from dataclasses import dataclass
 from functools import partial
@@ -181,33 +180,13 @@ class TimeoutConnection(psycopg.Connection[Any]):
 
     def wait(self, gen: Generator[Any, Any, T], *arguments: Any, **kwargs: Any) -> T:
         """Add a timeout to the wait that psycopg performs for every statement."""
-        bounded = _with_deadline(gen, time.monotonic() + self.response_timeout)
+        kwargs.setdefault("timeout", self.response_timeout)
         try:
-            return super().wait(bounded, *arguments, **kwargs)
-        except _ResponseTimeoutError:
-            self.pgconn.finish()  # A late response must not be attributed to the next statement.
-            raise psycopg.OperationalError("timed out waiting for the server") from None
-
-
-class _ResponseTimeoutError(Exception):
-    pass
-
-
-def _with_deadline(gen: Generator[Any, Any, T], deadline: float) -> Generator[Any, Any, T]:
-    """Wrap psycopg's I/O generator so that it raises if the socket is still idle at `deadline`.
-
-    While the socket is idle, psycopg periodically sends 0 to the generator. The wrapper then checks the time.
-    """
-    try:
-        wanted = next(gen)
-        while True:
-            arrived = yield wanted
-            if not arrived and time.monotonic() >= deadline:
-                raise _ResponseTimeoutError
-            wanted = gen.send(arrived)
-    except StopIteration as end:
-        result: T = end.value
-        return result
+            return super().wait(gen, *arguments, **kwargs)
+        except psycopg.OperationalError:
+            if self.pgconn.transaction_status == psycopg.pq.TransactionStatus.ACTIVE:
+                self.pgconn.finish()  # A late response must not be attributed to the next statement.
+            raise
 
 
 def _connect(seconds: float, _dialect: Any, _record: Any, args: Any, kwargs: Any) -> TimeoutConnection:

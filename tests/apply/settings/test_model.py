@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
 from kagent_apply.settings.model import Settings, state_directory, store_url
 
-HOME = Path("/home/ann")
-
 
 def find_state(cwd: str = "/src/team", env: dict[str, str] | None = None, **settings: Any) -> Path:
-    return state_directory(Settings(**settings), env or {}, HOME, Path(cwd))
+    with patch.dict("os.environ", {"HOME": "/home/ann", **(env or {})}, clear=True):
+        return state_directory(Settings(**settings), Path(cwd))
 
 
 @pytest.mark.parametrize(
