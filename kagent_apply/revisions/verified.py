@@ -6,11 +6,8 @@ The cache lets a restarted server create instances while the Git repository is u
 from __future__ import annotations
 
 import base64
-import contextlib
 import hashlib
 import json
-import os
-import tempfile
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -18,6 +15,7 @@ from typing import Any, Final
 
 from kagent_apply.model.instance import AgentName, Credential, PreparedMember, PreparedRevision
 from kagent_render import InvalidRevisionError, Revision, load_revision
+from kagent_render.common.atomic import replace_file
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.compiler.lock.model import LockedSkill
 from kagent_render.manifests.paths import LOCK, has_valid_path
@@ -130,17 +128,7 @@ class RevisionCache:
     def save(self, agent: AgentName, served: ServedRevision) -> None:
         """Atomically replace an agent's cached revision. Raise OSError on failure."""
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-        handle, temporary = tempfile.mkstemp(prefix=".", suffix=".partial", dir=self._directory)
-        try:
-            with open(handle, "wb") as file:
-                file.write(_encode_entry(agent, served))
-                file.flush()
-                os.fsync(file.fileno())
-            os.replace(temporary, self._path(agent))  # noqa: PTH105
-        except BaseException:
-            with contextlib.suppress(OSError):
-                os.unlink(temporary)  # noqa: PTH108
-            raise
+        replace_file(self._path(agent), _encode_entry(agent, served))
 
     def remove(self, agent: AgentName) -> None:
         """Delete an agent's cached revision. Raise OSError on failure."""

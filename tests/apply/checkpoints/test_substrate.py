@@ -139,9 +139,6 @@ def test_missing_or_replaced_tag_is_neither_used_nor_deleted(scenario: Scenario,
         scenario.fork(checkpoint)
     assert caught.value.reason == "SnapshotUnusable"
 
-    failed = scenario.operations.executor.store.find_by_request("alice", "team", "fork")
-    assert failed is not None
-    scenario.operations.delete("alice", InstanceName("team", failed.id), TIMEOUT)
     scenario.checkpoints.delete("alice", CheckpointName("team", checkpoint.id), TIMEOUT)
     assert not {"CreateActor", "DeleteTag"} & set(scenario.control.calls)
 

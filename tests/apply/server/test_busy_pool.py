@@ -146,5 +146,5 @@ def test_refusal_names_no_other_tenant(pool: Pool) -> None:
     full = Fault("RESOURCE_EXHAUSTED", "no worker has room for the actor: all are used by payroll")
     pool.control.fail("ResumeActor", full, forever=True)
     with Client(pool.replica(queue_timeout=1).server.address) as client:
-        (error,) = client.send(NAMESPACE, client.start("assistant").instance_id, "hello").status.message.parts
-    assert [text in error.text for text in ("no worker has room", "payroll", "ai-")] == [True, False, False]
+        error = str(client.send(NAMESPACE, client.start("assistant").instance_id, "hello").status)
+    assert [text in error for text in ("no worker has room", "payroll", "ai-")] == [True, False, False]

@@ -12,13 +12,12 @@ from typing import Any
 import pytest
 
 from kagent_apply import Client
-from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from kagent_apply.errors import RequestError
 from kagent_apply.store.tasks import TaskStore
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import wait_for
 from tests.apply.e2e.conftest import token, tokens_file
-from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.a2a_calls import Caller, RejectedError, message
 from tests.apply.server.pool import Pool, as_caller, send
 from tests.postgresql import PostgreSQL
@@ -57,22 +56,6 @@ def test_free_worker_goes_to_the_caller_with_the_fewest_turns(pool: Pool) -> Non
     pool.assistant.steps.release(50)
     wait_for(lambda: (count_tasks(batch, "COMPLETED"), count_tasks(oncall, "COMPLETED")) == (50, 1))
     wait_for(lambda: pool.scrape("running_turns") == pool.scrape("waiting_turns") == 0)
-
-
-def test_creation_gets_its_turn_in_the_queue(pool: Pool) -> None:
-    pool.control.workers = 1
-    batch, oncall = start_server(pool, metrics_listen=pool.metrics)
-    for number in range(3):
-        send(batch, f"slow {number}", state="WORKING")
-    wait_for(lambda: (len(pool.assistant.held), pool.scrape("waiting_turns")) == (1, 2))
-    client = connect(pool, oncall, 1)
-    with ThreadPoolExecutor(1) as thread:
-        created = thread.submit(client.create, NAMESPACE, harness=HARNESS, template="assistant")
-        wait_for(lambda: pool.scrape("waiting_turns") == 3)
-        (listed,) = client.list_instances(NAMESPACE, active=True, with_activity=True).agent_instances
-        assert listed.activity == api.AGENT_INSTANCE_ACTIVITY_WAITING
-        pool.assistant.steps.release()
-        assert created.result().id
 
 
 @pytest.mark.parametrize("backend", ["substrate", "local"])

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -18,6 +19,7 @@ from a2a.types.a2a_pb2 import TASK_STATE_CANCELED, TASK_STATE_INPUT_REQUIRED
 
 from kagent_apply import Client, RequestError
 from kagent_apply.store.sql import open_store
+from tests.apply.agents.harness import commit_agents
 from tests.apply.cli.service import POLICY
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import NAMESPACE
@@ -131,8 +133,10 @@ def test_recipe_erases_one_caller(team: Team) -> None:
 
 
 def test_each_ended_turn_has_one_audit_record(
-    request: pytest.FixtureRequest, capfd: pytest.CaptureFixture[str]
+    request: pytest.FixtureRequest, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    reporting_usage = partial(commit_agents, responses_api=True)
+    monkeypatch.setattr("tests.apply.agents.assistant.commit_agents", reporting_usage)
     team: Team = request.getfixturevalue("team")  # `capfd` replaces its file after the setup.
     instance, _, task = _converse(team.ann, "gooseberry")
     revision = team.ann.get(NAMESPACE, instance).prepared_revision

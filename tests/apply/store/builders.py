@@ -12,6 +12,7 @@ from kagent_apply.model.instance import (
     Instance,
     InstanceName,
     LifecycleStatus,
+    MemberProgress,
     Operation,
     PreparedMember,
     PreparedRevision,
@@ -96,9 +97,10 @@ def with_state(source: Instance, state: State, operation: Operation | None = Non
 
 
 def insert_ready(store: SqlStore, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:
-    """Store a READY instance and return it."""
+    """Store a READY instance whose actors are running, and return it."""
     before = insert_creating(store, prepared, creator)
-    after = store.replace(before, with_state(before, State.READY), None)
+    members = tuple(replace(member, progress=MemberProgress.RUNNING) for member in before.members)
+    after = store.replace(before, replace(with_state(before, State.READY), members=members), None)
     assert after is not None
     return after
 
