@@ -40,7 +40,7 @@ def test_every_verb_has_a_row() -> None:
 
 
 def test_audit_example() -> None:
-    (example,) = code_blocks(sections(PAGE, 2)["Keep an audit log"], "json")
+    example, _ = code_blocks(sections(PAGE, 2)["Keep an audit log"], "json")
     caller = Caller("alice", (), "oidc")
     record = RpcRecord("c", "OK", datetime.now(UTC), 1.0, "p", caller, Verb.GET)
     assert list(json.loads(example.text)) == list(json.loads(encode_record(record)))
