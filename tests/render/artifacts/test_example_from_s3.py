@@ -23,6 +23,7 @@ def artifact(root: Path) -> dict[str, object]:
     return {name: value for name, value in found.items() if name != "source"}
 
 
+@pytest.mark.usefixtures("published_images")
 def test_fetched_plugin_matches_the_example(s3_server: S3Server, tmp_path: Path) -> None:
     version = s3_server.put(KEY, plugin())
     root = fetched_example(tmp_path / "incident", s3_server, version)
