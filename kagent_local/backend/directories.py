@@ -28,11 +28,11 @@ from pathlib import Path
 from typing import Final
 
 import filelock
-from kagent_render.common.atomic import replace_file
 
 from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.model.errors import SnapshotUnusableError
 from kagent_apply.model.instance import Snapshot
+from kagent_render.common.atomic import replace_file
 
 _LOCK_POLL_SECONDS: Final = 0.02
 

@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 from kagent_render.agentplugin.lock import AgentLock, read_agent_lock
 from kagent_render.common.formats.json import text_digest
 from kagent_render.common.formats.yaml_reader import read_yaml
-from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.formats.yaml_writer import ALLOWLIST_COMMENT, dump_yaml
 from kagent_render.compiler.output.layout import FileRole, classify_path
 from kagent_render.compiler.output.plan import HEADER
 from tests.properties import manifests as make
@@ -104,7 +104,7 @@ def test_files_are_canonical_and_match_their_locks(manifests: list[Manifest]) ->
         for other in (found for found in output if found.startswith(f"{directory}/")):
             (document,) = read_yaml(output[other])
             text = output[other].decode()
-            assert text.endswith(dump_yaml(document.value))
+            assert text.replace(f"|{ALLOWLIST_COMMENT}", "|").endswith(dump_yaml(document.value))
             assert text.startswith(HEADER) is (role(other) is FileRole.KUSTOMIZATION)
 
 

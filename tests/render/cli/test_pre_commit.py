@@ -234,7 +234,7 @@ def test_partial_commit_must_include_output(hooks: Hooks, render_repo: Path) -> 
 
 
 def test_hook_runs_on_merge(hooks: Hooks, render_repo: Path) -> None:
-    for name in ("scribe", "scout"):
+    for name in ("scribe", "agent"):  # Neighbors in the generated list would conflict.
         git(render_repo, "checkout", "--quiet", "-b", name, "main")
         (render_repo / f"{name}.yaml").write_text(MEMBER.format(name))
         git(render_repo, "add", ".")
