@@ -114,5 +114,5 @@ def test_whole_life_of_a_tree_with_a_skill(
     imported = (tmp_path / "image/modules.txt").read_text().split()
     assert _forbidden_modules().isdisjoint(imported)
     assert {name for name in imported if name.startswith("kagent_runtime.")} == {
-        f"kagent_runtime.{name}" for name in ("approvals", "errors", "protocol", "usage")
+        f"kagent_runtime.{name}" for name in ("approvals", "attachments", "errors", "protocol", "usage")
     }

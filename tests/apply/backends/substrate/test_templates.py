@@ -9,6 +9,7 @@ from typing import Any, cast
 
 import pytest
 
+from kagent_apply.backends.driver import TemplateStore
 from kagent_apply.backends.substrate.templates import committed_template, first_difference
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.backends.substrate.v1 import V1Driver
@@ -415,4 +416,5 @@ def test_defaults_of_a_newer_substrate_are_accepted(
 def test_template_of_kagent_is_not_offered_for_deletion(v1: DriverHarness) -> None:
     _add_templates(v1, "ours", "theirs")
     v1.control.templates["team", "theirs"].containers[0].env[0].name = "KAGENT_BOOTSTRAP_JSON"
+    assert isinstance(v1.driver, TemplateStore)
     assert v1.driver.templates("team", 1) == ("ours",)
