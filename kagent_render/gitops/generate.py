@@ -124,19 +124,25 @@ def _select_agents(compilation: Compilation, path: Path) -> list[AgentResult]:
     if output.is_relative_to(directory):
         return agents
 
+    # An overlay deploys the agents that it builds, although their manifests are in its base.
+    builders = {}
+    for entrypoint in compilation.preparation.entrypoints:
+        for document in entrypoint.documents:
+            builders[document.ref] = entrypoint.path
+
     selected = []
     for agent in agents:
         # These are the directories whose generated kustomizations lead to the agent.
         is_listed = directory in (output / agent.pair.namespace, output / str(agent.pair))
         compiled = agent.outcome.compiled
         assert isinstance(compiled, CompiledPair), "the project has passed its check"
-        manifest = Path(os.path.normpath(project / compiled.nodes[0].owner.document.path))
-        if is_listed or manifest.is_relative_to(directory):
+        document = compiled.nodes[0].owner.document
+        source = Path(os.path.normpath(project / builders.get(document.ref, document.path)))
+        if is_listed or source.is_relative_to(directory):
             selected.append(agent)
     if not selected:
         raise RenderError(
-            f"`{printable(os.path.relpath(directory, project))}` has neither the manifests of an agent,"
-            " nor a generated kustomization that lists one",
+            f"`{printable(os.path.relpath(directory, project))}` deploys none of the project's agents",
             f"use the project's directory, `{compilation.config.output}/NAMESPACE` or one agent's output",
         )
     return selected

@@ -60,23 +60,34 @@ def list_converted_files(repository: Path, directory: str) -> set[str]:
 
     The rules are those for `text` and `core.autocrlf` in gitattributes(5). Paths start at `repository`.
     """
-    git = GitRunner(repository)
-    pattern = ":(glob)" + posixpath.join(glob.escape(directory), "*")
     try:
-        listing = git.run("-c", "core.fsmonitor=false", "ls-files", "--eol", "-zco", "--", pattern).text
-        autocrlf = git.run("config", "--type=bool-or-str", "--default=false", "core.autocrlf").text
+        listing, autocrlf = _query_line_endings(repository, directory)
     except GitCommandError:
         return set()
     converted = set()
     for line in listing.split("\0")[:-1]:
         state, _, path = line.partition("\t")
         in_index, on_disk, attribute, *_ = state.split()
-        if in_index in ("i/crlf", "i/mixed"):  # Git leaves a file alone if it was committed with CRLF.
+        if in_index in ("i/crlf", "i/mixed"):  # The commit has CRLF, so an unedited clone must keep it.
             continue
         detects_text = attribute == "attr/text=auto" or (attribute == "attr/" and autocrlf != "false")
         if attribute == "attr/text" or (detects_text and on_disk != "w/-text"):
             converted.add(path)
     return converted
+
+
+def _query_line_endings(repository: Path, directory: str) -> tuple[str, str]:
+    """Return the output of `git ls-files --eol` for one directory, and the value of `core.autocrlf`."""
+    git = GitRunner(repository)
+    pattern = ":(glob)" + posixpath.join(glob.escape(directory), "*")
+    command = "-c", "core.fsmonitor=false", "ls-files", "--eol", "-zco", "--", pattern
+    listing = git.run(*command, accept=None)
+    if listing.status == 0:
+        return listing.text, git.run("config", "--type=bool-or-str", "--default=false", "core.autocrlf").text
+    # Argo CD can give its plugin an empty `.git`, but it has applied `.gitattributes` to the files.
+    with tempfile.TemporaryDirectory() as empty:
+        GitRunner(Path(empty)).run("init", "--bare")
+        return git.run(f"--git-dir={empty}", "--work-tree=.", *command).text, "false"
 
 
 def list_recorded_executables(repository: Path) -> set[str] | None:

@@ -51,3 +51,18 @@ def test_stale_subdirectory_is_refused(teams: Path) -> None:
 def test_directory_without_a_kustomization_is_refused(teams: Path) -> None:
     done = run("generate", "--allow-empty", cwd=teams / "rendered/team/runtime/lead/actortemplates")
     assert (done.status, done.out) == (2, "")
+
+
+def test_overlay_selects_the_agents_of_its_base_too(teams: Path) -> None:
+    (teams / "second/kustomization.yaml").write_text("resources: [agents.yaml]")
+    for name in ("staging", "prod"):
+        (teams / name).mkdir()
+        (teams / name / "extra.yaml").write_text(MEMBER.format("extra"))
+        (teams / name / "kustomization.yaml").write_text(
+            f"namespace: {name}\nresources: [../second, extra.yaml]"
+        )
+    assert run("render", cwd=teams).status == 0
+    expected = run("generate", "rendered/prod", cwd=teams).out
+    assert "clerk" in expected
+    assert run("generate", "prod", cwd=teams).out == expected
+    assert run("generate", "second", cwd=teams).status == 2

@@ -74,3 +74,13 @@ def test_modes_on_disk_count_only_if_git_trusts_them(environments: Path, mode: i
     assert run("check", cwd=environments).status == 1
     git(environments, "config", "core.fileMode", "false")
     assert run("check", cwd=environments).status == 0
+
+
+def test_attributes_apply_in_argo_cds_copy(environments: Path) -> None:
+    prompt = environments / "base/prompt.md"
+    prompt.write_bytes(prompt.read_bytes().replace(b"\n", b"\r\n"))
+    shutil.rmtree(environments / ".git")
+    (environments / ".git").mkdir()
+    assert run("generate", cwd=environments / "staging").status == 1
+    (environments / ".gitattributes").write_text("prompt.md text eol=crlf\n")
+    assert run("generate", cwd=environments / "staging").status == 0
