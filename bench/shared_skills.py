@@ -30,7 +30,8 @@ _TOUCHED_COPIES = 25
 def shared_skills(directory: Path, size: Size) -> Iterator[Result]:
     """Compare the peaks with 100 agents and with 10, on a real kube-apiserver."""
     few, many = size.factor, size.factor**2
-    agents, peaks: list[float] = _render_agents(directory, many), []
+    agents = _render_agents(directory, many)
+    peaks: list[float] = []
     with ApiServer() as server:
         cluster = Cluster(server, server.kubeconfig)
         for kind in ("PreparedRevision", "PreparedActorTemplate", "PreparedSkill"):
