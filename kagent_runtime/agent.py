@@ -162,6 +162,9 @@ class _Conversation:
             elif has_worked or reply.strip():
                 return reply
             else:
+                # Some refusals look like this. Codex, for one, drops a response's `refusal` part.
+                history.withdraw_input()
+                history.write(self._path)
                 raise self._error("MODEL_RESPONSE_INVALID", "it has no text or tool calls")
 
     async def _respond(self) -> ModelResponse:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import math
 import os
 import re
 from collections.abc import Iterator, Mapping
@@ -48,8 +49,9 @@ _THROTTLED: Final = re.compile(
     r"(?i)rate[ _-]?limit(ed|[ _]?(error|reached|exceeded))|exceed.{0,40}rate limit|throttling[ _]?(exc|err)"
     r"|too many requests|too many tokens, please wait|tokens per min|resource[ _]exhausted|token (rate|quota)"
 )
-_QUOTE_OFFSET: Final = 300
-"""Beyond this many characters, an error may be quoting the conversation, which can be about rate limits."""
+_QUOTATION: Final = re.compile(r"""['"](input|content|text)['"]:|input_value=""")
+"""Where an error starts to quote the conversation, which may itself be about rate limits or filters."""
+_TOKEN_QUOTA: Final = re.compile(r"\b([1-9][\d,]{0,14}) (input )?tokens per min")
 _TOKEN_COUNTS: Final = re.compile(
     r"(?i)\blimit:? (?P<limit>\d{1,12}),(?: used:? \d+,)? requested:? ~?(?P<requested>\d{1,12})"
 )
@@ -57,9 +59,22 @@ _TOKEN_COUNTS: Final = re.compile(
 _NEVER_FITS: Final = re.compile(
     r"(?i)(request|prompt|input)( is)?[ _]too[ _](large|long)|context_length_exceeded|maximum context length"
 )
-_POLICY: Final = re.compile(r"(?i)content[ _]?(filter|policy|management)|usage polic|moderation|guardrail")
+_POLICY: Final = re.compile(
+    r"(?i)content[ _]?(filter|policy|management)|usage polic|moderation|guardrail|flagged"
+)
 
-_CAUSE_FIELDS: Final = ("error", "errors", "message", "msg", "detail", "metadata", "raw", "innererror")
+_CAUSE_FIELDS: Final = (
+    "error",
+    "errors",
+    "message",
+    "msg",
+    "detail",
+    "metadata",
+    "raw",
+    "innererror",
+    "fault",
+    "faultstring",
+)
 """The fields that hold a message or another error. OpenRouter has the provider's in `metadata.raw`."""
 _MAX_NESTING: Final = 12
 _ENCODED_FILE: Final = re.compile(r"(?<=base64,)[\w+/=.-]+|[\w+/=-]{80,}", re.ASCII)
@@ -73,9 +88,14 @@ class ModelError(TurnError):
     Attributes:
         retry_after: The seconds that the provider asks us to wait: 0 if it does not say, and infinity if
             waiting cannot help, as when an account has no credit.
+        token_quota: The tokens per minute that the provider allows, or 0 if it does not say.
+        as_refusal: The error to report if the latest input turns out to be the cause. It is set if an HTTP
+            error names a content filter, which may instead be misconfigured or object to an earlier turn.
     """
 
     retry_after = 0.0
+    token_quota = 0
+    as_refusal: ModelError | None = None
 
 
 def reason_for_status(status: int) -> str:
@@ -83,7 +103,7 @@ def reason_for_status(status: int) -> str:
     if status in (401, 403):
         return UNAUTHORIZED
     other = REJECTED if 400 <= status < 500 else UNAVAILABLE
-    return {413: TOO_LARGE, 429: RATE_LIMITED}.get(status, other)
+    return {402: RATE_LIMITED, 413: TOO_LARGE, 429: RATE_LIMITED}.get(status, other)
 
 
 def model_error(reason: str, model: str, url: str, status: int, body: object) -> ModelError:
@@ -96,25 +116,35 @@ def model_error(reason: str, model: str, url: str, status: int, body: object) ->
         status: The HTTP status, or 0 if there is none.
         body: The provider's error, as text or as parsed JSON.
     """
-    whole = str(body or "")
-    cause = ": ".join(dict.fromkeys(_list_causes(body)))
     is_about_key = reason == UNAUTHORIZED
-    reason = _correct_reason(reason, status, cause)
-    place = f" at {urlsplit(url).netloc.rpartition('@')[2]}" if url else ""
-    message = f"model `{model}`{place} {_PROBLEMS[reason][0]}"
-    if status:
-        message += f" (HTTP {status})"
-    _logger.warning("%s: %s", message, sanitize_error(whole, is_about_key=is_about_key))
-    if cause:
-        message += f": {sanitize_error(cause, is_about_key=is_about_key)}"
-    return ModelError(reason, message, _hint(reason, url, status))
+    whole = str(body or "")
+    cause = ": ".join(dict.fromkeys(_list_causes(body))) or whole
+    own_words = _QUOTATION.split(cause, maxsplit=1)[0]
+    subject = f"model `{model}`" + (f" at {urlsplit(url).netloc.rpartition('@')[2]}" if url else "")
+    code = f" (HTTP {status})" if status else ""
+    detail = f": {sanitize_error(cause, is_about_key=is_about_key)}" if cause else ""
+    _logger.warning("%s failed%s: %s", subject, code, sanitize_error(whole, is_about_key=is_about_key))
+
+    def describe(reason: str) -> ModelError:
+        return ModelError(
+            reason, f"{subject} {_PROBLEMS[reason][0]}{code}{detail}", _hint(reason, url, status)
+        )
+
+    error = describe(_correct_reason(reason, status, own_words))
+    if status == 402:  # Payment Required
+        error.retry_after = math.inf
+    if quota := _TOKEN_QUOTA.search(own_words):
+        error.token_quota = int(quota[1].replace(",", ""))
+    if _POLICY.search(own_words) and error.failure.reason != TOO_LARGE:
+        error.as_refusal = describe(REFUSED)
+    return error
 
 
 def _correct_reason(reason: str, status: int, cause: str) -> str:
     if reason == REFUSED:
         return reason
     # A gateway may pass on a provider's rate limit under any status. Only the text tells then.
-    if reason == RATE_LIMITED or _THROTTLED.search(cause[:_QUOTE_OFFSET]):
+    if reason == RATE_LIMITED or _THROTTLED.search(cause):
         return TOO_LARGE if _can_never_fit(cause) else RATE_LIMITED
     # A filter that stops a stream has no status, and would count as an outage.
     if status < 400 and _POLICY.search(cause):

@@ -5,13 +5,15 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from kagent_runtime.model_errors import RATE_LIMITED, ModelError
+from kagent_runtime.model_errors import RATE_LIMITED, TOO_LARGE, ModelError
 
 QUOTA_DELAYS: Final = (1.0, 4.0, 10.0, 15.0, 15.0, 20.0)
 """The seconds to wait before each retry. Quotas are counted per minute, so together they last longer."""
 
 _QUOTA_SECONDS: Final = sum(QUOTA_DELAYS)
 _MAX_RETRY_AFTER_SECONDS: Final = 120.0
+_CHARACTERS_PER_TOKEN: Final = 5
+"""More than text has on average, so that an estimate of its tokens is too low."""
 
 
 class QuotaWait:
@@ -31,3 +33,10 @@ class QuotaWait:
             return None
         # A shorter `Retry-After` assumes that nobody else uses the quota.
         return max(delay, error.retry_after)
+
+
+def explain_lasting_limit(error: ModelError, characters: int) -> ModelError:
+    """Return `error`, or one about size if it names a quota that so many characters can never fit."""
+    if error.failure.reason == RATE_LIMITED and 0 < error.token_quota < characters / _CHARACTERS_PER_TOKEN:
+        return ModelError(TOO_LARGE, error.message, "send less text, or raise the limit")
+    return error

@@ -24,7 +24,7 @@ from kagent_runtime.attachments import Files
 from kagent_runtime.compaction import Compactor
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import History
-from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, REJECTED, TOO_LARGE, UNAUTHORIZED
+from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, REJECTED, TOO_LARGE, UNAUTHORIZED, ModelError
 from kagent_runtime.protocol import Activity
 from kagent_runtime.replay import WITHDRAWN
 from kagent_runtime.requests import Caller, Context, build_request
@@ -62,12 +62,23 @@ class Ladder:
         outcome = await self._attempt(self.history, retry=True)
         if isinstance(outcome, ModelResponse):
             return outcome
+        if isinstance(outcome, ModelError) and outcome.as_refusal and await self._accepts_earlier_input():
+            self.history.withdraw_unanswered()
+            self._report_withdrawal()
+            raise outcome.as_refusal
         if outcome.failure.reason == TOO_LARGE or await self._accepts_probe(self.contexts[0]):
             return await self._send_reduced(outcome)
         # A busy provider is no reason to change the API.
         if outcome.failure.reason == REJECTED and await self._change_api():
             return await self.send()
         raise outcome
+
+    async def _accepts_earlier_input(self) -> bool:
+        """Return whether the model accepts the conversation without the input that it has not answered."""
+        earlier = self.history.duplicate()
+        earlier.withdraw_unanswered()
+        earlier.add_prompt(PROBE)
+        return await self._probe(earlier, self.contexts[0], retry=True) is None
 
     async def _change_api(self) -> bool:
         """Look for a way to call the model that works, and use it for this turn. Return whether one does."""
@@ -138,8 +149,11 @@ class Ladder:
                     raise outcome  # An outage has begun, so further failures would prove nothing.
             larger, candidate = candidate, await self.compactor.shrink(candidate, self.contexts[0].model)
         # Only the latest input is left. If it stayed, every later turn would fail too.
-        if reason == TOO_LARGE or await self._accepts_probe(self.contexts[0]):
+        if reason == TOO_LARGE:
             self.history.withdraw_input()
+            self._report_withdrawal()
+        elif await self._accepts_probe(self.contexts[0]):  # An earlier, failed turn may have a copy of it.
+            self.history.withdraw_unanswered()
             self._report_withdrawal()
         raise first_error
 

@@ -27,11 +27,11 @@ from pydantic_ai.tools import ToolDefinition
 from kagent_runtime.attachments import LABEL, Files, find_labels, media_type
 from kagent_runtime.config import ModelConfig, OutputConfig
 from kagent_runtime.engine import Turn
-from kagent_runtime.history import History, is_prompt, part_text, read_arguments
+from kagent_runtime.history import History, is_prompt, measure, part_text, read_arguments
 from kagent_runtime.model_errors import ModelError, model_error
 from kagent_runtime.protocol import Activity
 from kagent_runtime.providers import endpoint_variables
-from kagent_runtime.rate_limits import QuotaWait
+from kagent_runtime.rate_limits import QuotaWait, explain_lasting_limit
 from kagent_runtime.replay import INTERRUPTED, NO_REPLY
 from kagent_runtime.tools import legal_name
 
@@ -114,8 +114,10 @@ class Caller(ABC):
                 return await self._send(request, retry=retry)
             except ModelError as error:
                 # Another attempt would repeat the text that the user has seen.
-                if self.text or (delay := quota.next_delay(error)) is None:
+                if self.text:
                     raise
+                if (delay := quota.next_delay(error)) is None:
+                    raise explain_lasting_limit(error, measure(request.messages)) from None
             self.announce_wait(request.context.model, delay)
             await asyncio.sleep(delay)
 

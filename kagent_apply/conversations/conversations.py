@@ -25,7 +25,7 @@ from kagent_apply.conversations import errors
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.conversations.log import EventLog, TaskCallback, build_task, status_of
-from kagent_apply.conversations.parts import check_size, convert_parts, has_attachments
+from kagent_apply.conversations.parts import check_size, convert_parts, has_attachments, hide_text_files
 from kagent_apply.conversations.reader import OpenTask, TaskLimits
 from kagent_apply.conversations.scheduler import Scheduler
 from kagent_apply.conversations.transcript import describe_turn
@@ -416,6 +416,7 @@ class Conversations:
         size = 0
         for stored in found:
             task = self._build(instance, stored)
+            hide_text_files(task)
             if not request.include_artifacts:
                 del task.artifacts[:]
             if request.HasField("history_length"):

@@ -13,7 +13,7 @@ from collections.abc import Container
 from dataclasses import dataclass
 from typing import Final
 
-from a2a.types.a2a_pb2 import Message, Part
+from a2a.types.a2a_pb2 import Message, Part, Task
 from google.protobuf import json_format
 
 from kagent_apply.conversations.errors import ConversationError
@@ -77,11 +77,12 @@ def convert_parts(message: Message, file_types: Container[str]) -> None:
         raise _too_large()
     for part in attachments:
         part.filename, part.media_type = safe_name(part.filename), ""
-        part.metadata.fields.pop(OMITTED_KEY, None)
         try:
             # The note is never the word `approve`, so an attachment cannot approve a tool call.
             if message.task_id:
                 raise _UnusableError("an answer to a waiting task holds only text")
+            if OMITTED_KEY in part.metadata:  # Our client sends only the name of such a file.
+                raise _UnusableError("it is too large for this message")
             _convert(part, file_types, room)
         except _UnusableError as problem:
             part.text = f"(the attachment `{part.filename}` was left out: {problem})"
@@ -93,6 +94,14 @@ def convert_parts(message: Message, file_types: Container[str]) -> None:
             f"the message has no usable part; {list_omissions(message)[0]}",
             "send text, or inline files of the types on the agent's card",
         )
+
+
+def hide_text_files(task: Task) -> None:
+    """Replace the quoted text files and JSON in a task's messages by their names, for a list of tasks."""
+    for message in task.history:
+        for part in message.parts:
+            if part.filename and part.text.startswith("<attachment "):
+                part.text = f"[attachment: {part.filename}]"
 
 
 def _is_attachment(part: Part) -> bool:

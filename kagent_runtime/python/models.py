@@ -365,7 +365,7 @@ def explain_error(error: BaseException, model: Model) -> ModelError:
     if isinstance(error, exceptions.ModelQuotaExceededError):
         explained.retry_after = math.inf
     elif isinstance(error, exceptions.ModelAPIError):
-        explained.retry_after = error.retry_after or 0.0
+        explained.retry_after = error.retry_after or explained.retry_after
     return explained
 
 
@@ -374,7 +374,7 @@ def _classify(error: BaseException, status: int) -> str:
         return UNAUTHORIZED
     if any("Credential" in type(each).__name__ for each in (error, error.__cause__)):  # botocore, google-auth
         return "MODEL_KEY_MISSING"
-    if status == 429 or isinstance(
+    if status in (402, 429) or isinstance(
         error, exceptions.ModelRateLimitError | exceptions.ModelQuotaExceededError
     ):
         return RATE_LIMITED

@@ -17,6 +17,11 @@ MAX_LOADED_LENGTH: Final = 100_000
 _SCRIPT_SUFFIX: Final = re.compile(r"\.(py|(ba|z)?sh|[cm]?js|ts|ps1|rb|pl)$")
 _SHELL_TOOL: Final = re.compile(r"(?i)\b(bash|(power)?shell)\b")
 _COMMAND_BLOCK: Final = re.compile(r"(?im)^[ \t>]*(```|~~~) ?(bash|z?sh|(power)?shell|console)\b")
+_COMMAND: Final = re.compile(
+    r"(?m)(`|^[ \t$]*)(aws|az|bash|curl|docker|gcloud|gh|helm|"
+    r"kubectl|np[mx]|pip3?|python3?|terraform|uvx?) [\w./-]"
+)
+"""Matches a common program with an argument, in inline code or at the start of a line."""
 
 
 def find_unmet_needs(files: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
@@ -48,4 +53,6 @@ def _find_use_of_shell(texts: Mapping[str, str]) -> str:
             return f"uses the script `{sanitize_text(path)}`"
     if _SHELL_TOOL.search(str(read_front_matter(texts[SKILL_FILE].encode()).get("allowed-tools"))):
         return "lists a shell under `allowed-tools`"
-    return "has shell commands" if _COMMAND_BLOCK.search(texts[SKILL_FILE]) else ""
+    return (
+        "has shell commands" if _COMMAND_BLOCK.search(instructions) or _COMMAND.search(instructions) else ""
+    )

@@ -28,7 +28,12 @@ def test_image_survives_suspend_fork_update_and_a_lost_actor(
     tmp_path: Path, postgresql_server: PostgreSQL
 ) -> None:
     image, http = png(1000), f"127.0.0.1:{free_port()}"
-    for name, data in {"panel.png": image, "dump.zip": ZIP, "pod.log": b"killed: quince"}.items():
+    for name, data in {
+        "panel.png": image,
+        "dump.zip": ZIP,
+        "huge.png": image * 2,
+        "pod.log": b"killed: quince",
+    }.items():
         (tmp_path / name).write_bytes(data)
     with scripted_model(lambda _: "Noted.") as model:
         commit_agents(tmp_path, model.url, agent("desk"))
@@ -56,9 +61,10 @@ def test_image_survives_suspend_fork_update_and_a_lost_actor(
                 assert "panel.png" in str(shown)
                 assert len(str(shown)) < 10_000
 
-            files = f"--file={tmp_path}/pod.log", f"--file={tmp_path}/dump.zip"
-            assert "dump.zip" in call("send", chat.id, "Why?", *files, *options).err
+            files = f"--file={tmp_path}/pod.log", f"--file={tmp_path}/huge.png"
+            assert "huge.png" in call("send", chat.id, "Why?", *files, *options).err
             assert "killed: quince" in model.requests[-1].prompt
+            assert "quince" not in str(client.list_tasks(*instance))
 
             url, parts = f"http://{http}/agents/{NAMESPACE}/desk", [{"raw": base64.b64encode(PDF).decode()}]
             card = requests.get(f"{url}/.well-known/agent-card.json", timeout=120).json()

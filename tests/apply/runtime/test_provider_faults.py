@@ -78,6 +78,9 @@ def test_wait_outlasts_a_minute(retry_after: float, total: float) -> None:
         (413, "Over the limit of tokens per minute: Limit 2000, Requested 2500, please reduce it", False),
         (429, "Rate limit reached on tokens per min (TPM): Limit 3000, Used 2000, Requested 2500.", True),
         (429, "This would exceed your input tokens per minute. Reduce the prompt length, or wait.", True),
+        (429, "This would exceed your rate limit of 1,000 input tokens per minute.", False),
+        (429, "This would exceed your rate limit of 30,000 input tokens per minute.", True),
+        (402, "This request requires more credits.", True),
         (400, "Too many tokens, please wait before trying again.", True),
         (502, 'Upstream said: {"message": "ThrottlingException"}', True),
     ],
@@ -120,7 +123,7 @@ def test_refused_input_is_not_sent_again(world: World, tmp_path: Path, api: str)
     "refusal",
     [
         Ends("filter", ["Blocked."]),
-        error(400, "Blocked: poison, CPU throttling and the rate limit of our API"),
+        error(400, "Invalid: {'input': 'poison, why are we rate limited?'}"),
         Raw(200, 'data: {"error": {"message": "Stopped by the content filter."}}\n\n', "text/event-stream"),
     ],
     ids=["finish reason", "status", "in a stream"],
@@ -136,6 +139,24 @@ def test_rebuilt_actor_leaves_out_refused_input(world: World, tmp_path: Path, re
         assert actor.reply("helper:again") == "Hi"
     assert "poison" not in str([prompt.parts for prompt in world.provider.prompts])
     assert world.last.texts("call") == ["read", "helper", "helper"]
+
+
+@each_engine
+def test_filter_with_an_http_status_cuts_no_history(world: World, tmp_path: Path, api: str) -> None:
+    world.provider.script = refusing(error(400, "The prompt triggered our content management policy."))
+    world.server.run = lambda *_: "poison".center(3000, ".")
+    with world.run(tmp_path, api) as actor:
+        actor.reply(RULE)
+        assert actor.ask("read:a").failure.reason == "MODEL_REPLY_FILTERED"
+        actor.reply()
+    assert {prompt.texts("user")[0] for prompt in world.provider.prompts} == {RULE}
+
+
+def test_message_that_gets_an_empty_response_is_withdrawn(world: World, tmp_path: Path) -> None:
+    world.provider.script = refusing([])
+    with world.run(tmp_path) as actor:
+        assert actor.ask("poison").failure.reason == "MODEL_RESPONSE_INVALID"
+        assert actor.reply() == "Hi"
 
 
 @pytest.mark.parametrize("first", [Call("read"), error(429)], ids=["after a call", "after a failure"])

@@ -52,10 +52,11 @@ def test_model_follows_links_and_reads_a_file_at_the_limit(tmp_path: Path) -> No
         ("---\nWait.", "", ""),
         ("---\nRun `python scale.py`.", "", "uses the script"),
         ("allowed-tools: Bash(git:*)\n---\nWait.", "", "lists a shell"),
-        ("---\n```bash\nkubectl get pods\n```", "", "has shell commands"),
+        ("---\n```bash\nls\n```", "", "has shell commands"),
+        ("---\nRun `kubectl get pods`.", "", "has shell commands"),
         ("---\nWait.", "x" * (MAX_LOADED_LENGTH + 1), "has 100,001 characters"),
     ],
-    ids=["plain", "script", "allowed-tools", "commands", "long"],
+    ids=["plain", "script", "allowed-tools", "block", "inline", "long"],
 )
 def test_add_skill_and_show_name_a_limit_but_check_does_not(
     tmp_path: Path, rest: str, other: str, remark: str
