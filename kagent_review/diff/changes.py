@@ -65,6 +65,7 @@ class Change:
         note: Explains why the change counts, or why part of it cannot be shown.
         detail: The path that leads to an ability or a permission, or the address of a server.
         is_risky: Whether the change repeats a finding.
+        changes_scope: Whether the real values differ in a wildcard or a URL's query, which may be hidden.
         ability: For an ability that is gained or lost, its JSON.
     """
 
@@ -80,6 +81,7 @@ class Change:
     note: str = ""
     detail: str = ""
     is_risky: bool = False
+    changes_scope: bool = False
     ability: Mapping[str, Any] | None = dataclasses.field(default=None, compare=False)
 
     @property

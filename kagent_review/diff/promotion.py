@@ -47,7 +47,8 @@ _PLACEMENT: Final = (
     rf"{_ANY}(/spec(/template/inline)?/modelConfig|/spec/kagent/.*/modelConfigRef)?/namespace",
     rf"{_ANY}/(tools|subAgents)/{_ANY}/(mcp/server|mcpServer|agent)/namespace",
     # Snapshot locations and worker pools
-    rf"{_ANY}/spec/substrate/(snapshotPolicy/location|workerPoolRef)|WorkerPool",
+    rf"{_ANY}/spec/substrate/(snapshotPolicy/location|workerPoolRef)",
+    "WorkerPool",  # Every field of this kind.
     r"compiled/settings/spec\.substrate\.(snapshotLocation|workerPool|workerPoolNamespace)",
     # Resources
     rf"{_POD}/replicas|{_CONTAINER}/resources/(limits|requests)|compiled/settings/spec\.substrate\.resources",
@@ -245,16 +246,16 @@ def _list_objects(agent: AgentVersion, profile: Profile | None) -> list[Copy]:
 
 
 def _is_placement(change: Change) -> bool:
-    return change.topic == "edit" and _only_places(
-        (change.name.partition(" ")[0], *change.field), change.before, change.after
-    )
+    # A wildcard, or a query such as `?read_only=true`, says more than where a server is.
+    if change.topic != "edit" or change.changes_scope:
+        return False
+    return _only_places((change.name.partition(" ")[0], *change.field), change.before, change.after)
 
 
 def _only_places(field: tuple[str, ...], old: object, new: object) -> bool:
     """Return whether an edit of `KIND/KEY/KEY...` changes nothing but placement."""
     if _PLACEMENT_FIELD.fullmatch("/".join(key.replace("/", "_") for key in field)):
-        # A wildcard, or a query such as `?read_only=true`, says more than where a server is.
-        return re.findall(r"\*|\?.*", str(old)) == re.findall(r"\*|\?.*", str(new))
+        return True
     # A block that only one side has is placement if all its fields are.
     before, after = as_mapping(old), as_mapping(new)
     if (old and new) or not (before or after):

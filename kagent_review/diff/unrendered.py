@@ -12,7 +12,8 @@ from enum import Enum
 from kagent_render.common.diagnostics.model import Diagnostic, SourcePosition
 from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.values import group_by
-from kagent_render.manifests.config import config_path
+from kagent_render.compiler.output.layout import classify_path
+from kagent_render.manifests.config import config_path, output_path
 from kagent_render.manifests.display import format_sentence
 from kagent_review.access.findings import Finding
 from kagent_review.access.names import Located, format_environments
@@ -27,6 +28,9 @@ class _Problem(Enum):
     """Why a project's output cannot be trusted. `{}` is for the names of the projects."""
 
     INVALID = "the project{} does not compile, so abilities are unknown"
+    UNVERIFIED = (
+        "the output{} changes too, and may grant anything; fix the error in this change, or revert the output"
+    )
     STALE = "the output{} is stale; run `kagent-render render`"
     EDITED = "the output{} has files that the manifests do not produce; run `kagent-render render`"
 
@@ -54,7 +58,40 @@ def add_project_findings(findings: Sequence[Finding], base: Side, head: Side) ->
             builds = _list_broken_builds(head, projects)
             others = [other for other in others if other.rule != "unread" or other.file not in builds]
         added.append(finding)
-    return [*added, *others]
+    return [*added, *_report_unverified_output(base, head), *others]
+
+
+def _report_unverified_output(base: Side, head: Side) -> list[Finding]:
+    """Report the output that changes while its project does not compile.
+
+    It is deployed all the same, and the review that later repairs the manifests takes it as accepted.
+    """
+    projects, units = [], list[object]()
+    for path, project in head.projects.items():
+        if _classify(project) is not _Problem.INVALID:
+            continue
+        files = _list_unverified_files(head, project)
+        # Without a valid configuration in the base, no earlier review has looked at these files.
+        if path in base.projects and base.projects[path].compilation:
+            files = [file for file in files if base.files.identify(file) != head.files.identify(file)]
+        if files:
+            projects.append(project)
+            units += map(head.files.identify, files)
+    return [_write_finding(_Problem.UNVERIFIED, projects, digest_units(units))] if projects else []
+
+
+def _list_unverified_files(side: Side, project: ProjectSnapshot) -> list[str]:
+    """Return a project's unexplained output, and the files that `render` keeps for its failed agents."""
+    if project.compilation is None:
+        return []
+    files = set(list_unexplained(side.files, project.compilation))
+    failed = {ref for ref, agent in project.subjects.items() if agent.state is LockState.FAILED}
+    directory = output_path(project.opened.repo_path, project.compilation.config.output)
+    for file in side.files.entries(directory):
+        location = classify_path(file.removeprefix(f"{directory}/"))
+        if location and location.ref in failed:
+            files.add(file)
+    return sorted(files)
 
 
 def _digest_problems(side: Side, project: ProjectSnapshot) -> frozenset[str]:

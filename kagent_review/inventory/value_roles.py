@@ -40,10 +40,12 @@ def find_value_roles(layers: Sequence[object]) -> list[ValueRole]:
     """Return the roles and bindings in a release's `HelmSource.layers`."""
     flags = [layer for layer in layers if isinstance(layer, str)]
     values = merge_layers([{}, *(layer for layer in layers if isinstance(layer, dict))])
+    contents = []
+    for content in _walk_roles(values, []):
+        # A flag can replace one field of an object in the values.
+        contents.append([*content, *_select_flags(flags, content)])
     # Several flags, such as `--set=objects[0].kind=RoleBinding`, make up one object.
-    role_flags = list(_walk_roles(" ".join(flags), []))
-    # A flag can also replace one field of an object in the values.
-    contents = [*_walk_roles(values, [*role_flags]), *role_flags]
+    contents += _walk_roles(" ".join(flags), [])
     if not contents:
         return []
     accounts = [text for field, text in walk_fields(values) if "serviceaccount" in str(field[-2:]).lower()]
@@ -57,6 +59,17 @@ def find_value_roles(layers: Sequence[object]) -> list[ValueRole]:
             content.append(accounts)
         roles.append(ValueRole(content, _list_words(content)))
     return roles
+
+
+def _select_flags(flags: Sequence[str], content: Sequence[object]) -> list[str]:
+    """Return the flags that set anything under the top-level key of a role from `_walk_roles`."""
+    # A role at the top of the values has no such key, and a template can read any value.
+    if len(content) == 1 or "{{" in repr(content):
+        return list(flags)
+    _switches, key, *_ = content
+    # One flag can hold several assignments, as in `--set=a=1,b[0]=2`. A backslash escapes a dot in a key.
+    assignment = re.compile(rf"[=,]{re.escape(str(key))}[\[.=]")
+    return [flag for flag in flags if assignment.search(flag.replace("\\", ""))]
 
 
 def merge_layers(layers: Sequence[object]) -> object:

@@ -1,5 +1,6 @@
 """A review names each agent once and every environment, and says each edit once."""
 
+import shutil
 from pathlib import Path
 from unittest.mock import patch
 
@@ -12,6 +13,7 @@ from kagent_review.diff.skill_files import compare_skill_files
 from tests.review.access.objects import manifest
 from tests.review.cli.review_repository import cache_skill
 from tests.review.diff.fleet import AGENTS, ENVIRONMENTS, SKILL, V1, Fleet, agent, server, uses
+from tests.review.inventory.repository import config
 
 pytestmark = pytest.mark.oracle
 
@@ -110,3 +112,41 @@ def test_staging_does_not_excuse_production_in_the_same_cluster(fleet: Fleet) ->
     fleet.render_all()
     (finding,) = fleet.run("diff").json["findings"]
     assert (finding["rule"], finding["agents"]) == ("workload", [f"shop-prod/{name}" for name in AGENTS])
+
+
+@pytest.mark.parametrize("layout", ["projects", "namespaces", "moved", "staging deleted"])
+def test_staging_does_not_excuse_agents_of_other_names(fleet: Fleet, layout: str) -> None:
+    image = f"other.example/runtime@sha256:{'2' * 64}"
+    for name in ENVIRONMENTS:
+        if layout == "namespaces":
+            shutil.rmtree(fleet.path / name / "rendered")
+            (fleet.path / name / "kagent-render.yaml").unlink()
+        else:
+            shutil.copytree(fleet.path / "base", fleet.path / name / "own")
+            fleet.replace("../base", "own", f"{name}/kustomization.yaml")
+        suffix = manifest("SuffixTransformer", "suffix", "builtin", suffix=f"-{name}")
+        suffix["fieldSpecs"] = [{"kind": "Agent", "path": "metadata/name"}]
+        fleet.write({f"{name}/suffix.yaml": suffix})
+        fleet.replace("patches:", "transformers: [suffix.yaml]\npatches:", f"{name}/kustomization.yaml")
+    if layout == "namespaces":
+        fleet.write(
+            {"kagent-render.yaml": config(entrypoints=[{"kustomize": name} for name in ENVIRONMENTS])}
+        )
+    fleet.patch("staging", "Harness/runtime", "/spec/workload/image", image)
+    fleet.render_all()
+    fleet.commit()
+    fleet.patch("prod", "Harness/runtime", "/spec/workload/image", image)
+    if layout == "moved":
+        (fleet.path / "prod").rename(fleet.path / "live")
+    if layout == "staging deleted":
+        shutil.rmtree(fleet.path / "staging")
+    fleet.render_all()
+    (finding,) = fleet.run("diff").json["findings"]
+    assert (finding["rule"], finding["agents"]) == ("workload", [f"shop-prod/{name}-prod" for name in AGENTS])
+
+
+def test_renamed_project_keeps_what_its_agents_had(fleet: Fleet) -> None:
+    (fleet.path / "prod").rename(fleet.path / "live")
+    fleet.add("live", agent("extra"))
+    fleet.render_all()
+    assert fleet.run("diff").json["findings"] == []

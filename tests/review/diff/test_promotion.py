@@ -78,6 +78,26 @@ def test_anything_else_is_behaviour(fleet: Fleet, target: str, field: str, value
     assert fleet.run("diff", "--projects", "prod", "staging", "--exit-code").status == 1
 
 
+def test_queries_that_are_hidden_alike_are_behaviour(fleet: Fleet) -> None:
+    for name, features in (("staging", "docs"), ("prod", "database,functions")):
+        url = f"https://{name}.example.com/mcp?features={features}"
+        fleet.patch(name, "RemoteMCPServer/orders", "/spec/url", url)
+    result = compare(fleet)
+    assert (result.status, list_fields(result, "agents")) == (1, {"spec/url"})
+
+
+@pytest.mark.parametrize("prefix", ["mcp", "tools/" * 30 + "mcp"], ids=["short", "long"])
+def test_path_of_a_url_is_listed_as_placement(fleet: Fleet, prefix: str) -> None:
+    for name, path in (("staging", "readonly"), ("prod", "everything")):
+        fleet.patch(
+            name, "RemoteMCPServer/orders", "/spec/url", f"https://{name}.example.com/{prefix}/{path}"
+        )
+    assert compare(fleet).status == 0
+    for form in ("text", "markdown"):
+        listing = "".join(fleet.print("diff", "--projects", "staging", "prod", "-o", form).out.split())
+        assert ("/readonly" in listing, "/everything" in listing) == (True, True)
+
+
 def test_prompt_counts_as_each_agent_gets_it(fleet: Fleet) -> None:
     fleet.patch("prod", "ConfigMap/prompts", "/data/unused", "For another agent.")
     assert compare(fleet).status == 0

@@ -85,6 +85,21 @@ def test_reverting_a_typo_is_no_risk(fleet: Fleet, old: str, new: str) -> None:
     assert (review.status, "can now" in review.out, "settings change" in review.out) == (0, False, False)
 
 
+@pytest.mark.parametrize("via_invalid_config", [False, True])
+def test_rendered_gain_cannot_hide_behind_a_typo(fleet: Fleet, via_invalid_config: bool) -> None:
+    fleet.patch("prod", "Agent/billing", "/spec/template/inline/tools/0/mcp/requireApproval", False)
+    fleet.render_all()
+    if via_invalid_config:
+        fleet.replace("target", "targt", "prod/kagent-render.yaml")
+        fleet.commit()
+        fleet.replace("targt", "target", "prod/kagent-render.yaml")
+    fleet.replace("workerPoolRef", "workerPoolRf")
+    _typo, output = fleet.run("diff").json["findings"]
+    assert (output["rule"], "shop-prod/billing" in output["agents"]) == ("unread", True)
+    assert "shop-dev/billing" not in output["agents"]
+    assert "revert the output" in fleet.print("diff", "-o", "markdown").out
+
+
 def test_late_render_shows_what_it_deploys(fleet: Fleet) -> None:
     fleet.replace("small", "large")
     fleet.commit()

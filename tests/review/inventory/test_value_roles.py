@@ -7,6 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
+from kagent_review.inventory.value_roles import find_value_roles
 from tests.review.access.objects import (
     Json,
     agent,
@@ -130,3 +131,18 @@ def test_role_in_the_values_of_a_downloaded_chart_counts(shop: Repository, tmp_p
     ):
         review = shop.run("diff").json
     assert ([finding["rule"] for finding in review["findings"]], review["unreviewed"]) == (["ability"], [])
+
+
+@pytest.mark.parametrize(
+    ("flag", "counts"),
+    [
+        ("--set=extraObjects[0].rules[0].resources[0]=secrets", True),
+        ("--set-string=extraObjects[0].metadata.name=other", True),
+        ("--set=replicas=2,extraObjects[0].rules[0].resources={secrets}", True),
+        ("--set=extraObjectsOfOthers[0]=x", False),
+        ("--set=ingress.extraObjects[0]=x", False),
+    ],
+)
+def test_flag_under_the_key_of_a_role_changes_it(flag: str, counts: bool) -> None:
+    values = {"extraObjects": [{"kind": "ClusterRole", "rules": [{"verbs": ["get"], "resources": ["pods"]}]}]}
+    assert (find_value_roles([values, flag]) != find_value_roles([values])) is counts
