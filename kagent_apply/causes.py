@@ -29,7 +29,11 @@ REDACTED: Final = "(withheld)"
 _SECRET_ASSIGNMENT: Final = re.compile(
     r"(password|passwd|secret|token|api[_-]?key|signature|credential|\bsig)=[^\s&;,'\"]+", re.IGNORECASE
 )
-_AUTH_HEADER: Final = re.compile(r"\b(Bearer|Basic)\s+[A-Za-z0-9._~+/-]{8,}=*", re.IGNORECASE)
+_IMAGE_DIGEST: Final = re.compile(r"(@sha256:[0-9a-f]{64})")
+_AUTH_HEADER: Final = re.compile(
+    r"\b(Bearer|Basic)\s+(?!(?:authentication|authorization|credentials)\b)[A-Za-z0-9._~+/-]{8,}=*",
+    re.IGNORECASE,
+)
 
 REPEAT_AFTER_SECONDS: Final = 3600.0
 
@@ -93,7 +97,9 @@ def report_cause(
 
 def redact_text(text: str) -> str:
     """Remove credentials in known formats, including those in URLs."""
-    text = redact_credentials(strip_credentials_in_text(text), REDACTED)
+    # The name before an image's digest would be mistaken for a URL's user.
+    text = "".join(map(strip_credentials_in_text, _IMAGE_DIGEST.split(text)))
+    text = redact_credentials(text, REDACTED)
     return _AUTH_HEADER.sub(rf"\1 {REDACTED}", _SECRET_ASSIGNMENT.sub(rf"\1={REDACTED}", text))
 
 

@@ -5,11 +5,15 @@ set -eu
 case ${1:--} in -*) echo "usage: smoke.sh AGENT [OPTION...]" >&2; exit 2 ;; esac
 agent=$1 step=start instance='' checkpoint='' fork='' earlier=''
 shift
+for option in "$@"; do
+  case $option in -o* | --output*) echo "error: smoke.sh chooses the output format itself" >&2; exit 2 ;; esac
+done
 
 begin() { step=$1; echo "$1: $2"; }
 
 # Run a command that creates something, and print its ID.
 create() {
+  trap '' HUP INT TERM # Wait for the ID, or the cleanup would miss it. This runs in a subshell.
   created=$(kagent-apply "$@" --color never) || return
   echo "$created" | awk '$1 == "id" { print $2 }'
 }

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final, NamedTuple
 
 from a2a.types.a2a_pb2 import TASK_STATE_COMPLETED, Task
 
 from kagent_apply.model.instance import AgentName, Instance
-from kagent_runtime.protocol import read_failure
+from kagent_runtime.protocol import Failure, read_failure
 
 _INSTALLATION_FAULTS: Final = frozenset(
     {
@@ -18,7 +19,7 @@ _INSTALLATION_FAULTS: Final = frozenset(
         "MODEL_UNAVAILABLE",
     }
 )
-"""The failures that do not depend on what was said. The messages of the others may quote the conversation."""
+"""The failures that do not depend on what was said."""
 
 
 class Outage(NamedTuple):
@@ -40,8 +41,16 @@ class Outages:
         if task.status.state == TASK_STATE_COMPLETED:
             self._latest.pop(key, None)
         elif failure and failure.reason in _INSTALLATION_FAULTS:
-            self._latest[key] = Outage(instance.creator, f"{failure.message}; {failure.hint}")
+            self._latest[key] = Outage(instance.creator, _describe(failure))
 
     def find(self, agent: AgentName, revision: str) -> Outage | None:
         """Return a revision's failure, if it has one."""
         return self._latest.get((agent, revision))
+
+
+def _describe(failure: Failure) -> str:
+    """Describe a failure without the words of a model's provider, which may quote the conversation."""
+    if not failure.reason.startswith("MODEL_"):
+        return f"{failure.message}; {failure.hint}"
+    status = re.search(r" \(HTTP \d{3}\)", failure.message)
+    return f"a request to the model failed with {failure.reason}{status[0] if status else ''}; {failure.hint}"

@@ -10,7 +10,7 @@ from kagent_render.artifacts.resolve import PinResolver
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import GitSource, OciSource, Origin
-from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.errors import ArtifactError, PlatformMissingError
 from kagent_render.upgrade.pins import Pin
 from kagent_render.upgrade.releases import find_newer_release, parse_release
 
@@ -63,6 +63,9 @@ class Lookups:
     def _check_image(self, reference: str) -> ArtifactError | None:
         try:
             self._resolver.check_image(reference)
+        except PlatformMissingError as error:
+            hint = "build it for your workers' platform, which `artifacts.oci.platform` must name"
+            return ArtifactError(error.reason, error.message, hint)
         except ArtifactError as error:
             return error
         return None

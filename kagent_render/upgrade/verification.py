@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from functools import partial
+from typing import Final
 
 from kagent_render.artifacts.fetch import run_parallel
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate, escalate_warnings
@@ -16,8 +18,9 @@ from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.upgrade.lookups import Lookups
 from kagent_render.upgrade.pins import Pin, find_pins
-from kagent_render.upgrade.releases import parse_release
 from kagent_render.upgrade.run import rebuild_objects
+
+_EXACT_VERSION: Final = re.compile(r"\d\.\d+\.\d")
 
 
 def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]:
@@ -31,6 +34,9 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
             diagnostics.append(_report_unchecked(pin, "it is a placeholder", Severity.INFO))
         elif options.offline:
             diagnostics.append(_report_unchecked(pin, "`--offline` asks no publisher", Severity.INFO))
+        elif _has_unclear_release(pin):
+            hint = "write the tag alone, as in `# v1.2.3`, and any remark after a second `#`"
+            diagnostics.append(_report_unchecked(pin, "the comment names no tag", Severity.WARNING, hint))
         else:
             equal_pins[pin.value, pin.tracks, pin.is_container].append(pin)
     lookups = Lookups(project.config)
@@ -52,13 +58,18 @@ def _list_pins(project: OpenedProject, config: RenderConfig) -> list[Pin]:
         ),
     ]
     valid = (pin for pin in pins if pin.version and not pin.has_credentials)
-    return [pin for pin in valid if pin.is_container or _names_release(pin)]
+    return [pin for pin in valid if pin.is_container or _names_release(pin) or _has_unclear_release(pin)]
 
 
 def _names_release(pin: Pin) -> bool:
     """Return whether a pin's tag should never move, unlike `main` or `1.2`."""
-    release = parse_release(pin.tag)
-    return release is not None and release.is_exact
+    return _EXACT_VERSION.search(pin.tag) is not None
+
+
+def _has_unclear_release(pin: Pin) -> bool:
+    """Return whether a commit's comment mentions a version, but not in a form that names a tag."""
+    comments = (place.rest_of_line.partition("#")[2] for place in pin.occurrences)
+    return not pin.is_image and pin.tracks is None and any(map(_EXACT_VERSION.search, comments))
 
 
 def _ask_publisher(pin: Pin, lookups: Lookups) -> ArtifactError | None:

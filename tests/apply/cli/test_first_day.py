@@ -237,6 +237,10 @@ def _try_out(cluster: Installation, directory: Path) -> tuple[str, str, str]:
             command = [str(REPOSITORY / "examples/cluster/smoke.sh"), "assistant", "--server", server.address]
             smoke = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
             assert smoke.returncode == int("FAILED at" in smoke.stdout)
+            if cluster.gateway_error:  # A provider's words may quote the conversation.
+                status, words = cluster.gateway_error
+                failure = client.list_revisions().pairs[0].last_failure
+                assert (f"HTTP {status}" in failure, words in failure) == (True, False)
             assert not client.list_instances().agent_instances
             assert not client.list_checkpoints().checkpoints
         report = call("doctor", *(f"{flag_name(name)}={value}" for name, value in settings.items()))

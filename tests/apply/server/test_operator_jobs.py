@@ -112,7 +112,7 @@ def test_recipe_retires_a_revision(team: Team) -> None:
     old = team.ann.get(NAMESPACE, instance).prepared_revision
     team.pool.deploy_new_revision(team.operator)
     current, kept, waiting = _converse(team.bob, "one")
-    team.run_recipe("Retire a revision", REVISION=old)
+    team.run_recipe("Retire a revision", REVISION=old.removeprefix("sha256:")[:12])
     assert team.ann.get(NAMESPACE, instance).prepared_revision != old
     assert _code(team.ann.fork, checkpoint) == "NOT_FOUND"
     assert not team.pool.assistant.calls

@@ -76,8 +76,15 @@ def test_moved_release_tag_is_a_warning(shop: Shop) -> None:
 
 
 @pytest.mark.parametrize(
-    ("ref", "reasons"), [("v1.0.0", ["ReleaseTagMoved"]), ("v9.0.0", ["ArtifactNotFound"]), ("main", [])]
+    ("ref", "reasons"),
+    [
+        ("v1.0.0", ["ReleaseTagMoved"]),
+        ("v9.0.0rc1", ["ArtifactNotFound"]),
+        ("release v1.0.0", ["PinNotChecked"]),
+        ("main", []),
+    ],
 )
+@pytest.mark.usefixtures("published_images")
 def test_verify_compares_a_commit_with_its_release(shop: Shop, ref: str, reasons: list[str]) -> None:
     assert shop.reasons("verify") == []
     manifest = shop.root / "clerk.yaml"
@@ -85,7 +92,8 @@ def test_verify_compares_a_commit_with_its_release(shop: Shop, ref: str, reasons
     publish(shop, "Later.")
     manifest.write_text(re.sub(r"\w{40}  # v1.0.0", f"{stranger}  # {ref}", manifest.read_text()))
     assert shop.reasons("render") == []
-    assert shop.reasons("verify") == reasons
+    found = shop.reasons("verify", "--strict")
+    assert [reason for reason in found if reason != "PlaceholderDigest"] == reasons
 
 
 def test_edited_tag_has_not_moved(shop: Shop) -> None:

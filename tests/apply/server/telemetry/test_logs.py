@@ -392,3 +392,8 @@ def test_shortened_cause_is_logged_once_in_full() -> None:
             quoted = report_cause("it failed", f"{layers} token {_JWT} is expired")
         assert json.loads(text())["fields"]["cause"] == f"{layers} token {REDACTED} is expired"
     assert (quoted[:8], quoted[-10:], "layer 450" in quoted) == ("layer 0:", "is expired", False)
+
+
+def test_redaction_keeps_the_cause_of_a_failed_pull() -> None:
+    text = f"docker://registry.example/runtime@sha256:{'ab' * 32} requires basic authentication"
+    assert redact_text(text.replace("//", "//ann:hunter2@")) == redact_text(text) == text
