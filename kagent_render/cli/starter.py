@@ -29,7 +29,7 @@ metadata:
 spec:
   kagent: {{}}
   substrate:
-    # Before you deploy, set your WorkerPool, and your snapshot location unless Substrate's own is used.
+    # Before you deploy, set your WorkerPool and your snapshot location.
     workerPoolRef:
       name: default
     snapshotPolicy:
