@@ -21,6 +21,7 @@ _FLAGS_OF_OTHER_PROGRAMS = {
     "--filter",
     "--force-conflicts",
     "--prune",
+    "--set",
     "--theirs",
     "--server-side",
     "--ingress-allowed-spiffe-ids",

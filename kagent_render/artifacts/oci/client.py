@@ -12,7 +12,7 @@ import os
 import re
 import ssl
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from http.cookiejar import DefaultCookiePolicy
 from pathlib import Path
 from typing import Any, Final
@@ -93,6 +93,20 @@ class RegistryClient:
         """Request any URL without credentials, and without reading the body."""
         response: Response = self._session.get(url, stream=True)
         return response
+
+    def find_challenge(self, response: Response) -> Response | None:
+        """Return the registry's request to log in, if that could change `response`."""
+        if response.status_code == 401:
+            return response
+        # Some registries answer 404 for a private image, and ask for a login only at the API's base URL.
+        if response.status_code == 404 and not self._authorization:
+            with (
+                suppress(exceptions.RequestException, OciError),
+                self.get_anonymously(f"{self.endpoint.url}/v2/") as base,
+            ):
+                if base.status_code == 401:
+                    return base
+        return None
 
     def authorize(self, response: Response, login: Login | None) -> None:
         """Set up authentication for later requests after a 401 response. Raises OciError on failure."""

@@ -32,6 +32,7 @@ from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.packages.errors import ArchiveError, Violation
 from kagent_render.manifests.packages.oci_errors import (
     OciError,
+    fetch_error,
     not_found_error,
     too_large_error,
     unsafe_error,
@@ -204,9 +205,9 @@ class Registry:
         """Download and verify `target`, logging in if asked. Responses must start within `wait` seconds."""
         host = client.endpoint.host
         response = self._run(wait, client.get, kind, target.name)
-        if response.status_code == 401:
+        if (challenge := self._run(wait, client.find_challenge, response)) is not None:
             login = self._keychain.find_login(client.endpoint) if self._keychain else None
-            self._run(wait, client.authorize, response, login)
+            self._run(wait, client.authorize, challenge, login)
             response = self._run(wait, client.get, kind, target.name)
         if response.status_code in {404, 410}:
             raise not_found_error(
@@ -214,6 +215,9 @@ class Registry:
                 f"check the repository and the {target.kind}; it may have been deleted",
             )
         client.check_status(response)
+        if kind == "manifests" and response.headers.get("Content-Type", "").startswith("text/html"):
+            response.close()
+            raise fetch_error(f"`{host}` returned a web page", "check whether a proxy asks you to sign in")
         limit = MAX_DOCUMENT_BYTES if target.size is None else target.size
         overflow_error = _overflow_error(target, host)
         data = self._run(self._timeouts.body, read_body, response, limit, overflow_error, self._on_received)

@@ -290,7 +290,8 @@ def test_falls_back_to_registry(answer: Answer) -> None:
     library, image = simple_image()
     with serving(answer) as mirror, serving(library.answer) as server:
         assert fetch(origin_at(server, image), server, mirror, **mirrored(mirror, server)).files
-        assert (len(mirror.requests), len(server.requests)) == (3, 3)
+    downloads = [request for request in mirror.requests if request.path != "/v2/"]
+    assert (len(downloads), len(server.requests)) == (3, 3)
 
 
 def test_unreachable_mirror_is_not_tried_again() -> None:

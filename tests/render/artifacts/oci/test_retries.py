@@ -60,7 +60,7 @@ def test_does_not_retry_permanent_errors(answer: Answer, reason: Reason, text: s
     _, image = simple_image()
     with serving(answer) as server:
         failure = fetch_error(origin_at(server, image), server)
-        assert len(server.requests) == 1
+    assert len([request for request in server.requests if request.path != "/v2/"]) == 1
     assert (failure.reason, text in failure.message) == (reason, True), failure.message
     assert f"`{server.host}`" in failure.message
 

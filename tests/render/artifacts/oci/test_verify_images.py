@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import re
+import threading
 from dataclasses import dataclass, field
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import pytest
@@ -119,3 +121,23 @@ def test_upgrade_does_not_pin_an_image_that_cannot_run(
     (error,) = run("upgrade", "-o", "json", cwd=project).errors
     assert "no image for `linux/amd64`" in error["message"]
     assert tree(project) == before
+
+
+@pytest.mark.parametrize("status", [404, 200], ids=["hidden", "login page"])
+def test_disguised_denial_is_not_checked(project: Path, registry_server: RegistryServer, status: int) -> None:
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_response_only(401 if self.path == "/v2/" else status)
+            self.send_header("WWW-Authenticate", 'Basic realm="private"')
+            self.send_header("Content-Type", "text/html")
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        host, config = f"127.0.0.1:{server.server_port}", project / "kagent-render.yaml"
+        config.write_text(config.read_text().replace(registry_server.host, host))
+        use_image(project, f"{host}/runtime@sha256:{'1' * 64}")
+        run("render", cwd=project)
+        done = run("verify", "--strict", "-o", "json", cwd=project)
+        server.shutdown()
+    assert [error["reason"] for error in done.errors] == ["PinNotChecked"]
