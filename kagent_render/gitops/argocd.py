@@ -25,7 +25,7 @@ PARAMETERS_VARIABLE: Final = "ARGOCD_APP_PARAMETERS"
 _NATIVE_TOOL_FILES: Final = (*KUSTOMIZATION_NAMES, CHART_FILE)
 """Files that make Argo CD build a directory with kustomize or Helm."""
 
-_MAX_TOOLTIP_ROOTS: Final = 20
+_MAX_TOOLTIP_PROJECTS: Final = 20
 _VALUE_TYPES: Final = ("string", "array", "map")
 
 _JSONNET_SUFFIXES: Final = (".jsonnet",)
@@ -70,7 +70,7 @@ def announce_parameters(path: Path) -> str:
     """Return the JSON description of the `path` parameter for the Argo CD user interface."""
     projects = list_project_paths(path)
     below = [project for project in projects if not is_within(project, "..")]
-    names = format_list(map(printable, below), _MAX_TOOLTIP_ROOTS)
+    names = format_list(map(printable, below), _MAX_TOOLTIP_PROJECTS)
     announced = {
         "name": "path",
         "title": "Directory",

@@ -1,4 +1,7 @@
-"""Match paths against the glob patterns of RenderConfig, such as `spec.sources`."""
+"""Match paths against the glob patterns of RenderConfig, such as `spec.sources`.
+
+`*` and `?` match within a name, and `**` matches across directories.
+"""
 
 from __future__ import annotations
 

@@ -161,7 +161,7 @@ def test_doctor_misses_only_the_worker_pool_and_a_real_digest() -> None:
 def test_smoke_script_passes_and_its_turns_are_audited() -> None:
     report = shell(f'{_IN_FAKES} sh -c "$(cat examples/cluster/smoke.sh)" smoke.sh assistant {_OPTIONS} 2>&1')
     assert "warning" not in report
-    assert json.loads(_call("list -o json")) == json.loads(_call("checkpoint list -o json")) == {}
+    assert json.loads(_call("list -o json")) == json.loads(_call("checkpoint list -o json")) == {"page": {}}
     log = "".join(shell(f"kubectl logs {pod} -n kagent") for pod in _containers())
     turns = [json.loads(line) for line in log.splitlines() if '"call":"Turn"' in line]
     assert [turn["status"] for turn in turns] == ["COMPLETED"] * 2
