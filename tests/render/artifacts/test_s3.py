@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import os
 import re
 import socket
 import ssl
@@ -414,7 +415,7 @@ def test_endpoint_variables_match_boto3(
 ) -> None:
     for name, value in environment.items():
         aws.setenv(name, value)
-    assert read_aws_settings().endpoint == endpoint
+    assert read_aws_settings(os.environ).endpoint == endpoint
     client = S3Fetcher()._get_client(S3Source("b", "a.zip", "v"), Timeouts())
     assert client.meta.endpoint_url == (endpoint or "https://s3.us-east-1.amazonaws.com")
 
