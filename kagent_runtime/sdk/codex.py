@@ -17,6 +17,7 @@ from typing import Any, Final
 from codex_cli_bin import bundled_codex_path
 from openai_codex.client import CodexClient, CodexConfig
 from pydantic import RootModel
+from pydantic_ai.exceptions import ModelHTTPError
 from pydantic_ai.messages import (
     FinishReason,
     ModelMessage,
@@ -31,9 +32,10 @@ from pydantic_ai.messages import (
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import part_files, part_text
-from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, reason_for_status
+from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, TOO_LARGE, reason_for_status
 from kagent_runtime.providers import api_key
 from kagent_runtime.requests import Context, Request
+from kagent_runtime.sdk.relay import HOST, Relay
 from kagent_runtime.sdk.session import Exchange, Session, cli_environment, system_prompt
 
 _BATCH_SECONDS: Final = 5.0
@@ -127,6 +129,9 @@ class _Client(CodexClient):
     def respond(self, request: dict[str, Any], **response: Any) -> None:
         self._write_message({"id": request["id"], **response})
 
+    async def stop(self) -> None:
+        await asyncio.shield(asyncio.to_thread(self.close))
+
     def close(self) -> None:
         if self._proc and self._proc.stdin:
             with contextlib.suppress(BrokenPipeError):  # The SDK would then leave a killed process unreaped.
@@ -151,8 +156,13 @@ class CodexSession(Session):
     async def converse(self, request: Request, home: Path) -> Exchange:
         """Run Codex until the generator is closed."""
         context = request.context
-        client = _Client(_configure(context.model, home))
-        try:
+        relay = Relay(context.model.base_url or "https://api.openai.com/v1")
+        async with contextlib.AsyncExitStack() as resources:
+            # Codex signs its requests to Bedrock for that host, so they cannot be relayed.
+            is_direct = context.model.type == "bedrock"
+            relay_url = "" if is_direct else await resources.enter_async_context(relay.listen())
+            client = _Client(_configure(context.model, home, relay_url))
+            resources.push_async_callback(client.stop)
             client.start()
             await asyncio.to_thread(client.initialize)
             thread = {"threadId": await _start_thread(client, context)}
@@ -163,12 +173,10 @@ class CodexSession(Session):
             while (message := await client.receive())["method"] != "turn/started":
                 # Codex first repeats the saved conversation.
                 self.report_unreadable_images(message.get("params", {}).get("item", {}))
-            reader = _TurnReader(self, client, context.model)
+            reader = _TurnReader(self, client, relay, context.model)
             while True:
                 results = yield await reader.read_response()
                 reader.results |= {result.tool_call_id: result for result in results}
-        finally:
-            await asyncio.shield(asyncio.to_thread(client.close))
 
     def report_unreadable_images(self, item: dict[str, Any]) -> None:
         """Notify the user if Codex has replaced an image in an input item by its own note."""
@@ -245,8 +253,8 @@ class _TurnReader:
         results: The tool results that Codex has not asked for yet, by call ID. It asks for one at a time.
     """
 
-    def __init__(self, session: CodexSession, client: _Client, model: ModelConfig) -> None:
-        self._session, self._client, self._model = session, client, model
+    def __init__(self, session: CodexSession, client: _Client, relay: Relay, model: ModelConfig) -> None:
+        self._session, self._client, self._relay, self._model = session, client, relay, model
         self._parts: list[ModelResponsePart] = []
         self._has_streamed = False
         self._requests: dict[str, dict[str, Any]] = {}  # Codex's unanswered requests for results, by call ID
@@ -269,8 +277,11 @@ class _TurnReader:
             except TimeoutError:
                 return response
             self._handle(message)
-            if message["method"] == "rawResponse/completed" and response.tool_calls:
-                return response
+            if message["method"] == "rawResponse/completed":
+                if (refusal := self._relay.latest.refusal) is not None:
+                    raise self._session.error(self._model, REFUSED, detail=refusal)
+                if response.tool_calls:
+                    return response
             if message["method"] == "turn/completed":
                 if error := message["params"]["turn"].get("error"):
                     cause = error["message"].partition("Incomplete response returned, reason: ")[2]
@@ -289,8 +300,8 @@ class _TurnReader:
                 self._record(item)
             case {"method": "error", "params": {"willRetry": True, "error": error}}:
                 cause = self._explain({**error, "message": error.get("additionalDetails") or ""})
-                # Codex would send refused input again, and would wait for a rate limit without a word.
-                if cause.failure.reason in (RATE_LIMITED, REFUSED):
+                # Codex would send rejected input again, and would wait for a rate limit without a word.
+                if cause.failure.reason in (RATE_LIMITED, REFUSED, TOO_LARGE):
                     raise cause
                 self._session.has_diverged |= bool(self._parts)  # Codex sends the finished items again.
                 self._parts.clear()
@@ -331,15 +342,21 @@ class _TurnReader:
             status = 400
             with contextlib.suppress(ValueError, LookupError, TypeError):
                 kind = json.loads(detail)["error"]["code"]
-        detail = detail.partition(", url: ")[0]
+        outcome, retry_after = self._relay.latest, None
+        detail = outcome.network_error or detail.partition(", url: ")[0]
+        if failure := outcome.failure:
+            status, detail = failure.status_code, failure.text
+            retry_after = ModelHTTPError(status, self._model.model, headers=failure.headers).retry_after
         reason = _REASONS.get(str(kind)) or reason_for_status(status)
         explained = self._session.error(self._model, reason, status, detail)
         if kind == "usageLimitExceeded":
             explained.retry_after = math.inf
+        elif retry_after:
+            explained.retry_after = retry_after
         return explained
 
 
-def _configure(model: ModelConfig, home: Path) -> CodexConfig:
+def _configure(model: ModelConfig, home: Path, relay_url: str) -> CodexConfig:
     """Write Codex's configuration files into `home`, and return the settings for starting Codex there."""
     variables = {**cli_environment(home), "CODEX_HOME": str(home)}
     provider: dict[str, object] = {f'http_headers."{name}"': value for name, value in model.headers.items()}
@@ -349,9 +366,10 @@ def _configure(model: ModelConfig, home: Path) -> CodexConfig:
     else:
         name = "kagent"  # Codex does not allow its built-in `openai` provider to be changed
         variables["OPENAI_API_KEY"] = api_key(model, "OPENAI_API_KEY")
+        variables |= {"NO_PROXY": HOST, "no_proxy": HOST}  # The relay applies the user's proxy settings.
         provider |= {
             "name": name,
-            "base_url": model.base_url or "https://api.openai.com/v1",
+            "base_url": relay_url,
             "env_key": "OPENAI_API_KEY",
             "env_http_headers.OpenAI-Organization": "OPENAI_ORGANIZATION",
             "request_max_retries": 0,

@@ -1,0 +1,151 @@
+"""Pass Codex's requests on to the provider, and keep what Codex discards of the responses.
+
+Codex reports neither the body of an HTTP 429, nor the cause that a gateway wraps, nor a `refusal` part.
+Without them, a request that can never fit a quota looks like a busy minute, and a refusal like success.
+
+The relay listens on loopback while one Codex process runs. It has one destination and adds no credential.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+from collections.abc import AsyncIterator, Iterable
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Final
+
+import h11
+import httpx2
+
+HOST: Final = "127.0.0.1"
+
+_READ_BYTES: Final = 1 << 16
+_TIMEOUT: Final = httpx2.Timeout(None, connect=10)  # Codex has its own timeout for a silent stream.
+_PER_CONNECTION: Final = frozenset(
+    {b"host", b"connection", b"keep-alive", b"content-length", b"transfer-encoding"}
+)
+
+
+@dataclass(slots=True)
+class Outcome:
+    """What became of one request.
+
+    Attributes:
+        failure: The provider's whole response, if it has an error status.
+        network_error: Why the connection to the provider failed, or empty.
+        refusal: The model's explanation, if it refused to answer.
+    """
+
+    failure: httpx2.Response | None = None
+    network_error: str = ""
+    refusal: str | None = None
+
+
+class Relay:
+    """Forwards requests to the Responses API at `base_url`. `latest` is the outcome of the last one."""
+
+    def __init__(self, base_url: str) -> None:
+        self._url = f"{base_url.rstrip('/')}/responses"
+        self._connections: set[asyncio.Task[None]] = set()
+        self.latest = Outcome()
+
+    @contextlib.asynccontextmanager
+    async def listen(self) -> AsyncIterator[str]:
+        """Serve until the block ends. Yield the base URL that Codex must call."""
+        async with httpx2.AsyncClient(timeout=_TIMEOUT, follow_redirects=True) as provider:
+
+            def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+                self._connections.add(asyncio.create_task(self._serve(provider, _Connection(reader, writer))))
+
+            server = await asyncio.start_server(accept, HOST, 0)
+            try:
+                # Codex adapts its requests to Azure if it finds Azure's host name anywhere in the URL.
+                yield f"http://{HOST}:{server.sockets[0].getsockname()[1]}/{httpx2.URL(self._url).host}"
+            finally:
+                server.close()
+                for connection in self._connections:
+                    connection.cancel()
+                await asyncio.gather(*self._connections, return_exceptions=True)
+
+    async def _serve(self, provider: httpx2.AsyncClient, codex: _Connection) -> None:
+        with contextlib.closing(codex), contextlib.suppress(ConnectionError, h11.RemoteProtocolError):
+            request, body = await codex.receive()
+            outcome = self.latest = Outcome()
+            headers = _end_to_end(request.headers)
+            try:
+                async with provider.stream("POST", self._url, headers=headers, content=body) as response:
+                    await _pass_back(response, codex, outcome)
+            except httpx2.HTTPError as error:
+                # Codex sees its own connection break, and retries as it would without the relay.
+                outcome.network_error = str(error) or type(error).__name__
+
+
+async def _pass_back(response: httpx2.Response, codex: _Connection, outcome: Outcome) -> None:
+    """Stream a response to Codex. Each fact is in `outcome` before Codex can react to it."""
+    if response.status_code >= HTTPStatus.BAD_REQUEST:
+        await response.aread()
+        outcome.failure = response
+
+    headers = response.headers.copy()
+    headers.pop("content-encoding", None)  # `aiter_bytes` decompresses the body.
+    passed = [*_end_to_end(headers.raw), (b"connection", b"close")]
+    await codex.send(h11.Response(status_code=response.status_code, headers=passed))
+
+    unfinished = b""
+    async for chunk in response.aiter_bytes():
+        *lines, unfinished = (unfinished + chunk).split(b"\n")
+        for line in lines:
+            if (refusal := _read_refusal(line)) is not None:
+                outcome.refusal = refusal
+        await codex.send(h11.Data(chunk))
+    await codex.send(h11.EndOfMessage())
+
+
+def _read_refusal(line: bytes) -> str | None:
+    """Return the text of a refusal, if this line of an event stream completes one."""
+    try:
+        event = json.loads(line.removeprefix(b"data:"))
+    except ValueError:
+        return None
+    match event:
+        case {"type": "response.refusal.done", "refusal": str(text)} | {
+            "type": "response.output_item.done",
+            "item": {"content": [*_, {"type": "refusal", "refusal": str(text)}]},
+        }:
+            return text
+    return None
+
+
+def _end_to_end(headers: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
+    return [(name, value) for name, value in headers if name.lower() not in _PER_CONNECTION]
+
+
+class _Connection:
+    """An HTTP/1.1 connection from Codex, which carries one request."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._reader, self._writer = reader, writer
+        self._protocol = h11.Connection(h11.SERVER)
+
+    async def receive(self) -> tuple[h11.Request, bytes]:
+        request = await self._next_event()
+        if not isinstance(request, h11.Request):
+            raise ConnectionResetError
+        body = bytearray()
+        while isinstance(event := await self._next_event(), h11.Data):
+            body += event.data
+        return request, bytes(body)
+
+    async def send(self, event: h11.Response | h11.Data | h11.EndOfMessage) -> None:
+        self._writer.write(self._protocol.send(event))
+        await self._writer.drain()
+
+    def close(self) -> None:
+        self._writer.close()
+
+    async def _next_event(self) -> object:
+        while (event := self._protocol.next_event()) is h11.NEED_DATA:
+            self._protocol.receive_data(await self._reader.read(_READ_BYTES))
+        return event
