@@ -45,6 +45,7 @@ clean_up() {
 
 finish() {
   status=$?
+  trap '' HUP INT TERM # An interrupt during the cleanup would leave the rest behind.
   trap - EXIT
   if clean_up "$@" && [ "$status" = 0 ]; then
     echo "Passed. Not checked: tool calls, Dedicated sub-agents and updates."
