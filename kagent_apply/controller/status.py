@@ -25,12 +25,14 @@ from kagent_apply.controller.client import (
     object_key,
 )
 from kagent_apply.controller.events import ControllerEvent, EventHandler, EventKind
+from kagent_apply.revisions.outages import LastFailure
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_render.common.net import Backoff
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, COUNT, FLAG, CapabilityRecord
 from kagent_render.compiler.capabilities.loader import load_catalog
 
 _MAX_MESSAGE_CHARS: Final = 32_768
+_TIME_FORMAT: Final = "%Y-%m-%dT%H:%M:%SZ"
 _STATUS_CAPABILITIES: Final = (
     *("nativeAgentTools", "maxNativeAgentDepth", "dedicatedAgentTools", "mcpInjection", "streaming"),
     *("interruption", "inputRequired", "approvals", "inputModalities", "outputModalities", "resume"),
@@ -87,9 +89,10 @@ class StatusWriter:
         """Write a PreparedRevision's status. `serving` is the digest that new instances use, or empty."""
         value = applied.value
         uid, generation = value["metadata"]["uid"], value["metadata"]["generation"]
-        present = value.get("status") or {}
+        present = dict(value.get("status") or {})
+        present.pop("lastFailure", None)  # It is written separately, and a merge patch keeps it.
         earlier = {condition["type"]: condition for condition in present.get("conditions", ())}
-        now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        now = datetime.now(UTC).strftime(_TIME_FORMAT)
         conditions = []
         for condition in build_conditions(failure):
             before = earlier.get(condition["type"], {})
@@ -112,6 +115,23 @@ class StatusWriter:
             and self._patch(REVISIONS, value, status)
         ):
             report.repeat_at = time.monotonic() + report.backoff.next_delay()
+
+    def write_last_failure(self, applied: AppliedRevision, failure: LastFailure) -> None:
+        """Write `status.lastFailure`, unless it already has a failure of the same second or a later one.
+
+        Each replica sees only its own turns. They agree because the latest failure wins and none is cleared.
+        """
+        failed_at = failure.time.strftime(_TIME_FORMAT)
+        present = (applied.value.get("status") or {}).get("lastFailure")
+        if present and present["time"] >= failed_at:
+            return
+        fields = {
+            "time": failed_at,
+            "revision": failure.revision,
+            "reason": failure.reason,
+            "message": failure.message[:_MAX_MESSAGE_CHARS],
+        }
+        self._patch(REVISIONS, applied.value, {"lastFailure": fields})
 
     def write_harnesses(self, revisions: Iterable[AppliedRevision]) -> None:
         """Copy the capabilities of a built-in runtime to the status of each Harness that uses that runtime.

@@ -33,6 +33,7 @@ from kagent_apply.instances.queue import Purpose, Ticket
 from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.model.errors import DriverError, DriverUnavailableError, PoolFullError, Reason
 from kagent_apply.model.instance import Instance, new_member_token
+from kagent_apply.revisions.outages import SERVER_FAULTS
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.tasks import Stop, StoredTask
 from kagent_render.common.net import Backoff
@@ -63,6 +64,11 @@ _TASK_LOST: Final = Failure(
 )
 _OUT_OF_ORDER: Final = Failure(
     "ACTOR_PROTOCOL_ERROR", "the agent's runtime skipped part of its reply or ended it early", _LOG_HINT
+)
+_RESERVED_REASON: Final = Failure(
+    "ACTOR_PROTOCOL_ERROR",
+    "the agent's runtime reported a failure that only the server may report",
+    _LOG_HINT,
 )
 _TOO_LARGE: Final = Failure(
     "OUTPUT_TOO_LARGE", "the agent's output exceeds the limit for one task", "ask for a shorter answer"
@@ -476,6 +482,11 @@ class TaskReader:
         else:
             event.status_update.task_id, event.status_update.context_id = ids
             status = event.status_update.status
+        # The text of these failures goes into the revision's status, where no conversation may appear.
+        failure = protocol.read_failure(status)
+        if failure and failure.reason in SERVER_FAULTS:
+            report_cause(_RESERVED_REASON.message, failure.message, instance=self._instance.id)
+            raise _InvalidOutputError(_RESERVED_REASON)
         if status.HasField("message"):
             status.message.role = a2a_pb2.ROLE_AGENT
         if status.state in {a2a_pb2.TASK_STATE_UNSPECIFIED, a2a_pb2.TASK_STATE_SUBMITTED}:

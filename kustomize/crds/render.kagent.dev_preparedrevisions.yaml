@@ -68,6 +68,22 @@ spec:
               servingRevision:
                 description: The revision that new instances use. It is an earlier one until this one is ready.
                 type: string
+              lastFailure:
+                description: The latest turn that could not reach its sandbox or model. It is never cleared, and does not affect Ready.
+                type: object
+                required: [time, revision, reason, message]
+                properties:
+                  time:
+                    type: string
+                    format: date-time
+                  revision:
+                    description: The revision that ran the turn, which may be an earlier one.
+                    type: string
+                  reason:
+                    type: string
+                  message:
+                    type: string
+                    maxLength: 32768
               conditions:
                 description: Accepted, ResolvedRefs, Compatible, Prepared and Ready; Stalled if waiting cannot help.
                 type: array

@@ -15,6 +15,7 @@ from kagent_apply.backends.registry import select_backend
 from kagent_apply.controller.events import ControllerEvent
 from kagent_apply.controller.run import Controller
 from kagent_apply.model.errors import DriverUnavailableError
+from kagent_apply.revisions.outages import Outages
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_render.manifests.paths import LOCK
@@ -130,6 +131,7 @@ class Replica:
 
     def __init__(self, cluster: Cluster, state: Path, **settings: Any) -> None:
         self.substrate, self.templates = Substrate(), MemoryTemplates()
+        self.outages = Outages()
         self.in_use: Any = dict
         self.events: list[ControllerEvent] = []
         given = {"substrate": "dns:///substrate:443", "cluster_grace": 0, **settings}
@@ -143,6 +145,7 @@ class Replica:
             ),
             cast("Any", lambda _target: self.substrate),
             self.templates,
+            self.outages,
             self.events.append,
         )
 
