@@ -3,7 +3,7 @@
 Codex reports neither the body of an HTTP 429, nor the cause that a gateway wraps, nor a `refusal` part.
 Without them, a request that can never fit a quota looks like a busy minute, and a refusal like success.
 
-The relay listens on loopback while one Codex process runs. It has one destination and adds no credential.
+The relay listens on loopback while Codex runs. It calls only the model's URL, and holds no API key.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Final
+from urllib.parse import urlsplit
 
 import h11
 import httpx2
@@ -22,10 +23,8 @@ import httpx2
 HOST: Final = "127.0.0.1"
 
 _READ_BYTES: Final = 1 << 16
-_TIMEOUT: Final = httpx2.Timeout(None, connect=10)  # Codex has its own timeout for a silent stream.
-_PER_CONNECTION: Final = frozenset(
-    {b"host", b"connection", b"keep-alive", b"content-length", b"transfer-encoding"}
-)
+_TIMEOUT: Final = httpx2.Timeout(300, connect=10)  # Codex, too, gives up on a silent stream after 300 s.
+_PER_CONNECTION: Final = frozenset({b"connection", b"keep-alive", b"content-length", b"transfer-encoding"})
 
 
 @dataclass(slots=True)
@@ -47,14 +46,18 @@ class Relay:
     """Forwards requests to the Responses API at `base_url`. `latest` is the outcome of the last one."""
 
     def __init__(self, base_url: str) -> None:
-        self._url = f"{base_url.rstrip('/')}/responses"
+        parts = urlsplit(base_url)
+        self._url = parts._replace(path=f"{parts.path.rstrip('/')}/responses")
         self._connections: set[asyncio.Task[None]] = set()
         self.latest = Outcome()
 
     @contextlib.asynccontextmanager
     async def listen(self) -> AsyncIterator[str]:
         """Serve until the block ends. Yield the base URL that Codex must call."""
-        async with httpx2.AsyncClient(timeout=_TIMEOUT, follow_redirects=True) as provider:
+        # For Codex, SSL_CERT_FILE adds to the system's certificates. For httpx2, it would replace them.
+        trust = httpx2.create_ssl_context(trust_env=False)
+        trust.set_default_verify_paths()
+        async with httpx2.AsyncClient(verify=trust, timeout=_TIMEOUT, follow_redirects=True) as provider:
 
             def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
                 self._connections.add(asyncio.create_task(self._serve(provider, _Connection(reader, writer))))
@@ -62,7 +65,7 @@ class Relay:
             server = await asyncio.start_server(accept, HOST, 0)
             try:
                 # Codex adapts its requests to Azure if it finds Azure's host name anywhere in the URL.
-                yield f"http://{HOST}:{server.sockets[0].getsockname()[1]}/{httpx2.URL(self._url).host}"
+                yield f"http://{HOST}:{server.sockets[0].getsockname()[1]}/{self._url.hostname}"
             finally:
                 server.close()
                 for connection in self._connections:
@@ -73,11 +76,15 @@ class Relay:
         with contextlib.closing(codex), contextlib.suppress(ConnectionError, h11.RemoteProtocolError):
             request, body = await codex.receive()
             outcome = self.latest = Outcome()
-            headers = _end_to_end(request.headers)
+            headers = httpx2.Headers(_end_to_end(request.headers))
+            if headers.get("host", "").startswith(HOST):  # Any other value is from the ModelConfig.
+                del headers["host"]
             try:
-                async with provider.stream("POST", self._url, headers=headers, content=body) as response:
+                async with provider.stream(
+                    "POST", self._url.geturl(), headers=headers, content=body
+                ) as response:
                     await _pass_back(response, codex, outcome)
-            except httpx2.HTTPError as error:
+            except (httpx2.HTTPError, httpx2.InvalidURL) as error:
                 # Codex sees its own connection break, and retries as it would without the relay.
                 outcome.network_error = str(error) or type(error).__name__
 
