@@ -19,6 +19,7 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import as_mapping
+from kagent_render.common.fs import Subdirectory
 from kagent_render.common.values import group_by
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.manifests.providers import PROVIDERS
@@ -30,6 +31,7 @@ from kagent_review.diff.abilities import compare_roles
 from kagent_review.diff.changes import Change, ChangeKind
 from kagent_review.diff.compiled import COMPILED, compare_compiled, compare_pins
 from kagent_review.diff.deployed import DeployedFiles
+from kagent_review.diff.diff import open_branch
 from kagent_review.diff.edits import compare_values
 from kagent_review.diff.model import Review, ReviewKind, SideRef, Subject, SubjectType, Unreviewed
 from kagent_review.diff.objects import NEWLY_USED, UNUSED, Copy, ObjectComparer, list_reached
@@ -78,10 +80,13 @@ _PAIRING_KEYS: Final[Sequence[Callable[[AgentVersion], Hashable]]] = (
 )
 
 
-def diff_projects(source: str, target: str, options: RunOptions, progress: Progress) -> Review:
+def diff_projects(
+    source: str, target: str, options: RunOptions, progress: Progress, output_branch: str | None = None
+) -> Review:
     """Return what promoting the project `source` would change in `target`, which is the review's base.
 
     Each is a directory, or the last part of one project's path, such as `prod` for `environments/prod`.
+    With an `output_branch`, the output of both is read from there instead of the working tree.
 
     Raises:
         RenderError: An argument does not name exactly one project, or a project is invalid or stale.
@@ -90,10 +95,15 @@ def diff_projects(source: str, target: str, options: RunOptions, progress: Progr
     opened = [_open_project(name, options) for name in (source, target)]
     if opened[0].directory == opened[1].directory:
         raise RenderError(printable(f"`{source}` and `{target}` are the same project"), "name two projects")
+    if output_branch is not None:
+        branch = open_branch(output_branch, options)
+        opened = [
+            replace(project, output_files=Subdirectory(branch, project.repo_path)) for project in opened
+        ]
     compiled = {}
     for name, project in zip((source, target), opened, strict=True):
         snapshot = load_snapshot(project, options, progress)
-        _require_current(name, snapshot)
+        _require_current(name, snapshot, output_branch)
         assert snapshot.preparation is not None
         side.projects[project.repo_path], compiled[project.directory] = snapshot, snapshot.preparation
     side.view = open_view(options, progress, compiled)
@@ -126,14 +136,18 @@ def diff_projects(source: str, target: str, options: RunOptions, progress: Progr
 
 
 def _open_project(name: str, options: RunOptions) -> OpenedProject:
-    directory, nearby = (options.path / name).resolve(), open_existing_projects(options, nested=True)
+    directory, root = (options.path / name).resolve(), find_work_tree_root(options.path.resolve())
+    nearby = open_existing_projects(options, nested=True)
+    # Inside one environment, the others are not below the current directory.
+    if root and len(nearby) < 2:
+        nearby = open_existing_projects(replace(options, path=root), nested=True)
     if directory.is_dir():
         around = open_existing_projects(replace(options, path=directory))
         matches = [project for project in around if project.directory == directory]
     else:
         matches = [project for project in nearby if f"/{project.repo_path}".endswith(f"/{name.rstrip('/')}")]
     if len(matches) == 1:
-        if matches[0].repository != find_work_tree_root(options.path.resolve()):
+        if matches[0].repository != root:
             raise RenderError(printable(f"`{name}` is in another repository"), "run the command there")
         return matches[0]
     problem = "names several projects" if matches else "is not a project: it has no `kagent-render.yaml`"
@@ -142,7 +156,7 @@ def _open_project(name: str, options: RunOptions) -> OpenedProject:
     raise RenderError(printable(f"`{name}` {problem} [{Reason.CONFIG_INVALID}]"), printable(hint))
 
 
-def _require_current(name: str, project: ProjectSnapshot) -> None:
+def _require_current(name: str, project: ProjectSnapshot, output_branch: str | None) -> None:
     """Raise an error unless a project's output, which is what runs, is what its manifests say."""
     path = printable(os.path.relpath(project.opened.directory))
     for error in project.diagnostics:
@@ -153,9 +167,16 @@ def _require_current(name: str, project: ProjectSnapshot) -> None:
     if project.opened.is_review_only:
         message = f"`{name}` renders no agents [{Reason.CONFIG_INVALID}]"
         raise RenderError(printable(message), "set `spec.target` in its `kagent-render.yaml`")
-    if not all(subject.is_current for subject in (project.project_subject, *project.subjects.values())):
-        message = f"the output of `{name}` is stale [{Reason.LOCK_STALE}]"
-        raise RenderError(printable(message), f"run `kagent-render render {path}`")
+    if all(subject.is_current for subject in (project.project_subject, *project.subjects.values())):
+        return
+    problem, hint = "is stale", f"run `kagent-render render {path}`"
+    if output_branch is not None:
+        problem = f"on `{output_branch}` does not match the working tree"
+        hint = f"fetch the branch once it is rendered, or {hint} and omit `--output-branch`"
+    elif not any(subject.revision for subject in project.subjects.values()):
+        problem = "is missing"
+        hint += ", or name the branch that has it, as in `--output-branch origin/deploy`"
+    raise RenderError(printable(f"the output of `{name}` {problem} [{Reason.LOCK_STALE}]"), hint)
 
 
 def _pair_agents(

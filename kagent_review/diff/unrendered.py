@@ -15,10 +15,11 @@ from kagent_render.common.values import group_by
 from kagent_render.compiler.output.layout import classify_path
 from kagent_render.manifests.config import config_path, output_path
 from kagent_render.manifests.display import format_sentence
+from kagent_review.access.evaluation import is_rendered
 from kagent_review.access.findings import Finding
 from kagent_review.access.names import Located, format_environments
 from kagent_review.diff.deployed import list_unexplained
-from kagent_review.diff.model import LockState
+from kagent_review.diff.model import LockState, Review
 from kagent_review.diff.sides import Side, name_agent
 from kagent_review.diff.snapshot import ProjectSnapshot
 from kagent_review.inventory.units import digest_units
@@ -59,6 +60,16 @@ def add_project_findings(findings: Sequence[Finding], base: Side, head: Side) ->
             others = [other for other in others if other.rule != "unread" or other.file not in builds]
         added.append(finding)
     return [*added, *_report_unverified_output(base, head), *others]
+
+
+def drop_broken_builds(review: Review, head: Side) -> Review:
+    """Return the review without the unreviewed files that only repeat a rendered project's finding."""
+    reported = {path for finding in review.findings for path in finding.projects}
+    # Any other project deploys its manifests as they are, so the reader needs their diff.
+    rendered = [head.projects[path] for path in reported if is_rendered(head.projects[path].opened)]
+    builds = _list_broken_builds(head, rendered)
+    unreviewed = tuple(file for file in review.unreviewed if file.origin not in builds)
+    return replace(review, unreviewed=unreviewed, unread=review.unread - len(builds))
 
 
 def _report_unverified_output(base: Side, head: Side) -> list[Finding]:

@@ -56,6 +56,31 @@ def test_placement_is_listed_and_passes(fleet: Fleet) -> None:
     result = compare(fleet)
     assert (result.status, result.json["agents"], result.json["unchanged"]) == (0, [], 5)
     assert len(list_fields(result, "placement")) == len(edits) + 2  # The namespace and the resources.
+    listing = fleet.print("diff", "--projects", "staging", "prod").out
+    assert "~ substrate.resources.memory 4Gi → 1Gi" in listing
+
+
+def test_projects_can_be_named_from_inside_one(fleet: Fleet) -> None:
+    assert Fleet(fleet.path / "staging").print("diff", "--projects", "staging", "prod").status == 0
+
+
+def test_output_is_read_from_its_branch(fleet: Fleet) -> None:
+    git(fleet.path, "config", "user.name", "Test")
+    git(fleet.path, "config", "user.email", "test@example.com")
+    git(fleet.path, "rm", "-r", "--quiet", "*/rendered/*")
+    fleet.commit()
+    assert fleet.print("commit", "--branch", "deploy").status == 0
+    command = ("diff", "--projects", "staging", "prod", "--exit-code")
+    missing = fleet.print(*command)
+    assert (missing.status, "--output-branch" in missing.err) == (2, True)
+    assert fleet.print(*command, "--output-branch", "deploy").status == 0
+
+    fleet.patch("staging", "ModelConfig/model", "/spec/model", "large")
+    fleet.commit()
+    stale = fleet.print(*command, "--output-branch", "deploy")
+    assert (stale.status, "LockStale" in stale.err) == (2, True)
+    fleet.print("commit", "--branch", "deploy")
+    assert list_fields(fleet.run(*command, "--output-branch", "deploy"), "agents") == {"spec/model"}
 
 
 @pytest.mark.parametrize(

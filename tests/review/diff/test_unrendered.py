@@ -25,6 +25,8 @@ pytestmark = pytest.mark.oracle
         ("base/all.yaml", "model: small", "model: [small"),
         ("base/kustomization.yaml", "all.yaml", "al.yaml"),
         ("prod/kustomization.yaml", "../base", "../bse"),
+        ("prod/kustomization.yaml", "resources", "resorces"),
+        ("prod/kustomization.yaml", "../base]", "../base"),
         ("prod/kagent-render.yaml", "target", "targt"),
     ],
 )
@@ -35,6 +37,8 @@ def test_typo_is_one_finding(fleet: Fleet, path: str, old: str, new: str) -> Non
     assert (review.status > 0, finding["rule"]) == (True, "unread")
     assert any(error["message"] in finding["message"] for error in review.errors)
     assert [entry["changes"] for entry in review.json["agents"] if entry["change"]] == []
+    assert review.json["unreviewed"] == []
+    assert "untouched" not in fleet.print("diff").out
 
 
 def test_error_is_printed_once(fleet: Fleet) -> None:

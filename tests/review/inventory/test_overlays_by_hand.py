@@ -3,7 +3,7 @@
 import pytest
 
 from tests.review.access.objects import ADMIN, Json, agent, binding, model, server, to_yaml, uses
-from tests.review.inventory.repository import Repository, flux, patch
+from tests.review.inventory.repository import Repository, application, flux, patch
 
 pytestmark = pytest.mark.oracle
 
@@ -55,6 +55,42 @@ def test_moving_an_overlay_passes_and_adding_one_stops(bare: Repository) -> None
     assert not bare.run("diff").json["risky"]
     bare.write(overlay("qa", [ADMIN]))
     assert bare.run("diff").json["risky"]
+
+
+@pytest.mark.parametrize("deployer", ["flux", "argocd"])
+def test_removing_a_deployer_passes_and_excuses_nothing(bare: Repository, deployer: str) -> None:
+    def write(name: str, gain: str = "") -> None:
+        bare.write(overlay(name, namespace=name if deployer == "argocd" else None, **_GAINS.get(gain, {})))
+
+    deployers = deploy("dev", "prod")
+    if deployer == "argocd":
+        for name in ("dev", "prod"):
+            app = deployers[f"cluster/{name}.yaml"] = application(name)
+            app["metadata"] = app["spec"]["destination"] = {"name": name}
+    bare.write(build("base", [_MEDIC, model(), *server()]) | deployers)
+    write("dev", "host")
+    write("prod")
+    bare.commit()
+    bare.write({"cluster/dev.yaml": None})
+    assert bare.run("diff").json["findings"] == []
+    write("dev", "approval")
+    assert bare.run("diff").json["risky"]
+    write("dev", "host")
+    if deployer == "argocd":  # Only these overlays were in different clusters.
+        write("prod", "host")
+        assert bare.run("diff").json["risky"]
+        write("prod")
+    bare.commit()
+    bare.write(deployers)
+    assert bare.run("diff").json["risky"]
+
+
+@pytest.mark.parametrize("name", ["dev", "prod"])
+def test_either_of_two_equal_overlays_may_lose_its_deployer(bare: Repository, name: str) -> None:
+    bare.write(platform() | overlay("dev") | overlay("prod") | deploy("dev", "prod"))
+    bare.commit()
+    bare.write({f"cluster/{name}.yaml": None})
+    assert bare.run("diff").json["findings"] == []
 
 
 def test_agent_that_leaves_one_environment_is_named(bare: Repository) -> None:

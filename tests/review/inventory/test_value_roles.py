@@ -28,14 +28,15 @@ pytestmark = pytest.mark.oracle
 
 _URL = "https://charts.example.com"
 _VERBS = {"view": "list", "cluster-admin": "*"}
+_RESOURCES = {"view": "pods", "cluster-admin": "secrets"}
 
 
 def bind(role_name: str, account: str = "ops/janitor") -> Json:
     return binding("extra", role_name, account)
 
 
-def release(values: Json, version: str = "1.0.0") -> Json:
-    files = with_flux(_URL, version, values, chart="raw")
+def release(values: Json, version: str = "1.0.0", **spec: object) -> Json:
+    files = with_flux(_URL, version, values, chart="raw", **spec)
     for document in files.values():
         document["metadata"]["namespace"] = "extras"
     return files
@@ -44,6 +45,13 @@ def release(values: Json, version: str = "1.0.0") -> Json:
 def argo(**helm: object) -> Json:
     source = {"repoURL": _URL, "chart": "raw", "targetRevision": "1.0.0", "helm": helm}
     return {"app.yaml": application(source, name="extras", namespace="extras")}
+
+
+def with_target_path(path: str, value: str) -> Json:
+    """Return a release in which Flux sets one value from a ConfigMap, as `--set` does."""
+    source = {"kind": "ConfigMap", "name": "choice", "valuesKey": "value", "targetPath": path}
+    files = release({"resources": [bind("view")]}, valuesFrom=[source])
+    return files | {"choice.yaml": manifest("ConfigMap", "extras/choice", data={"value": value})}
 
 
 def custom(name: str, strength: str, **fields: Json) -> Json:
@@ -85,6 +93,21 @@ _FORMS: dict[str, Callable[[str], Json]] = {
         valuesObject={"resources": [bind("view")]},
         parameters=[{"name": "resources[0].roleRef.name", "value": name}],
     ),
+    "parameter over rules": lambda name: argo(
+        valuesObject={"resources": [custom("sweeper", "view")]},
+        parameters=[{"name": "resources[0].rules[0].resources[0]", "value": _RESOURCES[name]}],
+    ),
+    "string parameter over a name": lambda name: argo(
+        valuesObject={"resources": [custom("other", "cluster-admin")]},
+        parameters=[
+            {
+                "name": "resources[0].metadata.name",
+                "value": "other" if name == "view" else "sweeper",
+                "forceString": True,
+            }
+        ],
+    ),
+    "target path": lambda name: with_target_path("resources[0].roleRef.name", name),
 }
 
 
@@ -113,7 +136,8 @@ def test_other_edits_of_that_release_pass(shop: Repository) -> None:
     assert not shop.run("diff").json["risky"]
 
 
-def test_role_in_the_values_of_a_downloaded_chart_counts(shop: Repository, tmp_path: Path) -> None:
+@pytest.mark.parametrize("form", ["objects", "parameter over values", "target path"])
+def test_role_in_the_values_of_a_downloaded_chart_counts(shop: Repository, tmp_path: Path, form: str) -> None:
     template = "{{ range .Values.resources }}\n---\n{{ toYaml . }}\n{{ end }}"
     package(
         tmp_path,
@@ -122,9 +146,9 @@ def test_role_in_the_values_of_a_downloaded_chart_counts(shop: Repository, tmp_p
             "raw/templates/all.yaml": template,
         },
     )
-    shop.write(_FORMS["objects"]("view"))
+    shop.write(_FORMS[form]("view"))
     shop.commit()
-    shop.write(_FORMS["objects"]("cluster-admin"))
+    shop.write(_FORMS[form]("cluster-admin"))
     with patch(
         "kagent_review.inventory.view.ChartStore.fetch",
         return_value=(tmp_path / "raw-1.0.0.tgz").read_bytes(),
