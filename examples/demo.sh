@@ -86,6 +86,7 @@ rm -r rendered/*/*/*/actortemplates
 git init --quiet
 
 echo "# The model is scripted, and local processes stand in for Substrate's sandboxes."
+echo "# Some commands' output is shortened."
 heading "1. Render a Harness and three AgentTemplates, and commit the output."
 run kagent-render render
 commit "Add three agents"
@@ -139,4 +140,4 @@ kagent-render render >/dev/null 2>&1
 status=0
 run kagent-render diff --fail-on risk || status=$?
 [ $status = 1 ]
-echo "exit status $status, so a pull request with this line would fail its check"
+echo "exit status $status, as intended: a pull request with this line would fail its check"

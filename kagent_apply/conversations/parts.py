@@ -36,7 +36,7 @@ _NOTE_BYTES: Final = 1024
 _SAMPLE_LENGTH: Final = 8192
 _NOT_TEXT: Final = re.compile("[\x00-\x06\x0e-\x1a\x1c-\x1f\ufffd]")
 """Undecodable bytes, and the control characters that a terminal's log does not have."""
-_TOO_MUCH_TEXT: Final = f"a message holds {MAX_INPUT_BYTES >> 20} MiB of text"
+_TOO_MUCH_TEXT: Final = f"a message holds at most {MAX_INPUT_BYTES >> 20} MiB of text"
 
 
 class _UnusableError(Exception):
@@ -120,7 +120,7 @@ def _convert(part: Part, file_types: Container[str], room: _Room) -> None:
             raise _UnusableError(f"this agent cannot read {kind}")
         if len(part.raw) > room.file_bytes or not room.files:
             raise _UnusableError(
-                f"a message holds {MAX_FILES} images or PDFs, of {MAX_FILE_BYTES >> 20} MiB in all"
+                f"a message holds at most {MAX_FILES} images or PDFs, of {MAX_FILE_BYTES >> 20} MiB in all"
             )
         part.media_type = kind
         room.file_bytes -= len(part.raw)

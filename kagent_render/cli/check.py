@@ -67,7 +67,7 @@ def format_check_summary(report: ProjectReport, *, verified: bool) -> str:
     if not report.agents:
         return "no agents"
     if stale:
-        return f"{stale} of {subjects} not current"
+        return f"{stale} of {subjects} not {'verified' if verified else 'current'}"
     if unchecked := sum(found.reason is Reason.PIN_NOT_CHECKED for found in report.diagnostics):
         return f"{subjects} {'current' if report.ok else 'checked'}, {plural(unchecked, 'pin')} not checked"
     if not report.ok:

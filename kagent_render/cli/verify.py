@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import sys
+from typing import TYPE_CHECKING
 
 import click
 
@@ -19,6 +20,9 @@ from kagent_render.cli.options import (
 )
 from kagent_render.cli.progress import show_progress
 from kagent_render.common.console import Command
+
+if TYPE_CHECKING:
+    from kagent_render.common.diagnostics.model import Diagnostic
 
 
 @click.command(cls=Command)
@@ -38,6 +42,15 @@ def command(options: CliOptions) -> None:
     with show_progress(options) as progress:
         progress("Asking the publishers")
         for report in checked:
-            diagnostics = [*report.diagnostics, *verify_pins(report.project, options)]
+            diagnostics = [*map(_adapt_hint, report.diagnostics), *verify_pins(report.project, options)]
             reports.append(dataclasses.replace(report, diagnostics=diagnostics))
     sys.exit(report_check(reports, options))
+
+
+def _adapt_hint(diagnostic: Diagnostic) -> Diagnostic:
+    from kagent_render.common.diagnostics.reasons import Reason
+
+    # The usual advice is to render, but `render` uses a skill's committed copy and leaves the cache empty.
+    if diagnostic.reason is Reason.ARTIFACT_UNAVAILABLE_OFFLINE:
+        return dataclasses.replace(diagnostic, hint="run `kagent-render verify` online, or use `check`")
+    return diagnostic

@@ -202,10 +202,16 @@ def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool,
     """Report invalid YAML: as an error if it has a kagent or kube-agents API version, else as a warning."""
     position = SourcePosition(path, error.line, error.column)
     sensitive = re.search(rb"(?m)^(?! *#).*(?<!apiKey)Secret|kind: *Secret|stringData", data) is not None
-    if b"{{" in data and data.decode(errors="ignore").encode() == data:  # a template is valid UTF-8
+    message = error.message
+    if marker := re.search(rb"(?m)^<{7} ", data):
+        # Excluding the file would remove its agents, so that is not proposed.
+        message = "the file contains merge conflict markers"
+        position = SourcePosition(path, data.count(b"\n", 0, marker.start()) + 1, 1)
+        hint: str | None = "resolve the conflict, then run `kagent-render render`"
+    elif b"{{" in data and data.decode(errors="ignore").encode() == data:  # a template is valid UTF-8
         chart = path.partition("/templates/")[0]
         pattern = f"!{chart}/**" if chart != path else f"!{path}"
-        hint: str | None = f'this looks like a Helm template: add `- "{pattern}"` to `spec.sources`'
+        hint = f'this looks like a Helm template: add `- "{pattern}"` to `spec.sources`'
     elif primary and not path.startswith((STANDARD_INPUT, ".kagent/", "../")):  # these cannot be excluded
         hint = f'{error.hint or "correct the file"}; to skip the file, add `- "!{path}"` to `spec.sources`'
     else:
@@ -213,14 +219,14 @@ def _describe_invalid_yaml(path: str, error: YAMLInvalidError, *, primary: bool,
     if primary:
         return Diagnostic(
             Reason.YAML_INVALID,
-            error.message,
+            message,
             hint=hint or "correct the file",
             source=position,
             sensitive=sensitive,
         )
     return Diagnostic(
         Reason.SOURCE_SKIPPED,
-        f"skipped a file that is not valid YAML: {error.message}",
+        f"skipped a file that is not valid YAML: {message}",
         severity=Severity.WARNING,
         hint=hint or "exclude the file in `spec.sources`, or fix it if an agent needs it",
         source=position,

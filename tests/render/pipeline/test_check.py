@@ -497,3 +497,12 @@ def test_text_groups_stale_locks_by_cause(team: Path, snapshot: SnapshotAssertio
     result = run("check", cwd=team)
     assert result.out == ""
     assert [line for line in result.err.splitlines() if line.startswith(("error", "✗"))] == snapshot
+
+
+def test_conflict_in_a_manifest_is_not_solved_by_excluding_it(incident: Path) -> None:
+    manifest = incident / "agents/default-model.yaml"
+    text = manifest.read_text()
+    manifest.write_text(f"{text}<<<<<<< HEAD\n  model: a\n=======\n  model: b\n>>>>>>> topic\n")
+    error = run("check", "-o", "json", cwd=incident).errors[0]
+    assert (error["reason"], error["source"]["line"]) == ("YAMLInvalid", text.count("\n") + 1)
+    assert "resolve the conflict" in error["hint"]

@@ -62,6 +62,7 @@ def test_offline_requires_artifact_content(incident: Path) -> None:
     assert run("check", "--offline", cwd=incident).status == 0
     result = run("verify", "--offline", "-o", "json", cwd=incident)
     assert [error["reason"] for error in result.errors] == ["ArtifactUnavailableOffline"]
+    assert "verify" in result.errors[0]["hint"]
 
 
 def test_build_cache_is_not_used(incident: Path, monkeypatch: pytest.MonkeyPatch) -> None:
