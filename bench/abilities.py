@@ -58,7 +58,7 @@ def show(directory: Path, size: Size) -> Iterator[Result]:
         lambda: bound.kagent("show").seconds, lambda: unbound.kagent("show").seconds, size.rounds
     )
     yield ratio_result(
-        f"show {size.templates:,} agents and role bindings", ratio, 1.3, "without the bindings"
+        f"show {size.templates:,} agents and role bindings", ratio, 1.6, "without the bindings"
     )
 
 

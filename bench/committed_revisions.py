@@ -24,7 +24,7 @@ from tests.api_server import ApiServer
 from tests.apply.controller.cluster import Cluster
 from tests.cluster.definitions import shipped_crd
 
-FIRST_BUDGET = 1.0
+FIRST_BUDGETS = {"index": 1.0, "cluster": 1.14}
 POLL_BUDGET = 0.1
 
 

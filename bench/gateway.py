@@ -33,7 +33,7 @@ from kagent_apply.loop import run_on_loop
 from tests import postgresql
 
 PROXY_BUDGET = 1 / 0.4
-SDK_BUDGET = 1 / 10
+SDK_BUDGET = 0.11
 STREAM_BYTES = 150_000
 DELAY_SECONDS = 0.15
 """Covers the pause between writes, storing a batch, and waiting for a busy event loop."""

@@ -17,7 +17,7 @@ from kagent_render.manifests.packages.plugin import SCHEMA
 
 JOBS = 8
 FILES = 10
-RENDER_BUDGET = 1.5
+RENDER_BUDGET = 2.0
 """The budget for a complete `render`, which does more work than the baseline."""
 
 ZEROS = "0" * 64

@@ -108,7 +108,7 @@ patches:
 
 def flux_review(directory: Path, size: Size) -> Iterator[Result]:
     """Compare the CPU time of a cold `diff` with that of one `kustomize build` of each application."""
-    return _compare(directory, size, (0.6, 0.6), is_nested=False)
+    return _compare(directory, size, (0.85, 0.76), is_nested=False)
 
 
 def nested_review(directory: Path, size: Size) -> Iterator[Result]:

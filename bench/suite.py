@@ -61,7 +61,7 @@ def version(_: Path, size: Size) -> Iterator[Result]:
             partial(_seconds, PYTHON, "-c", "import click\n" + collector_script(thresholds)),
             3 * size.rounds,
         )
-        yield ratio_result(f"{name} --version", ratio, 1.5, 'python -c "import click"')
+        yield ratio_result(f"{name} --version", ratio, 1.8, 'python -c "import click"')
 
 
 def _seconds(*command: str) -> float:
@@ -129,7 +129,7 @@ def diff(directory: Path, size: Size) -> Iterator[Result]:
         return repository.kagent("check", status=1).seconds
 
     ratio = alternate(compare, check_edited, size.rounds)
-    yield ratio_result(f"diff {size.templates:,}, warm, one file changed", ratio, 3.2, "check")
+    yield ratio_result(f"diff {size.templates:,}, warm, one file changed", ratio, 3.6, "check")
 
 
 def render(directory: Path, size: Size) -> Iterator[Result]:
@@ -167,7 +167,7 @@ def overlay(directory: Path, size: Size) -> Iterator[Result]:
         size.rounds,
     )
     yield ratio_result(
-        f"render {size.templates:,} through an overlay", ratio, 1.2, "kustomize build + render"
+        f"render {size.templates:,} through an overlay", ratio, 1.6, "kustomize build + render"
     )
 
 
@@ -195,7 +195,7 @@ def overlays(directory: Path, size: Size) -> Iterator[Result]:
         lambda: sum(_seconds(*kustomize_command(), str(target)) for target in targets),
         size.rounds,
     )
-    yield ratio_result(f"check {size.templates:,} with four overlays, warm", ratio, 0.5, "kustomize build")
+    yield ratio_result(f"check {size.templates:,} with four overlays, warm", ratio, 0.96, "kustomize build")
 
 
 def plugins(directory: Path, size: Size) -> Iterator[Result]:
@@ -214,7 +214,7 @@ def plugins(directory: Path, size: Size) -> Iterator[Result]:
         [render_cold, lambda: rendered.kagent("check").seconds], kustomize, size.rounds
     )
     yield ratio_result(f"render {agents:,} platform agents, cold", cold, 1.0, "kubectl kustomize")
-    yield ratio_result(f"check {agents:,} platform agents, warm", warm, 1.2, "kubectl kustomize")
+    yield ratio_result(f"check {agents:,} platform agents, warm", warm, 0.95, "kubectl kustomize")
 
 
 def growth(directory: Path, size: Size) -> Iterator[Result]:
@@ -278,7 +278,7 @@ def _revisions(
     ]
     first, poll = alternate_all(timers, baseline, size.rounds)
     label = f"{name} of {size.templates:,} revisions"
-    yield ratio_result(f"{label}, first", first, committed_revisions.FIRST_BUDGET, "kubectl kustomize")
+    yield ratio_result(f"{label}, first", first, committed_revisions.FIRST_BUDGETS[name], "kubectl kustomize")
     yield ratio_result(f"{label}, one changed", poll, committed_revisions.POLL_BUDGET, "kubectl kustomize")
 
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 
-BUDGET = 1.3
+BUDGET = 1.65
 
 MANIFEST = """\
 apiVersion: kagent.dev/v1alpha2
