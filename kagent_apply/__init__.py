@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from kagent_apply.client import Chat, Client
     from kagent_apply.server.app import RunningServer, serve
     from kagent_apply.settings.model import Settings
-    from kagent_runtime.approvals import Decision, ToolCall
+    from kagent_runtime.protocol.approvals import Decision, ToolCall
 
 __all__ = [
     "ApplyError",
@@ -33,10 +33,10 @@ __all__ = [
 _MODULES = {
     "Chat": ".client",
     "Client": ".client",
-    "Decision": "kagent_runtime.approvals",
+    "Decision": "kagent_runtime.protocol.approvals",
     "RunningServer": ".server.app",
     "Settings": ".settings.model",
-    "ToolCall": "kagent_runtime.approvals",
+    "ToolCall": "kagent_runtime.protocol.approvals",
     "serve": ".server.app",
 }
 

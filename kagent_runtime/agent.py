@@ -13,7 +13,6 @@ from typing import Final
 from pydantic_ai.messages import ModelResponse, TextPart, ToolCallPart
 from pydantic_ai.tools import ToolDefinition
 
-from kagent_runtime.approvals import Decision
 from kagent_runtime.compaction import Compactor
 from kagent_runtime.config import AgentConfig
 from kagent_runtime.engine import (
@@ -26,6 +25,7 @@ from kagent_runtime.engine import (
     history_path,
 )
 from kagent_runtime.history import History, Outcome, read_arguments, record_partial_reply
+from kagent_runtime.protocol.approvals import Decision
 from kagent_runtime.providers import list_variants
 from kagent_runtime.recovery import Ladder
 from kagent_runtime.replay import PastTurn

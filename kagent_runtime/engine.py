@@ -10,12 +10,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, Protocol
 
-from kagent_runtime.approvals import Decision, ToolCall
-from kagent_runtime.attachments import Files
 from kagent_runtime.errors import ActorError
 from kagent_runtime.protocol import Activity, Failure
+from kagent_runtime.protocol.approvals import Decision, ToolCall
+from kagent_runtime.protocol.attachments import Files
+from kagent_runtime.protocol.usage import Usage
 from kagent_runtime.replay import PastTurn
-from kagent_runtime.usage import Usage
 
 MAX_MODEL_REQUESTS: Final = 50
 """The limit on model requests per user message, including requests by sub-agents in the same sandbox."""

@@ -27,8 +27,8 @@ from pydantic_ai.messages import (
     UserPromptPart,
 )
 
-from kagent_runtime.attachments import MAX_FILES, Files, find_labels
 from kagent_runtime.engine import TurnError, write_durably
+from kagent_runtime.protocol.attachments import MAX_FILES, Files, find_labels
 from kagent_runtime.replay import CONTINUED, PastTurn, withdrawn_result
 from kagent_runtime.tools import legal_name, shorten
 

@@ -28,8 +28,6 @@ from mcp.client.streamable_http import streamable_http_client
 from mcp.types.version import MODERN_PROTOCOL_VERSIONS
 from pydantic import BaseModel, ValidationError
 
-from kagent_runtime import usage
-from kagent_runtime.attachments import MAX_FILE_BYTES, label, media_type
 from kagent_runtime.config import AgentConfig, ServerConfig, ServerParams
 from kagent_runtime.engine import (
     Progress,
@@ -42,7 +40,8 @@ from kagent_runtime.engine import (
 )
 from kagent_runtime.model_errors import explain_gateway_status, sanitize_error
 from kagent_runtime.pins import Definition, describe_drift, find_invalid, find_undeclared, read_pin
-from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY
+from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY, usage
+from kagent_runtime.protocol.attachments import MAX_FILE_BYTES, label, media_type
 from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
 from kagent_runtime.transport import CheckedTransport
 

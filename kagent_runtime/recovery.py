@@ -20,12 +20,12 @@ from typing import Final
 
 from pydantic_ai.messages import ModelResponse
 
-from kagent_runtime.attachments import Files
 from kagent_runtime.compaction import Compactor
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import History
 from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, REJECTED, TOO_LARGE, UNAUTHORIZED, ModelError
 from kagent_runtime.protocol import Activity
+from kagent_runtime.protocol.attachments import Files
 from kagent_runtime.replay import WITHDRAWN
 from kagent_runtime.requests import Caller, Context, build_request
 

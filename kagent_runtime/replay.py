@@ -13,8 +13,9 @@ from typing import Any, Final
 
 from a2a.types.a2a_pb2 import StreamResponse
 
-from kagent_runtime import approvals, protocol
-from kagent_runtime.attachments import Files, read_prompt
+from kagent_runtime import protocol
+from kagent_runtime.protocol import approvals
+from kagent_runtime.protocol.attachments import Files, read_prompt
 
 CONTINUED: Final = "(The user has decided on the tool calls.)"
 INTERRUPTED: Final = "This call was interrupted. It may or may not have taken effect."

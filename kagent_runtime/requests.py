@@ -24,12 +24,12 @@ from pydantic_ai.messages import (
 )
 from pydantic_ai.tools import ToolDefinition
 
-from kagent_runtime.attachments import LABEL, Files, find_labels, media_type
 from kagent_runtime.config import ModelConfig, OutputConfig
 from kagent_runtime.engine import Turn
 from kagent_runtime.history import History, is_prompt, measure, part_text, read_arguments
 from kagent_runtime.model_errors import ModelError, model_error
 from kagent_runtime.protocol import Activity
+from kagent_runtime.protocol.attachments import LABEL, Files, find_labels, media_type
 from kagent_runtime.providers import endpoint_variables
 from kagent_runtime.rate_limits import QuotaWait, explain_lasting_limit
 from kagent_runtime.replay import INTERRUPTED, NO_REPLY

@@ -16,8 +16,8 @@ from opentelemetry import context as trace_context
 from opentelemetry import propagate
 
 from kagent_runtime import protocol
-from kagent_runtime.approvals import InvalidAnswerError
 from kagent_runtime.engine import TurnError
+from kagent_runtime.protocol.approvals import InvalidAnswerError
 from kagent_runtime.skills import MAX_SKILL_BYTES, read_skill, save_skill
 from kagent_runtime.tasks import Actor, EventLog
 

@@ -17,8 +17,7 @@ from typing import Final
 
 from a2a.types import a2a_pb2
 
-from kagent_runtime import approvals, protocol, usage
-from kagent_runtime.attachments import MAX_INPUT_BYTES, media_type, read_prompt, remove_bytes, text_size
+from kagent_runtime import protocol
 from kagent_runtime.engine import (
     ApprovalRequiredError,
     Engine,
@@ -30,7 +29,14 @@ from kagent_runtime.engine import (
     used_session_file,
     write_durably,
 )
-from kagent_runtime.protocol import Activity, Failure
+from kagent_runtime.protocol import Activity, Failure, approvals, usage
+from kagent_runtime.protocol.attachments import (
+    MAX_INPUT_BYTES,
+    media_type,
+    read_prompt,
+    remove_bytes,
+    text_size,
+)
 from kagent_runtime.replay import read_turns
 
 MAX_REPLY_BYTES: Final = 2 << 20

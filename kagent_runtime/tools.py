@@ -16,10 +16,10 @@ from uuid import uuid4
 
 import yaml
 
-from kagent_runtime.approvals import Decision, ToolCall
 from kagent_runtime.config import AgentConfig, SkillConfig
 from kagent_runtime.engine import ApprovalRequiredError, Progress, TurnError, redact, used_session_file
 from kagent_runtime.protocol import Activity
+from kagent_runtime.protocol.approvals import Decision, ToolCall
 from kagent_runtime.skills import read_skill
 from kagent_runtime.tracing import span
 

@@ -29,7 +29,7 @@ _SLOW = (
     "tests/apply/checkpoints/",
     "tests/apply/conversations/",
     "tests/apply/instances/",
-    "tests/apply/runtime/",
+    "tests/runtime/",
     "tests/render/artifacts/archive/test_hostile_archives.py",
     "tests/render/artifacts/git/",
     "tests/render/artifacts/test_s3.py",
@@ -46,10 +46,15 @@ _SLOW = (
 """The exhaustive and end-to-end suites that `make test` leaves to `make test-integration`."""
 
 
-_ONE_WORKER = ("tests/cluster/", "tests/apply/controller/", "tests/local/conformance/", "tests/runtimes/")
+_ONE_WORKER = (
+    "tests/cluster/",
+    "tests/apply/controller/",
+    "tests/local/conformance/",
+    "tests/upstream_runtime/",
+)
 """Packages whose tests share a server or an installation, which each worker would otherwise repeat."""
 
-_FIRST = ("tests/test_demo.py", "tests/runtimes/", "tests/properties/")
+_FIRST = ("tests/test_demo.py", "tests/upstream_runtime/", "tests/properties/")
 """Long files that would sort last, and keep one worker busy after the others have finished."""
 
 

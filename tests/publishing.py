@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from kagent_render.manifests.packages.plugin import SCHEMA
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.running import Run, run
 
 URL = "https://git.example.com/kit"

@@ -11,7 +11,7 @@ import pytest
 import kagent_render
 from kagent_render import Options, Project, RenderError, read_access
 from tests.docs.markdown import code_blocks, read_page
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import LOCK, add_warning, edit, write_team
 from tests.running import run, tree
 

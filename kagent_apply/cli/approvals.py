@@ -15,7 +15,7 @@ from a2a.types.a2a_pb2 import Task
 
 from kagent_apply.errors import RequestError
 from kagent_render.common.diagnostics.text import printable
-from kagent_runtime.approvals import Decision, ToolCall, requested_calls
+from kagent_runtime.protocol.approvals import Decision, ToolCall, requested_calls
 
 _CALL_ID: Final = re.compile("[0-9a-f]{8}")
 _ANSWER_BY_ID: Final = re.compile(rf"\s*(approve|deny)(\s+{_CALL_ID.pattern})+\s*")

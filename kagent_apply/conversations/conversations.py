@@ -51,8 +51,6 @@ from kagent_apply.store.tasks import (
     StoredTask,
     TaskStore,
 )
-from kagent_runtime.approvals import EXTENSION, InvalidAnswerError, pending_calls, read_decisions
-from kagent_runtime.attachments import media_type, remove_bytes
 from kagent_runtime.protocol import (
     TERMINAL_STATES,
     WAITING_STATES,
@@ -64,6 +62,8 @@ from kagent_runtime.protocol import (
     message_position,
     set_event_number,
 )
+from kagent_runtime.protocol.approvals import EXTENSION, InvalidAnswerError, pending_calls, read_decisions
+from kagent_runtime.protocol.attachments import media_type, remove_bytes
 
 __all__ = ["LOST_KEY", "Conversations", "MemberTask", "read_card", "validate_message"]
 

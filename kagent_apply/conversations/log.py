@@ -20,8 +20,8 @@ from kagent_apply.conversations import errors
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.interface import LeaseRequest, StoreFullError
 from kagent_apply.store.tasks import Event, Status, StoredTask, TaskStore
-from kagent_runtime.attachments import remove_bytes
 from kagent_runtime.protocol import NUMBER_KEY, is_final, replay_events
+from kagent_runtime.protocol.attachments import remove_bytes
 
 _PAGE_EVENTS: Final = 64
 _RECENT_EVENTS: Final = 8

@@ -18,7 +18,7 @@ from google.protobuf import json_format
 
 from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.model.errors import Reason
-from kagent_runtime.attachments import (
+from kagent_runtime.protocol.attachments import (
     MAX_FILE_BYTES,
     MAX_FILES,
     MAX_INPUT_BYTES,

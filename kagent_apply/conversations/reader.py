@@ -37,9 +37,9 @@ from kagent_apply.revisions.outages import SERVER_FAULTS
 from kagent_apply.store.interface import StoreError
 from kagent_apply.store.tasks import Stop, StoredTask
 from kagent_render.common.net import Backoff
-from kagent_runtime import approvals, protocol
-from kagent_runtime.attachments import list_omissions, remove_bytes
-from kagent_runtime.protocol import ActorClient, Failure
+from kagent_runtime import protocol
+from kagent_runtime.protocol import ActorClient, Failure, approvals
+from kagent_runtime.protocol.attachments import list_omissions, remove_bytes
 
 _LOGGER: Final = logging.getLogger(__name__)
 _STORE_FAILURES: Final = FailureLog("cannot store the events of a task; retrying")

@@ -25,8 +25,7 @@ from kagent_apply.conversations.conversations import Conversations, MemberTask
 from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.interface import StoreError
-from kagent_runtime import usage
-from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY, read_failure, reply_text
+from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY, read_failure, reply_text, usage
 
 if TYPE_CHECKING:
     from mcp.types import CallToolRequestParams

@@ -15,8 +15,9 @@ from a2a.types import a2a_pb2
 from google.protobuf.json_format import MessageToDict
 
 from kagent_apply.store.tasks import StoredTask, TaskStore
-from kagent_runtime import approvals, protocol, usage
-from kagent_runtime.attachments import describe
+from kagent_runtime import protocol
+from kagent_runtime.protocol import approvals, usage
+from kagent_runtime.protocol.attachments import describe
 
 Json = dict[str, Any]
 

@@ -13,8 +13,7 @@ from kagent_apply.model.instance import AgentName
 from kagent_apply.server.rpc import Incoming
 from kagent_apply.settings.loopback import is_loopback_address
 from kagent_apply.settings.model import Settings
-from kagent_runtime import approvals, usage
-from kagent_runtime.protocol import AFTER_HEADER
+from kagent_runtime.protocol import AFTER_HEADER, approvals, usage
 
 PROTOCOL_VERSION: Final = "1.0"
 REPLAY_EXTENSION: Final = "urn:kagent-gitops:a2a:replay:v1"

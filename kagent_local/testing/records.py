@@ -15,11 +15,11 @@ from kagent_apply.errors import ConfigError
 from kagent_local.backend.secrets import Secrets
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.manifests.agent_tests import Transcript, file_name
-from kagent_render.manifests.credentials import redact_secrets
 from kagent_render.manifests.paths import TEST_DIRECTORY
+from kagent_render.manifests.redaction.credentials import redact_secrets
 from kagent_render.manifests.toolpins import PinnedTool
-from kagent_runtime.attachments import LABEL
 from kagent_runtime.engine import redact
+from kagent_runtime.protocol.attachments import LABEL
 
 Json = dict[str, Any]
 

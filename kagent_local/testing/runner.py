@@ -46,11 +46,11 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.wording import format_choices, suggest
 from kagent_render.manifests.agent_tests import CaseInputs, Transcript
 from kagent_render.manifests.toolpins import ToolPin
-from kagent_runtime.approvals import Decision, pending_calls
 from kagent_runtime.config import CONFIG_VARIABLE, AgentConfig
 from kagent_runtime.engine import TurnError
 from kagent_runtime.model_errors import RATE_LIMITED
 from kagent_runtime.pins import find_invalid, find_undeclared
+from kagent_runtime.protocol.approvals import Decision, pending_calls
 from kagent_runtime.providers import list_variants
 from kagent_runtime.python.models import create_model, explain_error
 from kagent_runtime.python.requests import RETRY_DELAYS, retry_delay

@@ -48,9 +48,9 @@ from kagent_render.compiler.lock.staleness import (
     api_version_cause,
     edit_cause,
 )
-from kagent_render.manifests.credentials import NOT_SHOWN, redact_credentials
 from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, PlatformAgent, PluginEnvVar
 from kagent_render.manifests.index import SpecDigests
+from kagent_render.manifests.redaction.credentials import NOT_SHOWN, redact_credentials
 
 SCHEMA: Final = LockSchema(version=3, revision=1)
 """The newest PlatformAgent lock schema that this release supports."""

@@ -35,9 +35,9 @@ from kagent_render.manifests.packages.published import choose_name, read_front_m
 from kagent_render.manifests.packages.skill import SKILL_FILE
 from kagent_render.pipeline.fetch import build_fetch_context
 from kagent_render.pipeline.options import Options
+from kagent_render.pipeline.own_skills import read_skill_directory
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.pipeline.results import ProjectReport, exit_code_for
-from kagent_render.pipeline.working_copy import read_skill_directory
 from kagent_render.project import Project, select_other_readers
 from kagent_render.sources.files.edits import FileEdit, write_edits
 from kagent_render.sources.files.readers import WorkTree

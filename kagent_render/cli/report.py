@@ -31,8 +31,8 @@ from kagent_render.common.diagnostics.text import (
 )
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.manifests.config import config_path
-from kagent_render.manifests.display import SourceExcerpts
 from kagent_render.manifests.hub import Isolation
+from kagent_render.manifests.redaction.display import SourceExcerpts
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import ProjectReport
 from kagent_render.pipeline.status import AgentResult

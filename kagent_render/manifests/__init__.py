@@ -1,5 +1,4 @@
-"""Validate manifests and convert them to the version-independent types in `hub`.
+"""Validate manifests against the models in `schemas`, and convert them to the types in `hub`.
 
-Start at `decoding`. The pydantic models of each kind also generate the JSON Schemas and CRDs, so their
-docstrings are user documentation.
+Start at `decoding`.
 """

@@ -15,13 +15,6 @@ from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import CONFIG_FILE, Reader, ReadError
-from kagent_render.manifests.base import (
-    CustomMessage,
-    NoUserinfo,
-    StrictModel,
-    StringCheck,
-    exactly_one,
-)
 from kagent_render.manifests.config import (
     DEFAULT_OUTPUT,
     DEFAULT_SOURCES,
@@ -36,6 +29,13 @@ from kagent_render.manifests.config import (
     SubstrateConfig,
 )
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.manifests.schemas.base import (
+    CustomMessage,
+    NoUserinfo,
+    StrictModel,
+    StringCheck,
+    exactly_one,
+)
 from kagent_render.manifests.shape import apply_defaults
 from kagent_render.manifests.syntax import DNS_LABEL
 from kagent_render.manifests.validation import SPEC, FieldProblem, validate_spec

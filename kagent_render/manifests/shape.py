@@ -15,7 +15,7 @@ from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin
 
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.values import value_class
-from kagent_render.manifests.base import (
+from kagent_render.manifests.schemas.base import (
     CustomMessage,
     EmptyAsAbsent,
     ListMap,

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.manifests.display import format_address
 from kagent_render.manifests.hub import SAME_COMMIT, ArtifactSource, GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.redaction.display import format_address
 from kagent_render.manifests.syntax import has_userinfo
 
 SourceIdentity = dict[str, Any]

@@ -23,10 +23,16 @@ from kagent_render.common.diagnostics.wording import format_choices, suggest_fie
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.json import MAX_SAFE_INTEGER
 from kagent_render.common.values import value_class
-from kagent_render.manifests.base import BaseReference, CrossFieldRule, CustomMessage, ListMap, StrictModel
-from kagent_render.manifests.credentials import check_credential_literals, contains_credential
 from kagent_render.manifests.hub import KAGENT_V1, NAMESPACED_REFERENCES
 from kagent_render.manifests.objects import get_field, walk_fields
+from kagent_render.manifests.redaction.credentials import check_credential_literals, contains_credential
+from kagent_render.manifests.schemas.base import (
+    BaseReference,
+    CrossFieldRule,
+    CustomMessage,
+    ListMap,
+    StrictModel,
+)
 from kagent_render.manifests.shape import FieldShape, apply_defaults, find_field_shape, get_shape
 from kagent_render.manifests.syntax import is_dns_label
 

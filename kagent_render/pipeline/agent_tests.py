@@ -34,13 +34,13 @@ from kagent_render.manifests.agent_tests import (
     Transcript,
     file_name,
 )
-from kagent_render.manifests.credentials import check_no_keys
 from kagent_render.manifests.packages.package import tree_digest
 from kagent_render.manifests.paths import TEST_DIRECTORY
+from kagent_render.manifests.redaction.credentials import check_no_keys
 from kagent_render.pipeline.disk import write_file
+from kagent_render.pipeline.own_skills import WorkingCopy
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.pipeline.status import AgentResult
-from kagent_render.pipeline.working_copy import WorkingCopy
 
 _TOOL_FIELDS: Final = ("tools", "outputSchema")
 _FIELD_DIGEST_LENGTH: Final = 12

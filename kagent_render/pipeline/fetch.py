@@ -35,9 +35,9 @@ from kagent_render.manifests.packages.plugin import select_plugin_files
 from kagent_render.manifests.source_identity import format_source, source_key
 from kagent_render.pipeline.cache import ARTIFACT_CACHE_DIRECTORY, ensure_cache_directory
 from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.own_skills import WorkingCopy
 from kagent_render.pipeline.projects import OpenedProject, open_outputs
 from kagent_render.pipeline.skills import CommittedSkills
-from kagent_render.pipeline.working_copy import WorkingCopy
 
 _UNREACHABLE = (Reason.ARTIFACT_NOT_FOUND, Reason.ARTIFACT_FETCH_FAILED)
 

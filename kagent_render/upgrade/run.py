@@ -31,6 +31,7 @@ from kagent_render.manifests.renderconfig import read_config
 from kagent_render.pipeline.fetch import fetch_packages
 from kagent_render.pipeline.images import read_locked_digests
 from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.own_skills import report_unpinned_edit
 from kagent_render.pipeline.projects import (
     OpenedProject,
     open_commit,
@@ -40,7 +41,6 @@ from kagent_render.pipeline.projects import (
 )
 from kagent_render.pipeline.render import plan_project, write_project
 from kagent_render.pipeline.results import ProjectReport
-from kagent_render.pipeline.working_copy import report_unpinned_edit
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.sources.files.edits import EditedFiles, FileEdit, write_edits
 from kagent_render.upgrade.lookups import Lookups

@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from kagent_render.manifests.display import hide_values
 from kagent_render.manifests.objects import walk_fields
+from kagent_render.manifests.redaction.display import hide_values
 from kagent_render.pipeline.agent_tests import AgentCase, AgentTests
 from kagent_review.diff.changes import ChangeKind, Patch
 from kagent_review.diff.model import CaseChange

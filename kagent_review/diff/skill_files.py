@@ -8,8 +8,8 @@ from typing import Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.diagnostics.wording import format_size
-from kagent_render.manifests.display import HIDDEN, HIDDEN_NEW
 from kagent_render.manifests.packages.package import Package, PackageFile, is_text
+from kagent_render.manifests.redaction.display import HIDDEN, HIDDEN_NEW
 from kagent_review.access.hidden import reveal
 from kagent_review.diff.changes import ChangeKind, Patch
 from kagent_review.diff.textdiff import unified_diff

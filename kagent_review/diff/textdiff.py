@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from difflib import Match, SequenceMatcher
 from typing import Final
 
-from kagent_render.manifests.detection import list_parents
-from kagent_render.manifests.display import hide_edit
+from kagent_render.manifests.redaction.detection import list_parents
+from kagent_render.manifests.redaction.display import hide_edit
 
 _CONTEXT_LINES: Final = 3
 _MAX_COMPARISONS: Final = 2_000 * 2_000

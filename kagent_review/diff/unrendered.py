@@ -14,7 +14,7 @@ from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.values import group_by
 from kagent_render.compiler.output.layout import classify_path
 from kagent_render.manifests.config import config_path, output_path
-from kagent_render.manifests.display import format_sentence
+from kagent_render.manifests.redaction.display import format_sentence
 from kagent_review.access.evaluation import is_rendered
 from kagent_review.access.findings import Finding
 from kagent_review.access.names import Located, format_environments

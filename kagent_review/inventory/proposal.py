@@ -8,8 +8,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from kagent_render.common.formats.document import Document, as_list, as_mapping
-from kagent_render.manifests.display import format_sentence
 from kagent_render.manifests.objects import get_list, is_foreign_agent
+from kagent_render.manifests.redaction.display import format_sentence
 from kagent_render.sources.files.rewrite import format_document
 from kagent_review.inventory.kinds.base import Gap
 from kagent_review.inventory.search import Inventory

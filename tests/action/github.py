@@ -18,7 +18,7 @@ from typing import Any
 
 import yaml
 
-from tests.render.sources.git_repositories import ENVIRONMENT, git
+from tests.git_repositories import ENVIRONMENT, git
 from tests.review.cli.gated import add_tool, commit
 from tests.support import REPOSITORY
 

@@ -13,7 +13,7 @@ import pytest
 
 from action.review import Record
 from tests.action.github import TOKEN, GitHub, Json
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import edit
 from tests.review.cli.gated import commit
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.action.github import Job
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import add_warning, edit, write_team
 from tests.review.access.objects import agent, model, to_yaml, uses
 from tests.review.cli.gated import commit

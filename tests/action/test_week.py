@@ -16,7 +16,7 @@ import yaml
 
 from tests.action.github import HOST, LABEL, TOKEN, GitHub, Job, Json
 from tests.docs.markdown import code_blocks, read_page
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import edit
 from tests.review.cli.gated import commit
 from tests.support import REPOSITORY, find_program

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.running import run, tree
 
 CASES = sorted(path.parent for path in Path(__file__).parent.glob("*/case.json"))

@@ -29,9 +29,9 @@ from kagent_render.upgrade.pins import Pin
 from kagent_render.upgrade.run import _report_moved_tag
 from tests.cached import cache_package, read_package
 from tests.docs.markdown import Block, code_blocks, read_page, sections
+from tests.git_repositories import git
 from tests.render.artifacts.archive.archives import ordinary_tar
 from tests.render.artifacts.oci.documents import Json, Library
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit
 from tests.running import Run, run
 from tests.servers import Request, ScriptedServer, serving

@@ -13,8 +13,8 @@ import yaml
 from kagent_render.gitops.branch import SOURCE_TRAILER
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
+from tests.git_repositories import ENVIRONMENT, git, stage_files
 from tests.render.gitops.branches import isolate_git
-from tests.render.sources.git_repositories import ENVIRONMENT, git, stage_files
 from tests.running import run
 from tests.support import REPOSITORY
 

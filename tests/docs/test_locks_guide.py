@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from tests.docs.markdown import read_page
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.running import Run, run
 from tests.support import REPOSITORY
 

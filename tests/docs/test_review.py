@@ -13,7 +13,7 @@ import yaml
 
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.inventory.repository import Repository
 from tests.support import REPOSITORY, find_program
 

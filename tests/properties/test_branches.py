@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
+from tests.git_repositories import ENVIRONMENT, git, stage_files
 from tests.properties import manifests as make
 from tests.properties.repositories import check, pair_of, render, to_yaml
-from tests.render.sources.git_repositories import ENVIRONMENT, git, stage_files
 from tests.running import copy_example, object_name, tree
 from tests.support import find_program
 

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.git_repositories import git, stage_files
 from tests.properties import manifests as make
 from tests.properties.everything import objects
 from tests.properties.repositories import check, one_file_each, render, to_yaml, write
-from tests.render.sources.git_repositories import git, stage_files
 from tests.running import tree
 
 if TYPE_CHECKING:

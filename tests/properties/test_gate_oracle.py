@@ -19,7 +19,7 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.inventory.charts import application, helm
 from tests.review.inventory.dependencies import PROJECTS, data, external_secret, resource, workload
 from tests.review.inventory.repository import Repository, config

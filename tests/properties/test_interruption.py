@@ -15,10 +15,10 @@ from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.pipeline import disk
 from kagent_render.pipeline.sync import OutputDiff, compare_output
+from tests.git_repositories import git, stage_files
 from tests.properties import manifests as make
 from tests.properties.repositories import check, one_file_each, render, write
 from tests.render.compiler.output.outputs import find_inconsistencies
-from tests.render.sources.git_repositories import git, stage_files
 from tests.running import tree
 from tests.support import REPOSITORY
 

@@ -21,13 +21,13 @@ from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.common.formats.yaml_writer import ALLOWLIST_COMMENT, dump_yaml
 from kagent_render.compiler.output.layout import FileRole, classify_path
 from kagent_render.compiler.output.plan import HEADER
+from tests.git_repositories import git, stage_files
 from tests.properties import manifests as make
 from tests.properties.crashes import render_with_crash
 from tests.properties.platform_agents import CONFIGURED, agent, platform_agents, plugin
 from tests.properties.repositories import check, namespaces, one_file_each, render, to_yaml, write
 from tests.properties.shuffling import shuffle_into_files
 from tests.render.compiler.output.outputs import find_inconsistencies
-from tests.render.sources.git_repositories import git, stage_files
 from tests.running import run, tree
 from tests.tokens import fake_token
 

@@ -13,11 +13,11 @@ import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from kagent_render.manifests.base import TlsConfig
 from kagent_render.manifests.decoding import decode_documents
-from kagent_render.manifests.mcpserver import McpServerSpec, RemoteMCPServerSpec
-from kagent_render.manifests.modelconfig import ModelConfigSpecV1alpha2
 from kagent_render.manifests.providers import PROVIDERS
+from kagent_render.manifests.schemas.base import TlsConfig
+from kagent_render.manifests.schemas.kagent_dev.mcpserver import McpServerSpec, RemoteMCPServerSpec
+from kagent_render.manifests.schemas.kagent_dev.modelconfig import ModelConfigSpecV1alpha2
 from tests.render.compiler.boundaries import compile_lead, resolve, template
 from tests.sample_manifests import documents
 

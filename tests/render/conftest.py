@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.git_repositories import git
 from tests.render.agentplugin.platform import AGENT_FILES, write_platform
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit, switch_to_june, write_plain_team, write_team
 from tests.running import copy_example, run
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.running import run
 
 PIN = ".kagent/tools/agent-team/cluster.yaml"

@@ -22,7 +22,8 @@ from a2a.types.a2a_pb2 import ROLE_AGENT, Task, TaskState
 from kagent_apply.model.instance import Instance
 from kagent_apply.server.auth.files import UNSAFE_MODE_BITS
 from kagent_apply.server.auth.model import AccessConfigError, Caller, Verb, Warn
-from kagent_runtime import approvals, protocol, usage
+from kagent_runtime import protocol
+from kagent_runtime.protocol import approvals, usage
 
 STANDARD_OUTPUT: Final = ("-", "/dev/stdout")
 """The values of `--audit` that select standard output."""

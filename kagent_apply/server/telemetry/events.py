@@ -16,7 +16,7 @@ from kagent_apply.model.instance import Instance
 from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.telemetry.metrics import Metrics
 from kagent_runtime.protocol import DRIFT_KEY, NOTICES_KEY, read_failure
-from kagent_runtime.usage import read_usage
+from kagent_runtime.protocol.usage import read_usage
 
 CONTROLLER_MESSAGES: Final = {
     EventKind.STATUS_WRITTEN: (logging.DEBUG, "updated status"),

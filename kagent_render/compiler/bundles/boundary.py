@@ -32,9 +32,9 @@ from kagent_render.compiler.model.bundle import Bundle, ResolvedSkill
 from kagent_render.compiler.model.env import EnvVar
 from kagent_render.compiler.model.policy import Policy
 from kagent_render.compiler.model.target import Target, base_name
-from kagent_render.manifests.credentials import find_key, is_opaque_key
 from kagent_render.manifests.hub import AgentTemplate, SecretKeyRef
 from kagent_render.manifests.index import ObjectIndex
+from kagent_render.manifests.redaction.credentials import find_key, is_opaque_key
 
 
 @value_class

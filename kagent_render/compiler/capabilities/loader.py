@@ -31,7 +31,7 @@ from kagent_render.compiler.capabilities import (
     describe_members,
     is_member,
 )
-from kagent_render.manifests.base import CustomMessage, StrictModel
+from kagent_render.manifests.schemas.base import CustomMessage, StrictModel
 from kagent_render.manifests.validation import translate_errors
 
 RECORD_API_VERSION = "render.kagent.dev/v1alpha1"

@@ -18,11 +18,11 @@ from kagent_render.compiler.resolve.approvals import (
     tool_approvals,
 )
 from kagent_render.compiler.resolve.skills import PinnedArtifact
-from kagent_render.manifests.credentials import public_url
 from kagent_render.manifests.external import is_stand_in
 from kagent_render.manifests.hub import Variant
 from kagent_render.manifests.packages.package import PinnedSelection, PluginServer
 from kagent_render.manifests.providers import PROVIDERS, fields_in_category
+from kagent_render.manifests.redaction.credentials import public_url
 
 UNKNOWN: Final = "(unknown)"
 OWN_IMAGE_NOTE: Final = "its own image decides which models and tools it uses"

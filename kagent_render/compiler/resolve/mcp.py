@@ -10,8 +10,8 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.model.connections import ResolvedServer
 from kagent_render.compiler.model.env import EnvVar, Provenance
 from kagent_render.compiler.model.origins import url_origin
-from kagent_render.manifests.credentials import looks_like_credential
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
+from kagent_render.manifests.redaction.credentials import looks_like_credential
 
 
 def resolve_server(

@@ -62,7 +62,7 @@ def _invalid_documents(
 
 def _read_selector(document: Document) -> LabelSelector | None:
     """Return the template selector of an invalid Harness, or None if the selector is invalid too."""
-    from kagent_render.manifests.harness import Admission, convert_admission
+    from kagent_render.manifests.schemas.kagent_dev.harness import Admission, convert_admission
     from kagent_render.manifests.shape import apply_defaults
     from kagent_render.manifests.validation import validate_spec
 

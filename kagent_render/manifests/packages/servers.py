@@ -13,8 +13,13 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.formats.json import text_digest
-from kagent_render.manifests.credentials import NOT_SHOWN, may_be_credential, public_url, redact_credentials
 from kagent_render.manifests.packages.package import Package, PluginServer, tree_digest
+from kagent_render.manifests.redaction.credentials import (
+    NOT_SHOWN,
+    may_be_credential,
+    public_url,
+    redact_credentials,
+)
 
 MCP_FILE: Final = "mcp.json"
 

@@ -19,7 +19,7 @@ from weakref import WeakKeyDictionary
 from kagent_render import __version__
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.manifests.credentials import find_key
+from kagent_render.manifests.redaction.credentials import find_key
 from kagent_render.sources.builds.built import BuildError, build_diagnostic, split_stream
 from kagent_render.sources.builds.secrets import blank_secrets
 from kagent_render.sources.files.checkout import BuildCache

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
-from kagent_render.manifests.display import Origin, hide_values
+from kagent_render.manifests.redaction.display import Origin, hide_values
 
 
 @dataclass(frozen=True, slots=True)

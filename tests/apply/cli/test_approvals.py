@@ -14,8 +14,8 @@ from a2a.types.a2a_pb2 import TASK_STATE_CANCELED
 from kagent_apply import Client, Decision, RequestError, Settings, serve
 from kagent_apply.cli.output import Screen
 from kagent_apply.cli.terminal import Terminal
-from kagent_runtime.approvals import ToolCall
 from kagent_runtime.engine import ApprovalRequiredError, EchoEngine, Turn
+from kagent_runtime.protocol.approvals import ToolCall
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import V1_EXAMPLE, commit
 

@@ -37,8 +37,8 @@ from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.workers import serve_router
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import wait_for
-from tests.apply.runtime.actors import NO_CA_BUNDLE
 from tests.ports import free_port
+from tests.runtime.actors import NO_CA_BUNDLE
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process

@@ -27,8 +27,8 @@ from kagent_apply.model.instance import Instance
 from kagent_apply.store.sql import open_store
 from kagent_apply.store.tasks import TaskStore
 from kagent_runtime import protocol
-from kagent_runtime.approvals import ToolCall
 from kagent_runtime.engine import ApprovalRequiredError, Turn
+from kagent_runtime.protocol.approvals import ToolCall
 from kagent_runtime.replay import PastTurn
 from kagent_runtime.server import create_server, read_header
 from kagent_runtime.tasks import Actor

@@ -9,8 +9,8 @@ import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 from a2a.types.a2a_pb2 import Message, StreamResponse, Task
 
-from kagent_runtime.approvals import EXTENSION, Decision, answer_message, pending_calls
 from kagent_runtime.protocol import event_number, reply_text
+from kagent_runtime.protocol.approvals import EXTENSION, Decision, answer_message, pending_calls
 from kagent_runtime.tasks import Actor
 from tests.apply.conversations.harness import CHILD, Harness, message, outcome, rejection, until, with_harness
 from tests.apply.store.builders import delete

@@ -10,8 +10,8 @@ from google.protobuf.struct_pb2 import Value
 
 from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.conversations.parts import check_size, convert_parts
-from kagent_runtime.approvals import InvalidAnswerError, ToolCall, read_decisions
-from kagent_runtime.attachments import list_omissions
+from kagent_runtime.protocol.approvals import InvalidAnswerError, ToolCall, read_decisions
+from kagent_runtime.protocol.attachments import list_omissions
 from tests.images import PDF, ZIP, png
 
 UNUSABLE = {

@@ -20,10 +20,10 @@ from tests.apply.cli.real_server import get_probe, wait_for
 from tests.apply.e2e.actors import in_substrate, substrate
 from tests.apply.e2e.conftest import token
 from tests.apply.revisions.harness import NAMESPACE, Upstream
-from tests.apply.runtime.actors import NO_CA_BUNDLE
 from tests.apply.server.a2a_calls import Caller, message
 from tests.ports import free_port
 from tests.running import run, tree
+from tests.runtime.actors import NO_CA_BUNDLE
 
 
 @dataclass

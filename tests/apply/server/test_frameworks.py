@@ -13,8 +13,7 @@ from a2a.types.a2a_pb2 import Message
 from google.protobuf.json_format import MessageToDict, ParseDict
 
 from kagent_apply import Settings, serve
-from kagent_runtime import approvals
-from kagent_runtime.protocol import AFTER_HEADER, NUMBER_KEY, SENDER_KEY, TRANSCRIPT_EXTENSION
+from kagent_runtime.protocol import AFTER_HEADER, NUMBER_KEY, SENDER_KEY, TRANSCRIPT_EXTENSION, approvals
 from tests.apply.agents.assistant import commit_assistant
 from tests.apply.server.a2a_agent import RULES, TOKENS, write_access_file
 from tests.apply.server.a2a_calls import BINDINGS, HTTP, Caller, error_reason, message

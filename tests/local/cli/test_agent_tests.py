@@ -19,7 +19,7 @@ from kagent_render.manifests.hub import ArtifactSource, GitSource
 from tests.apply.cli.calling import call
 from tests.cached import cache_package, read_package
 from tests.docs.markdown import code_blocks, read_page
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import edit
 from tests.running import run
 from tests.support import REPOSITORY

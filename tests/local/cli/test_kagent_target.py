@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from kagent_local.conformance.model import scripted_model
+from tests.git_repositories import git
 from tests.render.compiler.targets.shop import write_shop
 from tests.render.migrate.samples import MODEL, SERVER, agent, tool, write
-from tests.render.sources.git_repositories import git
 from tests.review.cli.review_repository import commit
 from tests.running import run, tree
 

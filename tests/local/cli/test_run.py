@@ -31,9 +31,9 @@ from tests.apply.cli.calling import call
 from tests.docs.terminal import run_in_terminal
 from tests.local.cli.stdio_server import COMMAND as STDIO_SERVER
 from tests.running import run
-from tests.runtimes.python_manifests import agent, manifest, template
-from tests.runtimes.repository import CONFIG, harness
 from tests.support import REPOSITORY
+from tests.upstream_runtime.python_manifests import agent, manifest, template
+from tests.upstream_runtime.repository import CONFIG, harness
 
 _RUN = (sys.executable, "-m", "kagent_apply.cli.main", "run")
 

@@ -20,19 +20,19 @@ from kagent_local.preview.session import Conversation
 from kagent_runtime.pins import describe_drift, find_invalid, find_undeclared
 from kagent_runtime.protocol import DRIFT_KEY, TRANSCRIPT_EXTENSION
 from tests.apply.cli.calling import call
-from tests.apply.runtime.strict import session_server
 from tests.docs.console import matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 from tests.docs.reason_examples import apply_diff
+from tests.git_repositories import git
 from tests.local.backend.processes import is_alive, until
 from tests.local.cli.stdio_server import COMMAND
 from tests.npm import npm_install
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit
 from tests.render.tool_pins import PIN, create_project, review
 from tests.review.access import objects as v0
 from tests.review.inventory.repository import Repository
 from tests.running import run
+from tests.runtime.strict import session_server
 from tests.support import REPOSITORY, find_program, skip_or_fail
 
 pytestmark = pytest.mark.process

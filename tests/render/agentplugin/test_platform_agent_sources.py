@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.git_repositories import git
 from tests.render.agentplugin.platform import (
     AGENT_FILES,
     DIRECTORY,
@@ -18,7 +19,6 @@ from tests.render.agentplugin.platform import (
     render,
     summarize_errors,
 )
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit
 from tests.running import run, tree
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from kagent_render.common.formats.yaml_reader import read_yaml
+from tests.git_repositories import git
 from tests.render.artifacts.conftest import S3Server
 from tests.render.artifacts.s3_example import KEY, fetched_example, plugin
-from tests.render.sources.git_repositories import git
 from tests.running import EXAMPLE, run
 
 pytestmark = [pytest.mark.server, pytest.mark.usefixtures("credentials", "fresh_cache")]

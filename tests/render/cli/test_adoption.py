@@ -9,9 +9,9 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from tests.git_repositories import git
 from tests.render.compiler.targets.shop import write_shop
 from tests.render.migrate.samples import MODEL, agent, manifest, migrate, project, write
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit, lock_spec
 from tests.running import run, tree
 

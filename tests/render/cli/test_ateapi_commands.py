@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.cli.main import COMMANDS
-from tests.render.sources.git_repositories import ENVIRONMENT, git
+from tests.git_repositories import ENVIRONMENT, git
 from tests.render.team import edit
 from tests.running import Run, run
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import edit
 from tests.running import EXAMPLE, copy_example, run
 

@@ -15,7 +15,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.cli.init import TARGETS
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.manifests.config import TARGETS as KNOWN
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.running import run, tree
 from tests.support import REPOSITORY, skip_or_fail
 

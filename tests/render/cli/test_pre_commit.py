@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.git_repositories import ENVIRONMENT, git
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
-from tests.render.sources.git_repositories import ENVIRONMENT, git
 from tests.render.team import LOCK, MEMBER, PAIR_DIRECTORY, edit
 from tests.review.cli.gated import add_tool, commit, copy_example
 from tests.running import tree

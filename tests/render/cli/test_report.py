@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from kagent_render.cli.options import CI_FORMATS
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import LEAD, append, edit, write_team
 from tests.running import Run, run
 

@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.git_repositories import git
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
-from tests.render.sources.git_repositories import git
 from tests.render.team import actor_templates, add_warning, edit, write_team
 from tests.running import run, tree
 from tests.support import REPOSITORY, find_program

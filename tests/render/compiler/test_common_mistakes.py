@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.common.diagnostics.reasons import Reason
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import edit
 from tests.running import run
 from tests.support import REPOSITORY

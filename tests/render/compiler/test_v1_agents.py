@@ -11,8 +11,8 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render import Project
+from tests.git_repositories import git
 from tests.render.shop import IMAGE, SECRET_HEADER, SERVER, SUBSTRATE, Shop, sub_agent
-from tests.render.sources.git_repositories import git
 from tests.running import tree
 
 OLD = "kagent.dev/v1alpha3"

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.render.sources.git_repositories import ENVIRONMENT, git
+from tests.git_repositories import ENVIRONMENT, git
 from tests.render.team import PAIR_DIRECTORY, edit
 from tests.running import Run, run
 

@@ -10,6 +10,7 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.manifests.paths import BRANCH_CONFIG
+from tests.git_repositories import git
 from tests.render.agentplugin.platform import write_platform
 from tests.render.gitops.branches import (
     BRANCH,
@@ -22,7 +23,6 @@ from tests.render.gitops.branches import (
     list_files,
     read_file,
 )
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit, write_team
 from tests.running import run, tree
 

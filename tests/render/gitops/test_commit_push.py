@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.gitops.branch import RemoteBranch
+from tests.git_repositories import ENVIRONMENT, git
 from tests.render.artifacts.git.backend import git_backend
 from tests.render.gitops.branches import (
     BRANCH,
@@ -23,7 +24,6 @@ from tests.render.gitops.branches import (
     isolate_git,
     read_file,
 )
-from tests.render.sources.git_repositories import ENVIRONMENT, git
 from tests.render.team import write_team
 from tests.running import run
 from tests.servers import serving

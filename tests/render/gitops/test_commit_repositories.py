@@ -16,6 +16,7 @@ import pytest
 
 from kagent_render.gitops.branch import LocalBranch
 from kagent_render.manifests.paths import BRANCH_CONFIG
+from tests.git_repositories import ENVIRONMENT, commit_files, git
 from tests.render.gitops.branches import (
     BRANCH,
     LOCK,
@@ -27,7 +28,6 @@ from tests.render.gitops.branches import (
     list_files,
     read_file,
 )
-from tests.render.sources.git_repositories import ENVIRONMENT, commit_files, git
 from tests.render.team import write_team
 from tests.support import skip_or_fail
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import edit, write_team
 from tests.running import run, tree
 from tests.support import REPOSITORY

@@ -12,8 +12,11 @@ import pytest
 import yaml
 
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.manifests.agenttemplate import INVALID_BUCKET_MESSAGE, INVALID_REGION_MESSAGE
-from kagent_render.manifests.base import NoUserinfo, NoUserinfoInImage
+from kagent_render.manifests.schemas.base import NoUserinfo, NoUserinfoInImage
+from kagent_render.manifests.schemas.kagent_dev.agenttemplate import (
+    INVALID_BUCKET_MESSAGE,
+    INVALID_REGION_MESSAGE,
+)
 from tests.oracle_crd import CrdOracle
 from tests.render.manifests.generation import mutate, valid_value
 from tests.render.manifests.manifests import decode_value, manifest

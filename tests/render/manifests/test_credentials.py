@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.manifests.credentials import looks_like_credential
+from kagent_render.manifests.redaction.credentials import looks_like_credential
 from tests.render.manifests.manifests import decode_text, decode_value, manifest, yaml_manifest
 from tests.tokens import fake_token, pem_marker
 

@@ -11,6 +11,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from tests.git_repositories import git
 from tests.render.migrate.samples import (
     CONFIG,
     MODEL,
@@ -23,7 +24,6 @@ from tests.render.migrate.samples import (
     tool,
     write,
 )
-from tests.render.sources.git_repositories import git
 from tests.running import run
 from tests.support import find_program
 

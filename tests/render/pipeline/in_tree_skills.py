@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.running import run
 
 SKILL = "skills/triage/SKILL.md"

@@ -9,7 +9,7 @@ import pytest
 
 from kagent_render.sources.files.edits import FileEdit, write_edits
 from kagent_render.sources.files.readers import GitIndex, GitWorkTree
-from tests.render.sources.git_repositories import git, stage_files
+from tests.git_repositories import git, stage_files
 from tests.running import run
 from tests.support import REPOSITORY
 

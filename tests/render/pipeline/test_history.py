@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.render.sources.git_repositories import ENVIRONMENT, git
+from tests.git_repositories import ENVIRONMENT, git
 from tests.render.team import LOCK, edit, switch_to_june
 from tests.running import run, tree
 

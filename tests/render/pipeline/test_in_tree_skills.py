@@ -12,8 +12,8 @@ import pytest
 from kagent_apply.revisions.reader import CommitReader
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_render.sources.git.local import LocalRepository
+from tests.git_repositories import ENVIRONMENT, git
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
-from tests.render.sources.git_repositories import ENVIRONMENT, git
 from tests.render.team import edit
 from tests.running import run
 

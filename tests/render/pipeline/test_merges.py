@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.render.sources.git_repositories import ENVIRONMENT, git, stage_files
+from tests.git_repositories import ENVIRONMENT, git, stage_files
 from tests.render.team import DEDICATED, HARNESS, INPUTS, MEMBER, ONES, ZEROS, edit, write_team
 from tests.running import run, tree
 from tests.support import find_program

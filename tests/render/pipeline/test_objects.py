@@ -11,7 +11,7 @@ from unittest.mock import patch
 import pytest
 import yaml
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import CONFIG, PAIR_DIRECTORY, edit, switch_to_june, write_team
 from tests.running import Run, run, tree
 from tests.support import find_program

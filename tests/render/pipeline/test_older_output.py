@@ -10,7 +10,7 @@ import yaml
 
 from kagent_render import InvalidRevisionError, load_revision
 from kagent_render.compiler.lock.io import document_revision, from_document, to_document
-from tests.render.sources.git_repositories import git, stage_files
+from tests.git_repositories import git, stage_files
 from tests.running import run, tree
 from tests.support import REPOSITORY
 

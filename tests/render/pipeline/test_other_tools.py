@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import LOCK, edit, switch_to_june
 from tests.running import run, tree
 

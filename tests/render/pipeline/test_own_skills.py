@@ -8,7 +8,7 @@ import pytest
 
 import kagent_apply
 from kagent_render import Project, RenderError
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import edit
 from tests.running import run
 

@@ -17,9 +17,9 @@ from kagent_render.compiler.lock.pin import lock_pins
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.toolpins import PinnedTool, ToolPin
 from tests.cached import cache_package, read_package
+from tests.git_repositories import git
 from tests.render.compiler.lock.locks import to_version_1
 from tests.render.shop import IMAGE, SERVER, Shop, sub_agent
-from tests.render.sources.git_repositories import git
 from tests.review.inventory.repository import Repository
 from tests.running import tree
 from tests.support import REPOSITORY

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import MEMBER, edit
 from tests.running import run, tree
 from tests.support import LINUX_ONLY, skip_or_fail

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.git_repositories import git
 from tests.render.agentplugin.platform import LOCK as AGENT_LOCK
-from tests.render.sources.git_repositories import git
 from tests.render.team import HARNESS, LOCK, MEMBER, PAIR_DIRECTORY, edit
 from tests.running import Run, run, tree
 

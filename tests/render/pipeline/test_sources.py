@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import FILES, LEAD, LOCK, PAIR_DIRECTORY, edit, write_team
 from tests.running import Run, run, tree
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from tests.git_repositories import git
 from tests.golden.rendering import NEW, OLD, set_target
 from tests.render.agentplugin.platform import AGENT_FILES
 from tests.render.compiler.ateapi_project import ACCESS_KEYS, write_project
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit, switch_to_june
 from tests.running import JUNE_EXAMPLE, copy_example, run, tree
 

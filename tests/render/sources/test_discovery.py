@@ -12,7 +12,7 @@ from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.sources.discovery import Sources, discover_sources, list_source_files
 from kagent_render.sources.files.readers import GitIndex
-from tests.render.sources.git_repositories import commit_files, git
+from tests.git_repositories import commit_files, git
 
 CONFIG = "apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\nspec:\n"
 

@@ -11,7 +11,7 @@ from dulwich.repo import Repo
 from kagent_render.common.fs import ExplicitFiles, MemoryFiles, Reader, ReadError, StandardInput, Subdirectory
 from kagent_render.sources.files.readers import GitIndex, GitRevision, WorkTree
 from kagent_render.sources.git.repository import RepositoryError, find_work_tree_root, open_repository
-from tests.render.sources.git_repositories import commit_files, git, index_of, revision_of, stage_files
+from tests.git_repositories import commit_files, git, index_of, revision_of, stage_files
 
 FILES = {
     "kagent-render.yaml": b"config",

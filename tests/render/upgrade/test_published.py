@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.git_repositories import git
 from tests.publishing import AGENT, URL, Shop, skill_text
-from tests.render.sources.git_repositories import git
 from tests.running import run, tree
 
 

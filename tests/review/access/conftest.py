@@ -2,7 +2,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.inventory.repository import Repository
 
 

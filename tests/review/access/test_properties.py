@@ -11,7 +11,7 @@ import yaml
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.access.objects import (
     ADMIN,
     Json,

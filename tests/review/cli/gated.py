@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import edit
 from tests.support import REPOSITORY
 

@@ -7,8 +7,8 @@ from pathlib import Path
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cached import cache_package
+from tests.git_repositories import git
 from tests.render.agentplugin.platform import AGENT_FILES, plugin
-from tests.render.sources.git_repositories import git
 from tests.render.team import ONES, append, edit, write_team
 from tests.running import run
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.access.objects import agent, model, to_yaml, uses
 from tests.review.inventory.repository import Repository
 from tests.running import run

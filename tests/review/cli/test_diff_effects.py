@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.git_repositories import git
 from tests.render import team
 from tests.render.artifacts.archive.archives import ordinary_zip
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit
 from tests.review.cli.review_repository import commit
 from tests.review.diff.projects import SKILL

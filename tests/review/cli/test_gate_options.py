@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from kagent_review.access.rules.table import RULES
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import LOCK, edit
 from tests.review.cli.gated import add_tool, commit, copy_example
 from tests.running import run

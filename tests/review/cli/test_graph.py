@@ -9,8 +9,8 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_review.cli.graph import FORMATS
+from tests.git_repositories import git
 from tests.render.agentplugin.platform import AGENT_FILES
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit
 from tests.running import Run, run
 from tests.support import find_program

@@ -10,7 +10,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import PAIR, edit
 from tests.running import EXAMPLE, Run, run, tree
 from tests.support import REPOSITORY

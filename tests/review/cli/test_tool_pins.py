@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from kagent_render.manifests.toolpins import PinnedTool, ToolPin, parse_pin
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.tool_pins import PIN, TOOLS, create_project, review, tool, write_pin
 from tests.running import run
 

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.access.objects import Json, manifest, to_yaml
 from tests.review.inventory.repository import Repository, config
 from tests.running import Run, run

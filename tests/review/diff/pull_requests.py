@@ -17,7 +17,7 @@ from kagent_render.compiler.lock.model import Lock
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cached import cache_package
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import CONFIG, JUNE_CONFIG, LOCK, ZEROS
 from tests.review.cli.review_repository import commit, render
 from tests.running import run

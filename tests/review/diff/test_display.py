@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.manifests.display import HIDDEN, HIDDEN_NEW, Origin, hide_edit, hide_values
+from kagent_render.manifests.redaction.display import HIDDEN, HIDDEN_NEW, Origin, hide_edit, hide_values
 from tests.review.access.objects import agent, model, to_yaml
 from tests.review.diff.kmcp import kmcp
 from tests.review.diff.v0_agents import repo, review

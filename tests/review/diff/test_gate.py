@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.manifests.paths import BRANCH_CONFIG
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.render.team import CONFIG, LOCK
 from tests.review.diff.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
 from tests.running import Run, run

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.manifests.display import HIDDEN
+from kagent_render.manifests.redaction.display import HIDDEN
 from kagent_review.diff.edits import compare_values
 from tests.review.inventory.repository import AGENTS, OLD_AGENTS, Repository, config
 from tests.running import run, tree

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from kagent_render.manifests.display import HIDDEN
+from kagent_render.manifests.redaction.display import HIDDEN
 from kagent_review.diff.edits import compare_values
+from tests.git_repositories import git
 from tests.render.migrate.samples import MODEL, SERVER, agent, manifest, tool
-from tests.render.sources.git_repositories import git
 from tests.review.diff.kmcp import kmcp
 from tests.review.diff.v0_agents import READ, Files, calls, changes, clerk, pod, repo, review
 from tests.review.inventory.repository import Repository

@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.manifests import v1
 from kagent_render.manifests.decoding import KIND_VERSIONS, KindVersion
-from kagent_render.manifests.harness import Workload
 from kagent_render.manifests.hub import KAGENT_V1
+from kagent_render.manifests.schemas.api_kagent_dev import agents
+from kagent_render.manifests.schemas.kagent_dev.harness import Workload
+from tests.git_repositories import git
 from tests.render.compiler.targets.shop import CLAUDE, CODEX, IMAGE, LOCK, Overrides, binding, write_shop
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit
 from tests.review.cli.review_repository import commit
 from tests.review.diff.versions import commit_versions
@@ -33,7 +33,7 @@ class NewerWorkload(Workload):
     host_access: bool = False
 
 
-class NewerHarnessSpec(v1.HarnessSpec):
+class NewerHarnessSpec(agents.HarnessSpec):
     workload: NewerWorkload | None = None
 
 
@@ -41,7 +41,7 @@ class NewerHarnessSpec(v1.HarnessSpec):
 def test_field_that_a_maintainer_adds_to_a_schema_widens(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, target: str
 ) -> None:
-    newer = KindVersion(NewerHarnessSpec, v1.convert_harness)
+    newer = KindVersion(NewerHarnessSpec, agents.convert_harness)
     monkeypatch.setitem(KIND_VERSIONS, (KAGENT_V1, "Harness"), newer)
     commit_versions(
         tmp_path, {}, {"runtime": {"workload": {"image": IMAGE, "hostAccess": True}}}, target=target

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.running import copy_example, run
 
 SERVER = """\

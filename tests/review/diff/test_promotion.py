@@ -7,7 +7,7 @@ import jsonschema
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.access.objects import binding, manifest, workload
 from tests.review.diff.fleet import Fleet, agent
 from tests.review.inventory.repository import EXAMPLE, config

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from tests.git_repositories import git
 from tests.render.migrate.samples import MODEL, SERVER, agent, tool
-from tests.render.sources.git_repositories import git
 from tests.review.inventory.repository import Repository
 from tests.running import Run
 

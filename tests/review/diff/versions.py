@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from tests.git_repositories import git
 from tests.render.compiler.targets.shop import Overrides, write_shop
-from tests.render.sources.git_repositories import git
 from tests.review.cli.review_repository import commit
 from tests.running import run
 

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kagent_review.harden.recipes import RECIPES
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.access.objects import (
     ADMIN,
     KUBERNETES_IMAGE,

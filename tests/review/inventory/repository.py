@@ -12,7 +12,7 @@ from unittest.mock import patch as replace_attribute
 import yaml
 
 from kagent_review.inventory.reasons import BuildReason
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.running import Run, run, tree
 from tests.support import REPOSITORY
 

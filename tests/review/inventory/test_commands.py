@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kagent_render import Project, RenderError
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.inventory.repository import (
     AGENTS,
     OVERLAY,

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.markdown import code_blocks, read_page
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.inventory.repository import (
     EXAMPLE,
     Repository,

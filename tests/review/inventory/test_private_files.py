@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 from tests.review.inventory.repository import AGENTS, Repository, config
 
 pytestmark = pytest.mark.oracle

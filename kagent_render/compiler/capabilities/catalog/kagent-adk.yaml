@@ -22,19 +22,19 @@ spec:
       evidence: the runtime has no endpoint for Dedicated agents
     mcpInjection:
       value: true
-      evidence: tests/runtimes/adk/test_kagent_adk.py::test_offers_selected_tools_and_one_built_in_tool
+      evidence: tests/upstream_runtime/adk/test_kagent_adk.py::test_offers_selected_tools_and_one_built_in_tool
     streaming:
       value: true
-      evidence: tests/runtimes/adk/test_kagent_adk.py::test_streams_reply
+      evidence: tests/upstream_runtime/adk/test_kagent_adk.py::test_streams_reply
     interruption: {value: unproven}
     inputRequired: {value: unproven}
     approvals: {value: unproven}
     inputModalities:
       value: [text]
-      evidence: tests/runtimes/adk/test_kagent_adk.py::test_calls_selected_tools_and_replies
+      evidence: tests/upstream_runtime/adk/test_kagent_adk.py::test_calls_selected_tools_and_replies
     outputModalities:
       value: [text]
-      evidence: tests/runtimes/adk/test_kagent_adk.py::test_calls_selected_tools_and_replies
+      evidence: tests/upstream_runtime/adk/test_kagent_adk.py::test_calls_selected_tools_and_replies
     resume: {value: unproven}
     checkpoint: {value: unproven}
     skills:
@@ -54,13 +54,13 @@ spec:
       evidence: the runtime does not support Shared agents
     mcpTransports:
       value: [streamable-http, sse]
-      evidence: tests/runtimes/adk/test_kagent_adk.py::test_calls_selected_tools_and_replies
+      evidence: tests/upstream_runtime/adk/test_kagent_adk.py::test_calls_selected_tools_and_replies
     mcpCredentials:
       value: false
       evidence: the runtime sends Secret placeholders without expanding them
     modelProviders:
       value: [OpenAI, Anthropic, AzureOpenAI, Ollama, Gemini, GeminiVertexAI, AnthropicVertexAI, Bedrock, SAPAICore]
-      evidence: tests/runtimes/adk/test_kagent_adk_reading.py::test_uses_provider_settings_except_known_gaps
+      evidence: tests/upstream_runtime/adk/test_kagent_adk_reading.py::test_uses_provider_settings_except_known_gaps
     modelOptions:
       value:
       - OpenAI.temperature
@@ -84,4 +84,4 @@ spec:
       - Bedrock.cacheTTL
       - Bedrock.readTimeout
       - Bedrock.connectTimeout
-      evidence: tests/runtimes/adk/test_kagent_adk_reading.py::test_uses_provider_settings_except_known_gaps
+      evidence: tests/upstream_runtime/adk/test_kagent_adk_reading.py::test_uses_provider_settings_except_known_gaps

@@ -77,8 +77,8 @@ spec:
       - AnthropicVertexAI
       - Bedrock
       evidence:
-        tests/apply/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
-        tests/apply/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
+        tests/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
+        tests/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
     modelOptions:
       value:
       - Anthropic.maxTokens
@@ -87,5 +87,5 @@ spec:
       - AnthropicVertexAI.defaultHeaders
       - Bedrock.defaultHeaders
       evidence:
-        tests/apply/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
-        tests/apply/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
+        tests/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
+        tests/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings

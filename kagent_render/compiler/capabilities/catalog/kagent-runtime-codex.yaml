@@ -76,13 +76,13 @@ spec:
       - OpenAI
       - Bedrock
       evidence:
-        tests/apply/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
-        tests/apply/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
+        tests/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
+        tests/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
     modelOptions:
       value:
       - OpenAI.reasoningEffort
       - OpenAI.defaultHeaders
       - Bedrock.defaultHeaders
       evidence:
-        tests/apply/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
-        tests/apply/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
+        tests/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
+        tests/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings

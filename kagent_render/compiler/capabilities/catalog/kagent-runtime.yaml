@@ -78,7 +78,7 @@ spec:
     modelProviders:
       value: [OpenAI, Anthropic, AzureOpenAI, Ollama, Gemini, Bedrock, Foundry, Mistral]
       others: unproven
-      evidence: tests/apply/runtime/test_providers.py::test_provider_receives_key_and_options
+      evidence: tests/runtime/test_providers.py::test_provider_receives_key_and_options
     modelOptions:
       value:
       - OpenAI.temperature
@@ -127,4 +127,4 @@ spec:
       - Mistral.defaultHeaders
       - Mistral.tls.disableVerify
       others: unproven
-      evidence: tests/apply/runtime/test_providers.py::test_provider_receives_key_and_options
+      evidence: tests/runtime/test_providers.py::test_provider_receives_key_and_options

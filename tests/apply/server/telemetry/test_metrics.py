@@ -20,7 +20,7 @@ from kagent_apply.server.telemetry.metrics import (
     PoolMetrics,
 )
 from kagent_apply.store.interface import StoreError
-from kagent_runtime.usage import COUNTS
+from kagent_runtime.protocol.usage import COUNTS
 from tests.apply.server.telemetry.pairs import Index, pair
 from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
 from tests.docs.markdown import read_page, sections

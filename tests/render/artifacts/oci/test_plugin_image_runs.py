@@ -20,6 +20,7 @@ from kagent_render.agentplugin.lock import (
 )
 from kagent_render.common.net import Backoff
 from kagent_render.pipeline.drift import _UPDATE_IMAGES_HINT
+from tests.git_repositories import ENVIRONMENT, git, stage_files
 from tests.render.agentplugin.platform import (
     CONFIG,
     KEEPER,
@@ -35,7 +36,6 @@ from tests.render.artifacts.messages import normalize
 from tests.render.artifacts.oci.plugin_images import push_image
 from tests.render.artifacts.oci.registry import HTPASSWD, Buildah, RegistryServer, serving_registry
 from tests.render.gitops.branches import isolate_git
-from tests.render.sources.git_repositories import ENVIRONMENT, git, stage_files
 from tests.render.team import edit
 from tests.running import Run, run, tree
 

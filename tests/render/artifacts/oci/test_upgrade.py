@@ -13,6 +13,7 @@ import requests
 import yaml
 
 from tests.docs.markdown import code_blocks, read_page
+from tests.git_repositories import git
 from tests.render.agentplugin import platform
 from tests.render.artifacts.archive.archives import ordinary_tar
 from tests.render.artifacts.conftest import S3Server
@@ -22,7 +23,6 @@ from tests.render.artifacts.oci.documents import Library
 from tests.render.artifacts.oci.registry import RegistryServer
 from tests.render.artifacts.s3_example import KEY, fetched_example, plugin
 from tests.render.migrate import samples
-from tests.render.sources.git_repositories import git
 from tests.render.team import edit
 from tests.running import run, tree
 from tests.servers import serving

@@ -10,8 +10,8 @@ import yaml
 
 from kagent_render.pipeline.disk import DiskOutput
 from kagent_render.pipeline.sync import write_plan
+from tests.git_repositories import git
 from tests.render.compiler.output.outputs import manifest_paths, plan_of
-from tests.render.sources.git_repositories import git
 from tests.running import object_name
 from tests.support import find_program
 

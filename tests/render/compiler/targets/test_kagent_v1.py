@@ -11,6 +11,7 @@ import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render import Project, RenderError
+from tests.git_repositories import ENVIRONMENT, git
 from tests.render.compiler.targets.shop import (
     CLAUDE,
     CODEX,
@@ -22,7 +23,6 @@ from tests.render.compiler.targets.shop import (
     binding,
     write_shop,
 )
-from tests.render.sources.git_repositories import ENVIRONMENT, git
 from tests.render.team import edit
 from tests.review.cli.review_repository import commit
 from tests.running import run, tree

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.sources.git.command import GitCommandError, GitRunner, sanitize_stderr
-from tests.render.sources.git_repositories import git
+from tests.git_repositories import git
 
 _REPLACED = "\N{REPLACEMENT CHARACTER}"
 

@@ -7,7 +7,7 @@ import pytest
 
 from kagent_render.sources.git.command import GitRunner
 from kagent_render.sources.git.plumbing import MAX_IDLE_PROCESSES, ObjectReader
-from tests.render.sources.git_repositories import commit_files, git
+from tests.git_repositories import commit_files, git
 
 
 def test_many_readers_keep_few_processes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

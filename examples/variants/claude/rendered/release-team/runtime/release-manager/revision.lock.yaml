@@ -209,7 +209,7 @@ spec:
   capabilities:
     record: kagent-runtime-claude
     version: "1"
-    digest: sha256:2f466587059450a4bc3dc5395d5a37fdedcfabc66794dcd9e1019dcb70f3d316
+    digest: sha256:e2080fc4a7e0e7f6e24587ecdb0b7d7b7b84626cf445c6f6e15886f56f3b3e6a
   boundaries:
     - path: ""
       adapter:

@@ -213,7 +213,7 @@ spec:
   capabilities:
     record: kagent-runtime-codex
     version: "1"
-    digest: sha256:cae277eaaf888f2357652636b9090a4bf2f179588f1a7e5483c64b3bf9d32f43
+    digest: sha256:e65cb0f38ca5021e155e3e70aec4e8984bd8821c495b838aa901892d2524d22e
   boundaries:
     - path: ""
       adapter:

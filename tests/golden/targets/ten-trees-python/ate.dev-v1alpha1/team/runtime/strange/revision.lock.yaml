@@ -58,7 +58,7 @@ spec:
   capabilities:
     record: kagent-runtime
     version: "1"
-    digest: sha256:af3e776de132ec95551eed651621bcb5d2f729ec76b63f3018b2429b1e8cfb0c
+    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
   boundaries:
     - path: ""
       adapter:

@@ -1,0 +1,452 @@
+"""Find the credentials in a value or in the text of a file, so that `display.py` can hide them.
+
+The four rules are those of "Redaction" in docs/reference/review.md. A file may be a template, a script or
+invalid, so its structure is read from its indentation and never parsed. Locks do not use this module, because
+a better rule here must not make them stale.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+from kagent_render.manifests.redaction.credentials import find_known_tokens
+
+Span = tuple[int, int]
+"""The start and the end of a part of a text."""
+
+PROSE: Final = ("prompt", "description", "systemMessage", "systemPrompt", "promptTemplate", "examples")
+"""The fields with text that a model reads, and that a reviewer must therefore read too."""
+
+
+# Names. The patterns match a name in snake case.
+
+_NOUN: Final = re.compile(
+    r"(pas+w(or|ro|o|r)?ds?|passphrase|secret|token|credentials?|creds|api_?keys?|basic_auth"
+    r"|(api|auth|access|bearer)_tokens"
+    r"|(access|private|master|encryption|signing|license|app|application|auth|client|subscription)_?key)(?![a-z])"
+)
+_LAST_NOUN: Final = re.compile(r"(^|_)(pass|pwd?|pat|pin|sig|hmac|salt|cookie|authorization)$")
+_PARENT: Final = re.compile(r"(\w*_)?(password|token|secret|credential|api_?key)s?")
+_DESCRIPTOR: Final = re.compile(
+    r"(^|_)(name|namespace|ref|from|file|path|dir|mount|env|var|field|header|prefix|label|annotation|description"
+    r"|mode|type|kind|class|format|method|provider|store|backend|manager|source|engine|policy|strategy|version"
+    r"|url|uri|host|endpoint|port|region|project|image|arn|role|account|issuer|audience|scope"
+    r"|timeout|ttl|interval|expir\w+|lifetime|rotation|length|limit|threshold|budget|count|size|usage)"
+    r"s?(_|$)"
+)
+"""Matches a word that says where or what a credential is, as in `TOKEN_FILE`. Such a setting holds none."""
+_OWNER: Final = re.compile(r"(^|_)(id|user|username|email|keys?)$")
+"""Matches what says whose the credentials around it are, as in `credentials: {user: ...}`."""
+_SWITCH: Final = re.compile(r"--(no|allow|enable|disable|skip|require|use)-|(?i:(--)?max)(?![a-z])")
+"""Matches a setting that is only about credentials, such as `--no-token` or `maxTokens`."""
+_KEY: Final = re.compile(r"(?i:(?<!topology)(?<!sort)(?<!partition)[-_]key)$|^KEY$")
+_SECRET_REFERENCE: Final = re.compile(
+    r"(?i:(existing|pull|tls|cert|external|sealed)[-_]?secret)"
+    r"|([aA]piKey|[pP]assword|[tT]oken|[cC]redentials?)Secret(Key)?$|([pP]assword|[tT]oken)Key$"
+)
+"""Matches the settings that name a Secret or one of its keys, such as `apiKeySecret`."""
+_IDENTIFIER: Final = re.compile(
+    r"(^|_)(name|namespace|image|tag|version(_id)?|revision|ref|repository|model|host|bucket|arn|digest|checksum)s?$"
+)
+"""Matches the settings whose values identify something, and so are shown even if they are random."""
+
+
+@lru_cache(maxsize=4096)
+def _to_snake_case(name: str) -> str:
+    """Return `api_key` for `apiKey`, `--api-key` or the annotation `example.com/API_KEY`."""
+    words = re.findall(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+", name.rpartition("/")[2])
+    return "_".join(words).lower()
+
+
+def is_credential_name(name: str, parent: str = "") -> bool:
+    """Return whether a setting's name, or that of the mapping around it, says that it holds a credential."""
+    words = _to_snake_case(name)
+    if _SECRET_REFERENCE.search(name) or _SWITCH.match(name):
+        return False
+    if _LAST_NOUN.search(words) or _KEY.search(name):
+        return True
+    # Any other word after the noun only says whose it is, as in `API_KEY_DEFAULT`.
+    if any(not _DESCRIPTOR.search(words[noun.end() :]) for noun in _NOUN.finditer(words)):
+        return True
+    # In `credentials: {admin: ...}`, only the parent says what the value is.
+    is_inside = _PARENT.fullmatch(_to_snake_case(parent)) and not _SECRET_REFERENCE.search(parent)
+    return bool(is_inside) and not _DESCRIPTOR.search(words) and not _OWNER.search(words)
+
+
+def is_identifier_name(name: str) -> bool:
+    """Return whether a setting names an object, an image or a version."""
+    return bool(_IDENTIFIER.search(_to_snake_case(name)))
+
+
+# Values
+
+_SCHEME: Final = r"(?i:(?:bearer|basic|token) +)?"
+_PLACEHOLDER: Final = re.compile(
+    rf"{_SCHEME}("
+    r"\$+(\{[^{}:]*(:[-=?]?)?\}|\{\{.*\}\}|[A-Z_][A-Z_\d]*|[a-z_]+|\d|\(.*)|%s"  # A shell, Flux or CI.
+    r"|\{[{%].*|<[^<>]*>|os\.environ/\w+"  # A template.
+    r")|"
+)
+"""Matches a string that something else replaces."""
+_OPENING: Final = re.compile(r"\{.*|\[\]?|[|>][-+\d]*|<<-?['\"]?\w+['\"]?")
+"""Matches the start of a mapping, a list or a block, unless it is in quotes."""
+_TERRAFORM: Final = re.compile(r"(\w+\()*((var|local|data|module|each|[a-z]+_\w+)\.\w.*|file\(.*)")
+"""Matches an expression, unless it is in quotes."""
+_SETTING: Final = re.compile(
+    r"(?i)true|false|yes|no|on|off|0|1|null|none|enabled|disabled|required|optional|read|write|string"
+    r"|\w+://\S*|[.~]?/\S+/\S+"
+)
+"""Matches a switch, a URL or a path. The rules for text search a URL for its password."""
+
+
+def is_literal(value: str) -> bool:
+    """Return whether a value could itself be a credential, unlike a variable, a switch or a path."""
+    return not _PLACEHOLDER.fullmatch(value.strip()) and not _SETTING.fullmatch(value.strip())
+
+
+_LONG_HEXADECIMAL: Final = re.compile(r"[\da-f]{64}|[\da-f]{128}")
+_DIGEST_NAME: Final = re.compile(r"(?i)sha|hash|digest|sum|commit|rev|print|pin|annotation|id$")
+
+
+def is_credential(value: str, name: str, parent: str = "") -> bool:
+    """Return whether the whole value of a setting is a credential. `parent` names the mapping around it."""
+    # `openssl rand -hex 32` looks like a digest, so only its name can say that it is one.
+    if name and _LONG_HEXADECIMAL.fullmatch(value):
+        is_digest = _DIGEST_NAME.search(name) or _DIGEST_NAME.search(parent) or is_identifier_name(name)
+        if not is_digest:
+            return True
+    return is_literal(value) and is_credential_name(name, parent)
+
+
+_MIN_RANDOM_LENGTH: Final = 16
+_CANDIDATE: Final = re.compile(
+    # Only base64 that stands alone may have slashes. Elsewhere they separate the parts of a path.
+    r"(?<![\w./+-])(?=[A-Za-z\d+/]{16,}+(?![\w.-]))(?P<base64>[A-Za-z\d+/]++=*)|[\w+-]{16,}+=*"
+)
+_DIGEST: Final = re.compile(r"[\da-f]{40}|[\da-f]{64}|[\da-f]{128}")
+_COMMON_PAIR: Final = re.compile(
+    r"a[bcdfgiklmnprstuvy]|b[aeilorsu]|c[acehikloprstuy]|d[adeilmorsuy]|e[abcdefgilmnopqrstuvwx]"
+    r"|f[aefilorstuy]|g[aeghilmnorsu]|h[aeiortu]|i[abcdefglmnoprstvxz]|j[e]|k[eisu]|l[adeilostuy]"
+    r"|m[abeilmopsu]|n[acdefgiklnorstuvy]|o[abcdfgijklmnoprstuvwy]|p[aehiloprstu]|q[u]"
+    r"|r[abcdefgiklmnoprstuvwy]|s[acehiklopstuy]|t[acdehiloprstuwy]|u[abcdegilmnprst]|v[aeio]|w[aehinors]"
+    r"|x[ceipt]|y[imps]|z[ae]"
+)
+"""Matches the 280 pairs of letters, out of 676, that make up nearly all of technical English."""
+
+
+def _is_random(text: str) -> bool:
+    """Return whether a program generated some letters and digits. What a person writes is mostly words."""
+    if len(text) < _MIN_RANDOM_LENGTH or _DIGEST.fullmatch(text) or len(set(text)) < 6:
+        return False
+    readable = 0
+    for word in re.findall(r"[A-Z]?[a-z]{2,}|[A-Z]{3,}(?![a-z])|\d{8,}", text):
+        pairs = ["".join(pair) for pair in pairwise(word.lower())]
+        rare = [pair for pair in pairs if not _COMMON_PAIR.match(pair)]
+        if word.isdigit() or (len(word) > 2 and len(rare) * 4 < len(pairs)):
+            readable += len(word)
+    is_hexadecimal = re.fullmatch(r"[\da-fA-F]+", text) and not text.isdigit()
+    return bool(is_hexadecimal) or readable < 0.6 * len(text)
+
+
+def _find_random_words(text: str) -> Iterator[Span]:
+    hosts = [match.span() for match in re.finditer(r"://[\w.-]++(?![^\s/]{0,300}@)", text)]
+    for match in _CANDIDATE.finditer(text):
+        if any(start <= match.start() < end for start, end in hosts):
+            continue
+        parts = re.split(r"[-_+=/]+", match[0].rstrip("="))
+        whole = "".join(parts)
+        # A separator may be one of the key's own characters. A name has many more of them.
+        is_one_key = len(whole) >= 5 * len(parts) and whole not in (whole.lower(), whole.upper())
+        # Hexadecimal digits in one case are a digest or a UUID, beside the words of a name.
+        letters = "".join(part for part in parts if not re.fullmatch(r"[\da-f]{4,}", part))
+        if is_one_key and _is_random(whole if len(parts) == 1 else letters):
+            yield match.span()
+            continue
+        for part in re.finditer(r"[A-Za-z\d]{16,}=*", match[0]):
+            if _is_random(part[0].rstrip("=")):
+                yield match.start() + part.start(), match.start() + part.end()
+
+
+_PASSWORDS: Final = re.compile(
+    # In a URL, up to the last `@` before the host. Only HTTP clients are sure to end the host at `?` or `#`.
+    r"(?:https?://[^\s/:]{0,200}:(?!\d*[/?#])|(?<!http)(?<!https)://[^\s/:]{0,200}:(?!\d+/))"
+    r"([^\s@]{0,200}(?:@[^\s@/?#\"',]{0,200}){0,5})@(?!sha256:)"
+    r"|\w:([^\s:@]{1,200})@tcp\("  # In Go's form of a MySQL address.
+    r"|(?<!\S)(?:-u|--user)[ =][\"']?[\w.@-]{1,80}:(?!\d+\b)([^\s\"']+)"  # In curl's option.
+    r"|\b(?:mysql\w*|sshpass|login)\b[^\n|;&]{0,200}? -p ?[\"']?([^\s\"']+)"  # Elsewhere, it is a port.
+)
+_URL_PATH: Final = re.compile(r"\w://[^\s/]{1,300}(/[^\s\"'?]*)")
+_UUID: Final = re.compile(r"(?i)[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}")
+_CIPHERTEXT: Final = re.compile(r"ENC\[[^\]\n]*\]")
+_SECRET_COMMAND: Final = re.compile(r"create secret(?:.*\\\n)*+.*")
+_FROM_LITERAL: Final = re.compile(r"""--from-literal[ =]["']?[\w.-]+=("[^"\n]*|'[^'\n]*|[^\s"']+)""")
+
+
+def find_credentials(text: str, name: str = "") -> Iterator[Span]:
+    """Yield the credentials in a file, or inside the value of the setting `name`. They may overlap."""
+    yield from find_known_tokens(text)
+    for match in _PASSWORDS.finditer(text):
+        if is_literal(match[match.lastindex or 0]):
+            yield match.span(match.lastindex or 0)
+    if name in PROSE:
+        yield from _find_in_lines(text, name)
+        return
+    yield from (match.span() for match in _CIPHERTEXT.finditer(text))
+    # The path of a webhook, or of a personal MCP address, is its key.
+    for url in _URL_PATH.finditer(text):
+        yield from (key.span() for key in _UUID.finditer(text, *url.span(1)))
+    for command in _SECRET_COMMAND.finditer(text):
+        for match in _FROM_LITERAL.finditer(text, *command.span()):
+            if not _PLACEHOLDER.fullmatch(value := match[1].lstrip("\"'")):
+                yield match.end() - len(value), match.end()
+    yield from _find_in_lines(text, name)
+
+
+# Files
+
+_DOCUMENT_START: Final = re.compile(r"(?m)^(?=(?:# ?)?---|resource |EOF)")
+_SECRET_KIND: Final = re.compile(r"""kind["']?\s*[:=]\s*["']?Secret\b|kubernetes_secret""")
+_LINE_START: Final = re.compile(r"[ \t]*(-[ \t]+)*")
+_BLOCK: Final = re.compile(
+    r"""variable +"(?P<variable>[\w-]+)" *\{.*"""
+    r"""|(?P<block>\w+( +"[\w-]+")+) *\{.*"""
+    r"""|["']?(?P<key>[\w./-]+)["']? *(:( +&\S+)?( +[|>][-+\d]*)?|[:=]? *(\w*[{\[(]+|<<-?\w+))[ \t]*(#.*)?"""
+)
+"""Matches a line of YAML, JSON or Terraform whose value is in the following lines."""
+_ASSIGNMENT: Final = re.compile(
+    r"""(?x) (?<![\w.-])
+    (?: (?P<option> --[\w.-]{1,80} ) (?: ["']?,\ *+ | \ ++ ) (?! ["']?- | [\\|&] )
+      | (?P<name> [\w.-]{1,200}+ ) \\?["']?
+        (?: (?P<spaced> \ *:\ ++ | \ +[:?]?=\ ++ ) | [:?]?= | :- | (?<=["']): | :(?=[A-Za-z]) ) )
+    """
+)
+"""Matches the start of `NAME=VALUE`, `NAME: VALUE` and `--NAME VALUE` in a file, a command or a query."""
+_QUOTED: Final = re.compile(r"""(\\?["'])((?:\\\\|\\(?!\1).|(?!\1).){0,2000}+)""")
+_WORD: Final = re.compile(
+    rf"{_SCHEME}(?:\$?\{{\{{.{{0,200}}?\}}\}}|\$\{{[^{{}}]*\}}|\[[^\]{{]*\]|[^\s\"',;&}}\]\\])*+"
+)
+_REST_OF_LINE: Final = re.compile(r"(?:&\S+ +)?(.*?),?[ \t\r]*(?: #.*)?$")
+_BRACE: Final = re.compile("[{}]")
+_MAX_ENTRY_LINES: Final = 10
+_LABELS: Final = ("name", "key", "path")
+"""A variable, a header and a JSON patch give the name of their `value` in one of these."""
+
+
+class _Assignment(NamedTuple):
+    """A setting in a line. `brace` is the column of the innermost `{` before it that is still open, or -1."""
+
+    name: str
+    value: str
+    span: Span
+    parents: tuple[str, ...]
+    brace: int
+    is_code: bool
+
+
+def list_parents(lines: Sequence[str]) -> list[tuple[str, ...]]:
+    """Return the keys or blocks around each line of a file, from the outermost one."""
+    found, stack = [], list[tuple[int, str]]()
+    for line, following in zip(lines, [*lines[1:], ""], strict=False):
+        start = _LINE_START.match(line)
+        assert start is not None
+        rest = line[start.end() :].rstrip()
+        # A comment or a template's action may have any indentation.
+        is_aside = not rest or (rest.startswith(("#", "{{", "{%")) and not start[1])
+        # YAML lets a list have the indentation of its key.
+        indentation = line.index("-") + 1 if start[1] else start.end()
+        while stack and stack[-1][0] >= indentation and not is_aside:
+            stack.pop()
+        found.append(tuple(name for _, name in stack))
+        is_make_target = rest.endswith(":") and following.startswith("\t")
+        if (block := _BLOCK.fullmatch(rest)) and not is_make_target:
+            stack.append((start.end(), block["variable"] or block["block"] or block["key"]))
+    return found
+
+
+def _find_in_lines(text: str, name: str) -> Iterator[Span]:
+    offset = 0
+    for document in _DOCUMENT_START.split(text):
+        lines = document.split("\n")
+        code = ["" if line.lstrip().startswith("#") else line for line in lines]
+        # What is commented out has a structure of its own.
+        comments = ["" if kept else line.replace("#", " ", 1) for line, kept in zip(lines, code, strict=True)]
+        versions = (code, comments) if any(comments) else (code,)
+        for version in versions:
+            position = offset
+            for line, spans in zip(lines, _LineReader(document, version, name).read(), strict=True):
+                yield from ((position + start, position + end) for start, end in spans)
+                position += len(line) + 1
+        offset += len(document)
+
+
+class _LineReader:
+    """Finds the credentials in each line of one YAML document, Terraform resource or value."""
+
+    def __init__(self, document: str, lines: Sequence[str], name: str) -> None:
+        self._lines = lines
+        self._name = name
+        self._parents = list_parents(lines)
+        self._assignments = list(map(_list_assignments, lines, self._parents))
+        self._is_secret = bool(_SECRET_KIND.search(document))
+        # In an ExternalSecret, or beside a `secretName`, `secretKey` only says which of a Secret's keys.
+        self._refers_to_secret = "remoteRef" in document or "secretName" in document
+
+    def read(self) -> Iterator[list[Span]]:
+        """Yield the columns of the credentials in each line."""
+        for index, line in enumerate(self._lines):
+            is_prose = not {self._name, *self._parents[index]}.isdisjoint(PROSE)
+            yield list(self._read_prose(index) if is_prose else self._read_code(index)) if line else []
+
+    def _read_prose(self, index: int) -> Iterator[Span]:
+        """Hide a named value only if it is random. `password: ask for it` is an instruction."""
+        for found in self._assignments[index]:
+            if is_credential_name(found.name):
+                for start, end in _find_random_words(" ".join(found.value.split(" ")[:2])):
+                    yield found.span[0] + start, found.span[0] + end
+
+    def _read_code(self, index: int) -> Iterator[Span]:
+        line, assignments = self._lines[index], self._assignments[index]
+        identifiers = []
+        for found in assignments:
+            if self._is_credential(found, index):
+                yield found.span
+            elif is_identifier_name(found.name) and not re.search(r"://|[{ ]", found.value):
+                identifiers.append(found.span)
+        if is_identifier_name(self._name) and len(self._lines) == 1 and not re.search("://| ", line):
+            identifiers.append((0, len(line)))
+        for start, end in _find_random_words(line):
+            is_key = line.startswith(": ", end)
+            if not is_key and not any(first <= start < last for first, last in identifiers):
+                yield start, end
+        yield from self._read_unnamed(index)
+
+    def _read_unnamed(self, index: int) -> Iterator[Span]:
+        """Judge an item of a list, or a line of a block, by the option before it or the key above it."""
+        parents, assignments = self._parents[index], self._assignments[index]
+        item = _read_item(self._lines[index])
+        is_named = any(found.value for found in assignments) or _BLOCK.fullmatch(item[0])
+        if _OPENING.fullmatch(item[0]) or not any(map(str.isalnum, item[0])):
+            return
+        if self._is_secret_data(parents[:-1]) or (not is_named and self._is_secret_data(parents)):
+            if not _PLACEHOLDER.fullmatch(item[0]):
+                yield item.span()
+        elif not is_named and is_literal(item[0]) and not item[0].startswith("--"):
+            option = _read_item(self._lines[index - 1])[0] if index else ""
+            names = [option] if re.fullmatch(r"--[\w.-]+", option) else list(parents[-1:])
+            if names == ["value"]:
+                opening = next((at for at in range(index, 0, -1) if len(self._parents[at]) < len(parents)), 0)
+                names = self._list_labels(opening, -1)
+            if any(" " not in name and is_credential_name(name) for name in names):
+                yield item.span()
+
+    def _is_secret_data(self, parents: Sequence[str]) -> bool:
+        if "stringData" in parents or ("literals" in parents and "secretGenerator" in parents):
+            return True
+        return self._is_secret and not {"data", "binary_data"}.isdisjoint(parents)
+
+    def _is_credential(self, found: _Assignment, index: int) -> bool:
+        name, parent = found.name, "".join(found.parents[-1:])
+        if found.is_code:
+            return False
+        if self._is_secret_data(found.parents) or (name == "value" and parent == "set_sensitive"):
+            return not _PLACEHOLDER.fullmatch(found.value)
+        if name == "secretKey" and self._refers_to_secret:
+            return False
+        names = [name]
+        if name in ("value", "default"):
+            names = self._list_labels(index, found.brace) or [parent]
+        elif self._lines[index][: found.span[0]].endswith(("?key=", "&key=")):
+            names = ["api_key"]
+        return any(is_credential(found.value, name, "" if " " in parent else parent) for name in names)
+
+    def _list_labels(self, index: int, brace: int) -> list[str]:
+        """Return what a `value` may be called: each of `_LABELS` in the same mapping or block."""
+
+        def read(at: int) -> list[_Assignment]:
+            return [found for found in self._assignments[at] if found.name in _LABELS]
+
+        labels = [found for found in read(index) if found.brace == brace]
+        if labels:
+            return [found.value for found in labels]
+        depth, is_first = _measure_indentation(self._lines[index])
+        # The mapping starts at a list marker or at a line that is indented less. Either may have the label.
+        if not is_first:
+            for at in reversed(range(max(index - _MAX_ENTRY_LINES, 0), index)):
+                indentation, is_item = _measure_indentation(self._lines[at], depth)
+                labels += read(at) if indentation <= depth else ()
+                if indentation < depth or (is_item and indentation == depth):
+                    break
+        for at in range(index + 1, min(index + _MAX_ENTRY_LINES, len(self._lines))):
+            indentation, is_item = _measure_indentation(self._lines[at], depth)
+            if indentation < depth or (is_item and indentation == depth):
+                break
+            labels += read(at) if indentation == depth or brace >= 0 else ()
+        return [found.value for found in labels]
+
+
+def _measure_indentation(line: str, default: int = 0) -> tuple[int, bool]:
+    """Return where a line starts after any list markers, and whether it has one."""
+    start = _LINE_START.match(line)
+    assert start is not None
+    rest = line[start.end() :].rstrip()
+    # A template's action may have any indentation.
+    is_aside = not start[1] and (not rest or rest.startswith(("{{", "{%")))
+    return default if is_aside else start.end(), bool(start[1])
+
+
+def _read_item(line: str) -> re.Match[str]:
+    """Match what a line has between its list marker and any comma, without quotes."""
+    start = re.match(r"""[ \t]*(-[ \t]+)*["']?""", line)
+    assert start is not None
+    item = re.compile(".*").match(line, start.end(), max(start.end(), len(line.rstrip(" \t\r,\"'"))))
+    assert item is not None
+    return item
+
+
+def _list_assignments(line: str, parents: tuple[str, ...]) -> list[_Assignment]:
+    assignments: list[_Assignment] = []
+    position = 0
+    braces: list[tuple[str, int]] = []  # The name before each open one, as in `stringData: {a: b}`.
+    name = ""
+    for match in _ASSIGNMENT.finditer(line):
+        for brace in _BRACE.finditer(line, position, match.start()):
+            braces, name = [*braces[-20:], (name, brace.start())] if brace[0] == "{" else braces[:-1], ""
+        position, name = match.end(), match["option"] or match["name"]
+        # In an image or an ARN, a colon without a space separates the parts of one name.
+        if match[0].endswith(":") and line[match.start() - 1 : match.start()] in ("/", ":"):
+            continue
+        quoted = _QUOTED.match(line, position)
+        span = quoted.span(2) if quoted else _find_bare_value(line, match, is_first=not assignments)
+        value = line[span[0] : span[1]]
+        is_code = not quoted and (
+            _OPENING.fullmatch(value) or ("=" in match[0] and _TERRAFORM.fullmatch(value))
+        )
+        around = (*parents, *(outer for outer, _ in braces if outer))
+        assignments.append(
+            _Assignment(name, value, span, around, braces[-1][1] if braces else -1, bool(is_code))
+        )
+    return assignments
+
+
+def _find_bare_value(line: str, assignment: re.Match[str], *, is_first: bool) -> Span:
+    """Return the extent of a value that does not start with a quote."""
+    start, before = assignment.end(), line[: assignment.start()]
+    word = _WORD.match(line, start, start + 2000)
+    span = word.span() if word else (start, start)
+    # In `--set "a.password=b c"`, the quotes are around the name too. Helm ends the value at the next name.
+    if (
+        before.endswith(("'", '"'))
+        and "=" in assignment[0]
+        and before[-1] not in assignment[0]
+        and is_literal(line[start : span[1]])
+    ):
+        rest = re.compile(rf"(?:(?!{before[-1]}|,[\w.-]+=|\\n).)*").match(line, start, start + 2000)
+        return rest.span() if rest else span
+    if assignment["spaced"] and is_first and not before.strip(" \t-\"'"):
+        rest = _REST_OF_LINE.match(line, start, start + 2000)
+        return rest.span(1) if rest else (start, len(line))
+    return span

@@ -1,0 +1,216 @@
+"""Hide the credentials in what a command prints. Everything else is shown, as it is in Git.
+
+This avoids making more copies of a committed credential, and cannot find them all: a password of plain words
+under an ordinary name is shown. A cluster's values are not in Git, so only the safe kinds are shown.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Callable, Sequence
+from enum import Enum
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import ReadError
+from kagent_render.manifests.redaction.detection import PROSE, find_credentials, is_credential
+
+HIDDEN: Final = "(not shown)"
+HIDDEN_NEW: Final = "(new value, not shown)"
+COMMANDS: Final = ("args", "command", "cmd", "extraArgs")
+
+_FREE_FORM: Final = re.compile(
+    r"(?i).*(env|headers(From)?|annotations|attributes|args|options|parameters|fields)"
+    r"|command|cmd|(binary)?data|config|values?"
+)
+"""Matches the fields in which the owner invents the keys or words, so that no schema says what a value is."""
+_SAFE_FIELD: Final = re.compile(
+    r"(?i)|.*(name|namespace|image|tag|version|ref|model|modelConfig|kind|group|type|provider|runtime|mode|policy"
+    r"|protocol|secret|key|approval|effort|region|project(id)?|mountPath|url|endpoint|location|host|domain|origin)s?"
+)
+"""Matches the fields that name an object, a choice or an address. A value without a field is an address."""
+_QUANTITY: Final = re.compile(r"-?[\d.]+([KMGT]i?|m)?|([\d.]+(h|ms?|s))+")
+_PAIR: Final = re.compile(r"([\w.-]+)=((?:(?!,[\w.-]+=)[^$\n])+)")
+_REFERENCE: Final = re.compile(r".*Ref|valueFrom|existing.*")
+_QUERY_OR_USER: Final = re.compile(r"[?#](\S+)|://([^\s/?#]{1,400})@")
+_MAY_HOLD_SECRET: Final = re.compile(rb"""kind["']?\s*:\s*["']?(Secret|List)\b|stringData|secretGenerator""")
+
+
+class Origin(Enum):
+    """Where a value comes from, if not from a `Document`, which knows that itself."""
+
+    FILE = "a file of the repository"
+    UNKNOWN = "anywhere, perhaps a cluster"
+
+
+def hide_values(value: Any, path: Sequence[str] = (), origin: Document | Origin = Origin.UNKNOWN) -> Any:
+    """Return JSON data, or the text of a file, with `HIDDEN` in place of each credential.
+
+    Every line keeps its number.
+
+    Args:
+        value: What is about to be printed.
+        path: The keys that lead to `value`, in which a named item of a list is given by its name.
+        origin: The object that has `value`. Without it, the value is treated as a cluster's.
+    """
+    is_live = origin.is_live if isinstance(origin, Document) else origin is Origin.UNKNOWN
+    return _Hider(is_live, lambda _: HIDDEN).hide(value, tuple(path))
+
+
+def hide_edit(old: Any, new: Any, path: Sequence[str] = ()) -> tuple[Any, Any]:
+    """Hide both sides of an edit in Git, as `hide_values` does. A changed credential becomes `HIDDEN_NEW`."""
+    earlier: list[str] = []
+
+    def remember(credential: str) -> str:
+        earlier.append(credential)
+        return HIDDEN
+
+    def compare(credential: str) -> str:
+        if credential not in earlier:
+            return HIDDEN_NEW if had_credentials else HIDDEN
+        # Their order counts, so that exchanging two of them is a change.
+        del earlier[: earlier.index(credential) + 1]
+        return HIDDEN
+
+    before = _Hider(False, remember).hide(old, tuple(path))
+    had_credentials = bool(earlier)
+    return before, _Hider(False, compare).hide(new, tuple(path))
+
+
+class _Hider:
+    """Walks JSON data, and replaces each credential with the result of `mask`."""
+
+    def __init__(self, is_live: bool, mask: Callable[[str], str]) -> None:
+        self._is_live = is_live
+        self._mask = mask
+
+    def hide(self, value: Any, path: tuple[str, ...]) -> Any:
+        if isinstance(value, dict):
+            return self._hide_mapping(value, path)
+        if isinstance(value, list | tuple):
+            return self._hide_list(value, path)
+        if value is None or isinstance(value, bool):
+            return value
+        text = str(value)
+        if text and self._is_hidden_whole(text, path):
+            # `--option=value` keeps its option.
+            option = re.match(r"--[\w.-]+=", text) if path[-1] in COMMANDS else None
+            return option[0] + self._mask(text) if option else self._mask(text)
+        shown = self._hide_text(text, path[-1] if path else "")
+        return value if shown == text else shown
+
+    def _hide_mapping(self, value: dict[Any, Any], path: tuple[str, ...]) -> dict[Any, Any]:
+        # A variable, a header and a JSON patch give the name of their value beside it.
+        label = value.get("name") or value.get("path") or value.get("key")
+        is_entry = not {"value", "valueFrom"}.isdisjoint(value)
+        shown = {}
+        for key, part in value.items():
+            inner = (*path, str(key))
+            if key == "value" and label:
+                inner = (*path, str(label), key)
+            elif key == "data" and value.get("kind") == "Secret":
+                inner = (*path, "stringData")
+            elif (key == "name" and is_entry) or (
+                key == "secretKey" and value.keys() & {"remoteRef", "secretName"}
+            ):
+                inner = ("name",)
+            shown[self._hide_text(str(key), "prompt")] = self.hide(part, inner)
+        return shown
+
+    def _hide_list(self, items: Sequence[Any], path: tuple[str, ...]) -> list[Any]:
+        shown, option = [], tuple[str, ...]()
+        for item in items:
+            if path and path[-1] in COMMANDS and re.fullmatch(r"--[a-z][\w.-]*|-\w", str(item)):
+                shown.append(self._hide_text(str(item), "name"))
+                option = (str(item),)
+            elif (pair := _PAIR.fullmatch(str(item))) and self._is_credential_pair(pair, option):
+                shown.append(f"{pair[1]}={self._mask(pair[2])}")
+                option = ()
+            else:
+                shown.append(self.hide(item, (*path, *option)))
+                option = ()
+        return shown
+
+    def _is_credential_pair(self, pair: re.Match[str], option: tuple[str, ...]) -> bool:
+        """Return whether an item is `NAME=CREDENTIAL`, with any spaces in it. After `-c`, it is a script."""
+        return not self._is_live and option != ("-c",) and is_credential(pair[2], pair[1])
+
+    def _is_hidden_whole(self, text: str, path: tuple[str, ...]) -> bool:
+        if "stringData" in path:
+            return True
+        *_, parent, name = "", "", *path
+        is_reference = bool(_REFERENCE.fullmatch(parent))
+        if self._is_live and not is_reference and any(map(_FREE_FORM.fullmatch, path)):
+            return text.lower() not in ("true", "false")
+        if name in PROSE:
+            return False
+        if self._is_live and not (_SAFE_FIELD.fullmatch(name) or _QUANTITY.fullmatch(text)):
+            return True
+        # In an ExternalSecret, `secretKey` only says which of a Secret's keys.
+        if name == "secretKey" and (is_reference or path[:2] == ("spec", "data")):
+            return False
+        if name in ("-u", "--user"):
+            return bool(re.match(r"[^:]*:\D", text))  # `USER:PASSWORD`, unlike `UID:GID`.
+        if name in ("value", "default"):
+            name, parent = parent, ""
+        return is_credential(text, name, parent)
+
+    def _hide_text(self, text: str, name: str) -> str:
+        spans = list(find_credentials(text, name))
+        if self._is_live and name not in PROSE:
+            spans += (part.span(part.lastindex or 0) for part in _QUERY_OR_USER.finditer(text))
+        parts, position = [], 0
+        for start, end in sorted(spans, key=lambda span: (span[0], -span[1])):
+            if end > position:
+                parts.append(text[position:start])
+                # Each line of a private key is replaced, so that the lines after it keep their numbers.
+                parts.append(
+                    re.sub(r"\S.*", lambda line: self._mask(line[0]), text[max(start, position) : end])
+                )
+                position = end
+        return "".join(parts) + text[position:]
+
+
+def format_command(words: Sequence[str]) -> str:
+    """Format a command line from the user's own files or options, without its credentials."""
+    shown = hide_values(words, ("args",), Origin.FILE)
+    return " ".join(word if HIDDEN in word else shlex.quote(word) for word in shown)
+
+
+def format_address(address: str) -> str:
+    """Format a URL, or a repository or path without a scheme, without its credentials and its query."""
+    return sanitize_text(hide_values(address if "://" in address else address.rpartition("@")[2]))
+
+
+def format_sentence(text: str) -> str:
+    """Hide the credentials in a text of ours that quotes the names and URLs of manifests."""
+    text = re.sub(r"\w+://\S*[^\s,;)]", lambda url: hide_values(url[0]), text)
+    return str(hide_values(text, ("prompt",)))
+
+
+class SourceExcerpts:
+    """Provides the source lines that diagnostics show, without their credentials."""
+
+    def __init__(self, read: Callable[[str], bytes]) -> None:
+        self._read_file = read
+        self._lines: dict[str, list[str]] = {}
+
+    def line(self, path: str, number: int) -> str | None:
+        """Return a line by its 1-based number, or None if it is unreadable or unsafe to show."""
+        if path not in self._lines:
+            self._lines[path] = self._read(path)
+        lines = self._lines[path]
+        return lines[number - 1] if 0 < number <= len(lines) else None
+
+    def _read(self, path: str) -> list[str]:
+        try:
+            data = self._read_file(path)
+        except ReadError:
+            return []
+        # The error may be in the very indentation that tells a Secret's data from the rest.
+        if _MAY_HOLD_SECRET.search(data):
+            return []
+        text = "\n".join(data.decode(errors="replace").splitlines())
+        return str(hide_values(text, (), Origin.FILE)).split("\n")

@@ -1,0 +1,353 @@
+"""The Agent, Harness and AgentTemplate models of kagent 1.0 (`api.kagent.dev/v1alpha3`)."""
+
+from collections.abc import Mapping
+from typing import Annotated, Any, ClassVar
+
+from pydantic import Field
+
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.json import MAX_SAFE_INTEGER
+from kagent_render.manifests import hub
+from kagent_render.manifests.objects import DEDICATED_ANNOTATION, list_dedicated
+from kagent_render.manifests.schemas.base import (
+    ConfigMapKey,
+    CrossFieldRule,
+    ListMap,
+    ListSet,
+    LocalReference,
+    Name,
+    Positive,
+    Sensitive,
+    StrictModel,
+    StringCheck,
+    at_most_one,
+    exactly_one,
+    must_be_object,
+    requires,
+)
+from kagent_render.manifests.schemas.kagent_dev import v1alpha3
+from kagent_render.manifests.schemas.kagent_dev.agenttemplate import (
+    SubAgent,
+    convert_prompt,
+    convert_prompt_sources,
+    convert_source,
+)
+from kagent_render.manifests.schemas.kagent_dev.harness import Runtime, Substrate, Workload
+
+SummaryPrompt = Annotated[
+    str,
+    StringCheck(
+        "the summarizer's prompt must contain `{conversation_history}`",
+        is_valid=lambda text: "{conversation_history}" in text,
+        hint="write `{conversation_history}` where the conversation should be inserted",
+        schema={"pattern": r"\{conversation_history\}"},
+    ),
+]
+
+
+class Memory(StrictModel):
+    """Long-term memory that lasts across conversations."""
+
+    embedding_ref: Annotated[LocalReference, Field(alias="modelConfigRef")]
+    """ModelConfig of the embedding model."""
+    ttl_days: Positive | None = None
+    """Days until a memory expires. kagent uses 15 if this is omitted."""
+
+
+class Summarizer(StrictModel):
+    """The model and prompt that summarize a conversation."""
+
+    model_ref: Annotated[LocalReference | None, Field(alias="modelConfigRef")] = None
+    """ModelConfig that writes the summary. Defaults to the agent's model."""
+    prompt_template: SummaryPrompt | None = None
+    """Prompt for the summary. Must contain `{conversation_history}`."""
+
+
+class Compaction(StrictModel):
+    """Settings for replacing old messages with a summary."""
+
+    compaction_interval: Positive | None = None
+    """Number of turns between summaries."""
+    overlap_size: Annotated[int, Field(ge=0, le=MAX_SAFE_INTEGER)] | None = None
+    """Number of already summarized turns to include in the next summary."""
+    token_threshold: Positive | None = None
+    """Prompt size, in tokens, that triggers a summary."""
+    event_retention_size: Positive | None = None
+    """Number of recent events to keep unchanged when `tokenThreshold` is reached."""
+    summarizer: Summarizer | None = None
+    """The model and prompt that write the summary."""
+
+    rules = (
+        CrossFieldRule(
+            "compaction requires `compactionInterval` or `tokenThreshold`",
+            is_valid=lambda block: "compactionInterval" in block or "tokenThreshold" in block,
+            reads=(),
+            hint="set one or both of them",
+        ),
+        requires("tokenThreshold", "eventRetentionSize"),
+        requires("eventRetentionSize", "tokenThreshold"),
+        requires("overlapSize", "compactionInterval"),
+    )
+
+
+class KagentRuntime(StrictModel):
+    """Settings of the `kagent` runtime."""
+
+    memory: Memory | None = None
+    """Long-term memory. Requires the target `kagent/v1`."""
+    compaction: Compaction | None = None
+    """Summarizes long conversations."""
+
+
+class EnvVar(StrictModel):
+    """An environment variable with a literal value."""
+
+    name: Name
+    """The variable's name."""
+    value: str
+    """Literal value, which may be empty."""
+
+    moved_fields = dict.fromkeys(
+        ("credentialRef", "valueFrom"),
+        "send the Secret in a request header, with `authentication.secretKeyRef` in an EgressPolicy",
+    )
+
+
+def _byo_requires(name: str) -> CrossFieldRule:
+    return CrossFieldRule(
+        f"a `byo` Harness requires `workload.{name}`",
+        is_valid=lambda block: "byo" not in block or bool(block.get("workload", {}).get(name)),
+        reads=("workload",),
+        field=("workload", name),
+        hint=f"set `workload.{name}` to the {name} of your A2A server",
+    )
+
+
+class HarnessSpec(StrictModel):
+    """A runtime that any Agent in the same namespace can use."""
+
+    kagent: KagentRuntime | None = None
+    """Runs agents in the general-purpose runtime."""
+    claude: Runtime | None = None
+    """Runs agents in Claude Code."""
+    codex: Runtime | None = None
+    """Runs agents in Codex."""
+    byo: Runtime | None = None
+    """Runs your own A2A server ("bring your own")."""
+    workload: Workload | None = None
+    """Container settings of the runtime."""
+    env: Annotated[list[EnvVar], Field(max_length=100), ListMap("name"), Sensitive()] | None = None
+    """Environment variables of the runtime's container."""
+    substrate: Substrate
+    """Worker pool and snapshot settings."""
+
+    rules = (
+        exactly_one("kagent", "claude", "codex", "byo"),
+        _byo_requires("image"),
+        _byo_requires("command"),
+    )
+    moved_fields: ClassVar = {
+        "python": "rename it to `kagent`",
+        "allowedAgentTemplates": "remove it, and create an Agent with `harnessRef` for each template",
+    }
+
+
+class McpServerReference(v1alpha3.McpServerReference):
+    """A RemoteMCPServer in the same namespace."""
+
+    moved_fields: ClassVar = {"apiGroup": "remove it; `kind` and `name` identify the server"}
+
+
+class McpTool(StrictModel):
+    """Tools of one MCP server."""
+
+    server: McpServerReference
+    """MCP server that provides the tools."""
+    tools: Annotated[list[Name], Field(max_length=50), ListSet()] | None = None
+    """Names of the tools that the agent may use. If omitted or empty, it may use all of them."""
+    require_approval: bool = False
+    """Whether the user must approve each call of these tools."""
+
+    moved_fields: ClassVar = {"toolNames": "rename it to `tools`"}
+
+
+class SharedSubAgent(SubAgent):
+    """A sub-agent that runs in its parent's runtime."""
+
+    moved_fields: ClassVar = {
+        "isolation": f"remove it; name a Dedicated agent in the annotation `{DEDICATED_ANNOTATION}`"
+    }
+
+
+class ToolBinding(StrictModel):
+    """One tool source: an MCP server or another AgentTemplate."""
+
+    mcp: McpTool | None = None
+    """Tools of an MCP server. Cannot be combined with `subAgent`."""
+    sub_agent: SharedSubAgent | None = None
+    """A sub-agent. Cannot be combined with `mcp`."""
+
+    rules = (exactly_one("mcp", "subAgent"),)
+    moved_fields: ClassVar = {
+        "agent": "rename it to `subAgent`",
+        "mcpServer": "use `mcp.server` and `mcp.tools`",
+    }
+
+
+class AgentTemplateSpec(v1alpha3.TemplateContent):
+    """An agent's model, prompt and tools. It runs only if an Agent uses it."""
+
+    model_ref: Annotated[LocalReference | None, Field(alias="modelConfig")] = None
+    """ModelConfig that the agent uses. Required unless the Harness is `byo`."""
+    tools: Annotated[list[ToolBinding], Field(max_length=50)] | None = None
+    """MCP tools and sub-agents that the agent can call."""
+    output_schema: Any = None
+    """JSON Schema of the agent's final answer. Cannot be combined with `outputSchemaFrom`."""
+    output_schema_from: ConfigMapKey | None = None
+    """ConfigMap key that contains the schema as JSON. Cannot be combined with `outputSchema`."""
+    output_schema_strict: bool = False
+    """Whether to ask the model provider to enforce the schema while it generates the answer."""
+
+    rules = (
+        *v1alpha3.TemplateContent.rules,
+        at_most_one("outputSchema", "outputSchemaFrom"),
+        must_be_object("outputSchema", "write the schema as YAML, starting with `type: object`"),
+        CrossFieldRule(
+            "`outputSchemaStrict` requires `outputSchema` or `outputSchemaFrom`",
+            is_valid=lambda block: (
+                not block["outputSchemaStrict"] or "outputSchema" in block or "outputSchemaFrom" in block
+            ),
+            reads=("outputSchemaStrict",),
+            field=("outputSchemaStrict",),
+            hint="add a schema, or remove `outputSchemaStrict`",
+        ),
+    )
+    moved_fields: ClassVar = {
+        "harnesses": "remove it, and create an Agent with `harnessRef` for each Harness"
+    }
+
+
+class TemplateSource(StrictModel):
+    """An Agent's template, either referenced or inline."""
+
+    ref: LocalReference | None = None
+    """AgentTemplate to use. Cannot be combined with `inline`."""
+    inline: AgentTemplateSpec | None = None
+    """The `spec` of an AgentTemplate. Cannot be combined with `ref`."""
+
+    rules = (exactly_one("ref", "inline"),)
+    moved_fields: ClassVar = {
+        "name": "use `template.ref.name`",
+        **{
+            info.alias or name: "move the template's fields to `template.inline`"
+            for name, info in AgentTemplateSpec.model_fields.items()
+        },
+    }
+
+
+class AgentSpec(StrictModel):
+    """A runnable agent: one template on one Harness."""
+
+    template: TemplateSource
+    """The agent's model, prompt and tools."""
+    harness_ref: LocalReference
+    """Harness that runs the agent."""
+    egress_policy_refs: Annotated[list[LocalReference], Field(max_length=16), ListMap("name")] | None = None
+    """EgressPolicies that allow the agent to reach more servers."""
+
+    moved_fields: ClassVar = {
+        "templateRef": "use `template.ref` instead",
+        "harness": "move these settings to a Harness object, and name it in `harnessRef`",
+        "egress": "move the origins to an EgressPolicy, and name it in `egressPolicyRefs`",
+        **dict.fromkeys(
+            ("type", "declarative", "byo"),
+            "for a kagent 0.x Agent, set `apiVersion: kagent.dev/v1alpha2` and run `kagent-render migrate`",
+        ),
+    }
+
+
+def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec) -> hub.Harness:
+    """Convert a validated Harness to its version-independent type."""
+    workload, runtime = model.workload or Workload(), model.kagent or KagentRuntime()
+    memory = runtime.memory
+    return hub.Harness(
+        ref=document.ref,
+        spec=spec,
+        document=document,
+        variant=next(variant for variant in hub.Variant if variant in spec),
+        image=workload.image,
+        env=tuple(hub.EnvEntry(entry.name, entry.value) for entry in model.env or ()),
+        worker_pool=model.substrate.worker_pool_ref.name,
+        snapshot_location=model.substrate.snapshot_policy.location,
+        admission=None,
+        command=tuple(workload.command or ()),
+        args=tuple(workload.args or ()),
+        memory=hub.Memory(memory.embedding_ref.name, memory.ttl_days) if memory else None,
+        compaction=_convert_compaction(runtime.compaction) if runtime.compaction else None,
+    )
+
+
+def _convert_compaction(compaction: Compaction) -> hub.Compaction:
+    summarizer = compaction.summarizer or Summarizer()
+    return hub.Compaction(
+        interval=compaction.compaction_interval,
+        overlap_size=compaction.overlap_size,
+        token_threshold=compaction.token_threshold,
+        event_retention_size=compaction.event_retention_size,
+        model_config=summarizer.model_ref.name if summarizer.model_ref else None,
+        prompt_template=summarizer.prompt_template,
+    )
+
+
+def convert_template(
+    document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec
+) -> hub.AgentTemplate:
+    """Convert a validated AgentTemplate, or an Agent's inline template, to its version-independent type."""
+    schema_key = model.output_schema_from
+    return hub.AgentTemplate(
+        ref=document.ref,
+        spec=spec,
+        document=document,
+        labels={} if document.ref.kind == "Agent" else _read_labels(document),
+        description=model.description or "",
+        model_config=model.model_ref.name if model.model_ref else None,
+        system_prompt=convert_prompt(model.system_prompt, model.system_prompt_from),
+        prompt_sources=convert_prompt_sources(model.prompt_template),
+        tools=tuple(_convert_tool(tool, list_dedicated(document)) for tool in model.tools or ()),
+        skills=tuple(hub.Skill(skill.name, convert_source(skill.source)) for skill in model.skills or ()),
+        plugins=tuple(
+            hub.PluginBundle(convert_source(plugin.source), tuple(plugin.skills or ()))
+            for plugin in model.plugins or ()
+        ),
+        harnesses=None,
+        output_schema=hub.ConfigMapKeyRef(schema_key.name, schema_key.key)
+        if schema_key
+        else model.output_schema,
+        output_schema_strict=model.output_schema_strict,
+    )
+
+
+def _convert_tool(tool: ToolBinding, dedicated: list[str]) -> hub.ToolBinding:
+    if child := tool.sub_agent:
+        isolation = hub.Isolation.DEDICATED if child.name in dedicated else hub.Isolation.SHARED
+        return hub.AgentBinding(child.name, child.description, child.template_ref.name, isolation)
+    mcp = tool.mcp
+    assert mcp is not None  # guaranteed by ToolBinding.rules
+    return hub.McpBinding(mcp.server.kind, mcp.server.name, tuple(mcp.tools or ()), mcp.require_approval)
+
+
+def convert_agent(document: Document, spec: Mapping[str, Any], model: AgentSpec) -> hub.Agent:
+    """Convert a validated Agent to its version-independent type."""
+    template: str | hub.AgentTemplate
+    if model.template.inline is not None:
+        template = convert_template(document, spec["template"]["inline"], model.template.inline)
+    else:
+        template = spec["template"]["ref"]["name"]
+    policies = tuple(policy.name for policy in model.egress_policy_refs or ())
+    return hub.Agent(
+        document.ref, spec, document, _read_labels(document), model.harness_ref.name, template, policies
+    )
+
+
+def _read_labels(document: Document) -> dict[str, str]:
+    return dict(document.value["metadata"].get("labels") or {})

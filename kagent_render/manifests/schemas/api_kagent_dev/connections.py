@@ -1,0 +1,415 @@
+"""The ModelConfig, RemoteMCPServer and EgressPolicy models of kagent 1.0 (`api.kagent.dev/v1alpha3`)."""
+
+import dataclasses
+import re
+from collections.abc import Mapping
+from typing import Annotated, Any, ClassVar, Final, Literal
+
+from pydantic import Field
+
+from kagent_render.common.diagnostics.wording import format_choices
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests import hub
+from kagent_render.manifests.schemas.base import (
+    BaseReference,
+    CrossFieldRule,
+    CustomMessage,
+    ListMap,
+    ListSet,
+    Name,
+    NoUserinfo,
+    Positive,
+    Sensitive,
+    StrictModel,
+    StringCheck,
+    Url,
+    at_most_one,
+    exactly_one,
+    must_be_object,
+)
+from kagent_render.manifests.schemas.kagent_dev import mcpserver, modelconfig
+from kagent_render.manifests.syntax import is_duration, parse_duration
+
+_LABEL_END: Final = "([-a-z0-9]{0,61}[a-z0-9])?"
+_SUBDOMAIN: Final = rf"[a-z0-9]{_LABEL_END}\."
+_ORIGIN: Final = rf"^https?://(\*\.{_SUBDOMAIN})?({_SUBDOMAIN})*[a-z]{_LABEL_END}(:[1-9][0-9]{{0,4}})?$"
+_MAX_PORT: Final = 65535
+_MAX_SECONDS: Final = (2**63 - 1) // 10**9  # the longest duration in Go
+_FORBIDDEN_HEADERS: Final = [
+    *("connection", "content-length", "cookie", "host", "keep-alive", "proxy-authenticate"),
+    *("proxy-authorization", "te", "trailer", "transfer-encoding", "upgrade"),
+]
+
+
+def _split_origin(origin: str) -> tuple[str, int]:
+    """Split an origin into `scheme://host` and its port, which defaults to that of the scheme."""
+    start, _, port = origin.rpartition(":")
+    if port.isdigit():
+        return start, int(port)
+    return origin, 443 if start == "https" else 80
+
+
+Origin = Annotated[
+    str,
+    Field(max_length=270),
+    NoUserinfo,
+    StringCheck(
+        "an origin must consist of `http://` or `https://`, a lowercase DNS name and an optional port",
+        is_valid=lambda text: bool(re.fullmatch(_ORIGIN, text)) and _split_origin(text)[1] <= _MAX_PORT,
+        hint="write `https://api.example.com` or `https://*.example.com`, without a path or an IP address",
+        schema={"pattern": _ORIGIN},
+    ),
+]
+CredentialHeader = Annotated[
+    str,
+    Field(max_length=256, pattern=r"^[-A-Za-z0-9!#$%&'*+.^_|~]+$"),
+    CustomMessage("the value is not a valid HTTP header name", hint="use a name such as `Authorization`"),
+    StringCheck(
+        "the egress gateway cannot send a credential in this header",
+        is_valid=lambda name: name.lower() not in _FORBIDDEN_HEADERS,
+        hint="use a header such as `Authorization` or `X-API-Key`",
+    ),
+]
+HeaderPrefix = Annotated[
+    str,
+    Field(max_length=256, pattern=r"^[^\x00-\x08\x0a-\x1f\x7f]*$"),
+    CustomMessage("the prefix must not contain control characters", hint='use one line, such as `"Bearer "`'),
+    Sensitive(),
+]
+Timeout = Annotated[
+    str,
+    StringCheck(
+        "the value must be a positive duration",
+        is_valid=lambda text: is_duration(text) and 0 < parse_duration(text) <= _MAX_SECONDS,
+        hint="use a number and a unit, such as `30s` or `1m30s`",
+    ),
+]
+ApiPrefix = Annotated[
+    str,
+    Field(pattern=r"^https?://[^/?#@ ]+(/[^?# ]*)?$"),
+    NoUserinfo,
+    CustomMessage(
+        "the value must be an `http://` or `https://` URL without a query or fragment",
+        hint="use a URL such as `https://models.example.com/v1`",
+    ),
+]
+Audience = Annotated[
+    str,
+    Field(min_length=1, max_length=512),
+    StringCheck(
+        "the audience `kagent-runtime` is reserved for calls to kagent's controller",
+        is_valid=lambda name: name != "kagent-runtime",
+        hint="use the token audience that the receiving server expects",
+        schema={"not": {"const": "kagent-runtime"}},
+    ),
+]
+
+
+class ActorJwt(StrictModel):
+    """A token that identifies the actor. Substrate issues it and adds it to requests."""
+
+    audiences: Annotated[list[Audience], Field(min_length=1, max_length=16), ListSet()]
+    """Audiences of the token."""
+    expiration_seconds: Annotated[int, Field(ge=300, le=3600)] = 900
+    """Lifetime of the token."""
+
+
+def _convert_jwt(jwt: ActorJwt | None) -> hub.ActorJwt | None:
+    return hub.ActorJwt(tuple(sorted(jwt.audiences)), jwt.expiration_seconds) if jwt else None
+
+
+class Tls(StrictModel):
+    """Settings for verifying a server certificate."""
+
+    disable_verify: bool = False
+    """Whether to skip certificate verification."""
+
+    moved_fields = dict.fromkeys(
+        ("caCertSecretRef", "caCertSecretKey", "disableSystemCAs"),
+        "remove the CA settings, and use a certificate that Substrate's egress gateway trusts",
+    )
+
+
+def _one_credential(first: str, second: str) -> CrossFieldRule:
+    """Build a rule that forbids setting both fields, even if one of them is set to `false`."""
+    return dataclasses.replace(at_most_one(first, second), field=(second,))
+
+
+def _not_for_providers(name: str, *providers: str) -> CrossFieldRule:
+    return CrossFieldRule(
+        f"`{name}` cannot be used with the provider {format_choices(providers)}",
+        is_valid=lambda block: not block.get(name) or block["provider"] not in providers,
+        reads=("provider", name),
+        field=(name,),
+        hint=f"remove `{name}`",
+    )
+
+
+class OpenAI(modelconfig.OpenAISettings):
+    """Settings for OpenAI and compatible APIs."""
+
+    n: Positive | None = None
+    """Number of responses to generate."""
+    timeout: Annotated[int, Field(ge=1, le=_MAX_SECONDS)] | None = None
+    """Request timeout in seconds."""
+    reasoning_effort: Literal["none", "minimal", "low", "medium", "high", "xhigh"] | None = None
+    """Reasoning effort, for models that support it."""
+
+    moved_fields: ClassVar = {"tokenExchange": "use `apiKeySecret` or `actorJwt` instead"}
+
+
+class Anthropic(modelconfig.Anthropic):
+    """Settings for Anthropic."""
+
+    prompt_caching: bool = False
+    """Whether prompts are cached."""
+    cache_ttl: Annotated[Literal["5m", "1h"], Field(alias="cacheTTL")] = "5m"
+    """How long prompts are cached."""
+
+
+class AzureOpenAI(modelconfig.AzureSettings):
+    """Settings for Azure OpenAI."""
+
+    max_tokens: Positive | None = None
+    """Maximum number of output tokens."""
+    api_version: str | None = None
+    """The API's version. Required unless `apiFormat` is `responses`."""
+    api_format: Literal["chatCompletions", "responses"] = "chatCompletions"
+    """OpenAI API to use: Chat Completions or Responses."""
+
+    rules = (
+        CrossFieldRule(
+            "`apiVersion` is required unless `apiFormat` is `responses`",
+            is_valid=lambda block: "apiVersion" in block or block["apiFormat"] == "responses",
+            reads=("apiFormat",),
+            field=("apiVersion",),
+            hint="set `apiVersion`",
+        ),
+    )
+    moved_fields: ClassVar = {"azureAdToken": "use `apiKeySecret` and `apiKeySecretKey` instead"}
+
+
+class Gemini(modelconfig.Gemini):
+    """Settings for the Gemini API."""
+
+    base_url: ApiPrefix | None = None
+    """Base URL of the API, including its version. Defaults to Google's public endpoint."""
+
+
+class Bedrock(modelconfig.Bedrock):
+    """Settings for Bedrock."""
+
+    rules = (must_be_object("additionalModelRequestFields", "use `key: value` entries"),)
+
+
+class Foundry(modelconfig.Foundry):
+    """Settings for Azure AI Foundry."""
+
+    api_format: Literal["OpenAI", "Anthropic"] = "OpenAI"
+    """API that the deployment implements."""
+
+
+class Mistral(StrictModel):
+    """Settings for Mistral."""
+
+    base_url: Url | None = None
+    """Base URL of the API. Defaults to Mistral's public endpoint."""
+    temperature: str | None = None
+    """The sampling temperature, as a quoted number."""
+    top_p: str | None = None
+    """Nucleus sampling probability, as a quoted number."""
+    max_tokens: Positive | None = None
+    """Maximum number of output tokens."""
+    timeout: Positive | None = None
+    """Request timeout in seconds."""
+
+
+class ModelConfigSpec(modelconfig.CommonModelSettings):
+    """A model and its provider."""
+
+    provider: Literal[modelconfig.ProviderName, "Mistral"] = "OpenAI"
+    """Provider that serves the model."""
+    token_passthrough: bool | None = None
+    """Whether to forward the caller's token to the provider."""
+    actor_jwt: ActorJwt | None = None
+    """Authenticates with a token that identifies the actor, instead of an API key."""
+    stream: bool = True
+    """Whether to request streamed responses from the provider."""
+    tls: Tls | None = None
+    """How the provider's certificate is verified."""
+    allowed_namespaces: mcpserver.AllowedNamespaces | None = None
+    """Namespaces that may use the model, if kagent's controller runs their agents."""
+    open_ai: Annotated[OpenAI | None, Field(alias="openAI")] = None
+    """Settings for the provider `OpenAI`."""
+    anthropic: Anthropic | None = None
+    """Settings for the provider `Anthropic`."""
+    azure_open_ai: Annotated[AzureOpenAI | None, Field(alias="azureOpenAI")] = None
+    """Settings for the provider `AzureOpenAI`."""
+    gemini: Gemini | None = None
+    """Settings for the provider `Gemini`."""
+    bedrock: Bedrock | None = None
+    """Settings for the provider `Bedrock`."""
+    foundry: Foundry | None = None
+    """Settings for the provider `Foundry`."""
+    mistral: Mistral | None = None
+    """Settings for the provider `Mistral`."""
+
+    rules = (
+        *modelconfig.COMMON_RULES,
+        modelconfig.build_provider_rule("Mistral"),
+        _one_credential("apiKeySecret", "tokenPassthrough"),
+        _one_credential("apiKeySecret", "actorJwt"),
+        _one_credential("tokenPassthrough", "actorJwt"),
+        _not_for_providers(
+            "actorJwt", "Ollama", "Bedrock", "GeminiVertexAI", "AnthropicVertexAI", "SAPAICore"
+        ),
+        _not_for_providers("tokenPassthrough", *modelconfig.WITHOUT_PASSTHROUGH),
+    )
+    moved_fields: ClassVar = {"apiKeyPassthrough": "rename it to `tokenPassthrough`"}
+
+
+def convert_model(document: Document, spec: Mapping[str, Any], model: ModelConfigSpec) -> hub.ModelConfig:
+    """Convert a validated ModelConfig to its version-independent type."""
+    return hub.ModelConfig(
+        document.ref, spec, document, model.provider, model.model, _convert_jwt(model.actor_jwt)
+    )
+
+
+class RemoteMCPServerSpec(mcpserver.RemoteServerSettings):
+    """An MCP server that is reachable at a URL."""
+
+    headers_from: Annotated[list[mcpserver.HeaderSource], Field(max_length=64), Sensitive()] | None = None
+    """HTTP headers to send with every request."""
+    timeout: Timeout = "30s"
+    """Request timeout, such as `30s`."""
+    sse_read_timeout: Timeout | None = None
+    """Maximum time to wait for the next server-sent event."""
+    tls: Tls | None = None
+    """Settings for verifying the server certificate."""
+    token_passthrough: bool | None = None
+    """Whether to forward the caller's token to the server."""
+    actor_jwt: ActorJwt | None = None
+    """Authenticates with a bearer token that identifies the actor."""
+
+    rules = (
+        *mcpserver.RemoteServerSettings.rules,
+        _one_credential("tokenPassthrough", "actorJwt"),
+        CrossFieldRule(
+            "`headersFrom` cannot set `Authorization` together with `tokenPassthrough` or `actorJwt`",
+            is_valid=lambda block: (
+                not (block.get("tokenPassthrough") or block.get("actorJwt"))
+                or all(header["name"].lower() != "authorization" for header in block.get("headersFrom", ()))
+            ),
+            reads=("headersFrom",),
+            field=("headersFrom",),
+            hint="remove the `Authorization` header",
+        ),
+        CrossFieldRule(
+            "the egress gateway cannot send a Secret in `Cookie`, `Host` or a connection header",
+            is_valid=lambda block: (
+                not any(
+                    header["name"].lower() in _FORBIDDEN_HEADERS
+                    and header.get("valueFrom", {}).get("type") == "Secret"
+                    for header in block.get("headersFrom", ())
+                )
+            ),
+            reads=("headersFrom",),
+            field=("headersFrom",),
+            hint="use a header such as `Authorization` or `X-API-Key`",
+        ),
+    )
+
+
+def convert_remote_server(
+    document: Document, spec: Mapping[str, Any], model: RemoteMCPServerSpec
+) -> hub.McpServer:
+    """Convert a validated RemoteMCPServer to its version-independent type."""
+    tls = hub.Tls(model.tls.disable_verify) if model.tls else None
+    return dataclasses.replace(
+        mcpserver.build_remote_server(document, spec, model, tls),
+        actor_jwt=_convert_jwt(model.actor_jwt),
+        token_passthrough=bool(model.token_passthrough),
+    )
+
+
+class RequiredSecretKey(BaseReference):
+    """A key of a Secret in the same namespace."""
+
+    name: Name
+    """The Secret's name."""
+    key: Name
+    """Key to select."""
+    optional: bool | None = None
+    """Must be false if it is set."""
+
+    rules = (
+        CrossFieldRule(
+            "the Secret of an EgressPolicy cannot be optional",
+            is_valid=lambda block: not block.get("optional"),
+            reads=("optional",),
+            field=("optional",),
+            hint="remove `optional`",
+        ),
+    )
+
+
+class Authentication(StrictModel):
+    """A credential that the egress gateway puts in a header. The request must already have that header."""
+
+    header: CredentialHeader
+    """Name of the request header."""
+    prefix: HeaderPrefix | None = None
+    """Text to put before the credential, such as `Bearer ` with its trailing space."""
+    secret_key_ref: RequiredSecretKey | None = None
+    """Secret key that contains the credential. Cannot be combined with `actorJwt`."""
+    actor_jwt: ActorJwt | None = None
+    """Sends a token that identifies the actor. Cannot be combined with `secretKeyRef`."""
+
+    rules = (exactly_one("secretKeyRef", "actorJwt"),)
+
+
+class Destination(StrictModel):
+    """A server that agents may reach."""
+
+    origin: Origin
+    """Scheme, DNS name and optional port. A leading `*.` matches one DNS label."""
+    authentication: Authentication | None = None
+    """Credential to send to the server. Not allowed with a wildcard."""
+
+    rules = (
+        CrossFieldRule(
+            "`authentication` cannot be used with a wildcard origin",
+            is_valid=lambda block: "authentication" not in block or "*" not in block["origin"],
+            reads=("origin",),
+            field=("authentication",),
+            hint="list each host that should receive the credential",
+        ),
+    )
+
+
+class EgressPolicySpec(StrictModel):
+    """Servers that an Agent may reach in addition to its models, MCP servers and skills."""
+
+    destinations: Annotated[list[Destination], Field(min_length=1, max_length=64), ListMap("origin")]
+    """The allowed servers."""
+
+
+def convert_policy(document: Document, spec: Mapping[str, Any], model: EgressPolicySpec) -> hub.EgressPolicy:
+    """Convert a validated EgressPolicy to its version-independent type."""
+    return hub.EgressPolicy(
+        document.ref, spec, document, tuple(map(_convert_destination, model.destinations))
+    )
+
+
+def _convert_destination(destination: Destination) -> hub.EgressDestination:
+    start, port = _split_origin(destination.origin)
+    origin, authentication = f"{start}:{port}", destination.authentication
+    if authentication is None:
+        return hub.EgressDestination(origin)
+    secret = authentication.secret_key_ref
+    credential = (
+        hub.SecretKeyRef(secret.name, secret.key) if secret else _convert_jwt(authentication.actor_jwt)
+    )
+    return hub.EgressDestination(
+        origin, credential, authentication.header.lower(), authentication.prefix or ""
+    )

@@ -1,0 +1,263 @@
+"""Harness fields that v1alpha2 and v1alpha3 share, including label selectors."""
+
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from kagent_render.manifests import hub
+from kagent_render.manifests.schemas.base import (
+    MAX_URL_LENGTH,
+    BaseReference,
+    CrossFieldRule,
+    CustomMessage,
+    ListMap,
+    Name,
+    NoUserinfo,
+    NoUserinfoInImage,
+    Sensitive,
+    StrictModel,
+    StringCheck,
+    exactly_one,
+)
+from kagent_render.manifests.syntax import (
+    LABEL_KEY,
+    LABEL_VALUE,
+    MAX_LABEL_KEY_LENGTH,
+    is_label_key,
+    is_label_value,
+)
+
+_OPERATORS: Final = ("In", "NotIn", "Exists", "DoesNotExist")
+LabelKey = Annotated[
+    str,
+    StringCheck(
+        "a label key must be a name of at most 63 characters after an optional DNS prefix",
+        is_valid=is_label_key,
+        hint="use a key such as `example.com/runtime`",
+        schema={"maxLength": MAX_LABEL_KEY_LENGTH, "pattern": LABEL_KEY},
+    ),
+]
+LabelValue = Annotated[
+    str,
+    StringCheck(
+        "a label value must have at most 63 letters, digits, `-`, `_` and `.`",
+        is_valid=is_label_value,
+        hint="use a valid label value that starts and ends with a letter or digit",
+        schema={"maxLength": 63, "pattern": LABEL_VALUE},
+    ),
+]
+
+PinnedImage = Annotated[
+    str,
+    Field(pattern=r"^[^[:space:]@]+@sha256:[a-f0-9]{64}$"),
+    NoUserinfoInImage,
+    CustomMessage(
+        "the image must be pinned by digest",
+        hint="run `kagent-render upgrade` to look up the tag's digest and add it",
+    ),
+]
+Location = Annotated[
+    str,
+    Field(max_length=MAX_URL_LENGTH, pattern=r"^[^[:space:]]+$"),
+    NoUserinfo,
+    CustomMessage(
+        "the snapshot location must not be empty or contain whitespace",
+        hint="use a URL such as `s3://bucket/path`",
+    ),
+]
+
+Operator = Annotated[
+    str,
+    StringCheck(
+        "`operator` must be `In`, `NotIn`, `Exists` or `DoesNotExist`",
+        is_valid=lambda text: text in _OPERATORS,
+        hint="check the operator's spelling, which is case-sensitive",
+        schema={"enum": [*_OPERATORS]},
+    ),
+]
+
+
+class LabelSelectorRequirement(StrictModel):
+    """A label selector expression."""
+
+    key: str
+    """The label's key."""
+    operator: str
+    """`In`, `NotIn`, `Exists` or `DoesNotExist`."""
+    values: list[str] | None = None
+    """Values for the `In` and `NotIn` operators."""
+
+
+class LabelSelector(StrictModel):
+    """A label selector that the renderer accepts but does not evaluate."""
+
+    match_labels: dict[str, str] | None = None
+    """Labels that must all match."""
+    match_expressions: list[LabelSelectorRequirement] | None = None
+    """Expressions that must all match."""
+
+
+class AdmissionRequirement(StrictModel):
+    """A label selector expression, validated as in `metav1.LabelSelectorAsSelector`."""
+
+    key: LabelKey
+    """The label's key."""
+    operator: Operator
+    """How the label relates to `values`."""
+    values: list[LabelValue] | None = None
+    """Values for `In` and `NotIn`. Must be empty for the other operators."""
+
+    rules = (
+        CrossFieldRule(
+            "`values` must not be empty for the operators `In` and `NotIn`",
+            is_valid=lambda block: block.get("operator") not in ("In", "NotIn") or bool(block.get("values")),
+            reads=("operator", "values"),
+            field=("values",),
+            hint="list at least one label value in `values`",
+        ),
+        CrossFieldRule(
+            "`values` must be empty for the operators `Exists` and `DoesNotExist`",
+            is_valid=lambda block: (
+                block.get("operator") not in ("Exists", "DoesNotExist") or not block.get("values")
+            ),
+            reads=("operator", "values"),
+            field=("values",),
+            hint="remove `values`",
+        ),
+    )
+
+
+class AdmissionSelector(StrictModel):
+    """A label selector for AgentTemplates."""
+
+    match_labels: dict[LabelKey, LabelValue] | None = None
+    """Labels that must all match."""
+    match_expressions: list[AdmissionRequirement] | None = None
+    """Expressions that must all match."""
+
+
+class Admission(StrictModel):
+    """The AgentTemplates that may run on a Harness."""
+
+    selector: AdmissionSelector
+    """Label selector for AgentTemplates in the same namespace. `{}` selects all of them."""
+
+
+def convert_selector(selector: AdmissionSelector) -> hub.LabelSelector:
+    """Convert `matchLabels` and `matchExpressions` to a single list of requirements."""
+    labels = [
+        hub.LabelRequirement(key, "In", (value,)) for key, value in (selector.match_labels or {}).items()
+    ]
+    expressions = [
+        hub.LabelRequirement(expression.key, expression.operator, tuple(expression.values or ()))
+        for expression in selector.match_expressions or ()
+    ]
+    return hub.LabelSelector((*labels, *expressions))
+
+
+class Runtime(StrictModel):
+    """An empty object that selects a runtime."""
+
+
+class Workload(StrictModel):
+    """Container settings of the runtime."""
+
+    image: PinnedImage | None = None
+    """Runtime image, pinned by digest. Defaults to the entry in `images` in `kagent-render.yaml`."""
+    command: Annotated[list[str], Field(max_length=32), Sensitive()] | None = None
+    """Program that starts the runtime, and its first arguments. Defaults to kagent-runtime's command."""
+    args: Annotated[list[str], Field(max_length=64), Sensitive()] | None = None
+    """Arguments to append to the command."""
+
+
+class WorkloadWithImage(Workload):
+    """Container settings of the runtime."""
+
+    image: PinnedImage
+    """Runtime image, pinned by digest: `REFERENCE@sha256:…`."""
+
+
+class SecretKey(BaseReference):
+    """A key of a Secret in the same namespace."""
+
+    name: str = ""
+    """The Secret's name."""
+    key: str
+    """Key to select."""
+    optional: bool | None = None
+    """Whether the key may be missing. Defaults to false."""
+
+
+class HarnessEnvVar(StrictModel):
+    """An environment variable with a literal value or a Secret reference."""
+
+    name: Name
+    """The variable's name."""
+    value: str | None = None
+    """Literal value. Cannot be combined with `credentialRef`."""
+    credential_ref: SecretKey | None = None
+    """Secret key that contains the value. Cannot be combined with `value`."""
+
+    rules = (
+        exactly_one("value", "credentialRef"),
+        CrossFieldRule(
+            "the name of the credential reference must not be empty",
+            is_valid=lambda block: "credentialRef" not in block or block["credentialRef"]["name"] != "",
+            reads=("credentialRef",),
+            field=("credentialRef", "name"),
+            hint="set `name` to the Secret's name",
+        ),
+    )
+
+
+class WorkerPoolReference(BaseReference):
+    """A reference to a WorkerPool in the same namespace."""
+
+    name: str = ""
+    """The WorkerPool's name."""
+
+
+class SnapshotPolicy(StrictModel):
+    """Storage settings for actor snapshots."""
+
+    location: Location
+    """Storage URL for snapshots, such as `s3://bucket/path`."""
+
+
+class Substrate(StrictModel):
+    """Substrate settings of a Harness."""
+
+    worker_pool_ref: WorkerPoolReference
+    """The WorkerPool that runs the agents."""
+    snapshot_policy: SnapshotPolicy
+    """Storage settings for actor snapshots."""
+
+    rules = (
+        CrossFieldRule(
+            "the name of the worker pool must not be empty",
+            is_valid=lambda block: block["workerPoolRef"]["name"] != "",
+            reads=("workerPoolRef",),
+            field=("workerPoolRef", "name"),
+            hint="set `name` to the WorkerPool's name",
+        ),
+    )
+
+
+Environment = Annotated[list[HarnessEnvVar], Field(max_length=100), ListMap("name"), Sensitive()]
+
+
+def convert_env(env: list[HarnessEnvVar] | None) -> tuple[hub.EnvEntry, ...]:
+    """Convert environment variables to their version-independent type, preserving order."""
+    return tuple(
+        hub.EnvEntry(entry.name, entry.value, _convert_credential(entry.credential_ref))
+        for entry in env or ()
+    )
+
+
+def convert_admission(admission: Admission | None) -> hub.LabelSelector | None:
+    """Convert `allowedAgentTemplates` to a label selector, or to None if no template is allowed."""
+    return None if admission is None else convert_selector(admission.selector)
+
+
+def _convert_credential(key: SecretKey | None) -> hub.SecretKeyRef | None:
+    return None if key is None else hub.SecretKeyRef(key.name, key.key, bool(key.optional))

@@ -1,0 +1,344 @@
+"""The protocol between kagent-apply and an actor: A2A v1 over gRPC, with event replay and skill upload.
+
+See docs/reference/runtimes.md. A task's first event is the Task, and its last is a terminal status update.
+A task that pauses for input continues with another Task event, whose history includes the user's answer.
+
+This package is all that kagent-apply imports of the runtime. The two are deployed separately, so a
+change here must work with an older image on the other side.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, fields
+from typing import Any, Final, Literal, TypeVar
+from uuid import uuid4
+
+import grpc
+from a2a.types import a2a_pb2, a2a_pb2_grpc
+from google.protobuf import json_format
+from opentelemetry import propagate
+
+from kagent_runtime.protocol import usage
+
+ACTOR_HEADER: Final = "ate-target-actor"
+"""The gRPC header that names the actor to call, as `ATESPACE/NAME`, when several share one address."""
+TOKEN_HEADER: Final = "x-kagent-member-token"  # noqa: S105
+AFTER_HEADER: Final = "x-kagent-after-event"
+PREVIOUS_HEADER: Final = "x-kagent-previous-task"
+DIGEST_HEADER: Final = "x-kagent-skill-digest"
+
+NUMBER_KEY: Final = "kagent.dev/event"
+"""The event metadata key for the event's position in its task, starting at 1."""
+CALL_ID_KEY: Final = "kagent.dev/call-id"
+"""The MCP `_meta` key for the ID of a call to a Dedicated sub-agent. A retry reuses the same ID."""
+NOTICES_KEY: Final = "kagent.dev/notices"
+"""The task metadata key for the list of problems that did not stop the task."""
+DRIFT_KEY: Final = "kagent.dev/drifted-servers"
+"""The task metadata key for the list of MCP servers whose tools differ from the definitions in Git."""
+SENDER_KEY: Final = "kagent.dev/sender"
+"""The metadata key under which kagent-apply records who sent the answer to a waiting task."""
+WHOLE_KEY: Final = "kagent.dev/whole"
+"""The event metadata key that marks the whole reply so far, which an answer to the task will extend."""
+TRANSCRIPT_EXTENSION: Final = "https://kagent.dev/extensions/transcript/v1"
+"""The URI of the A2A extension that makes GetTask return a task's transcript. Also its metadata key."""
+REPLY_ARTIFACT: Final = "reply"
+SKILL_SERVICE: Final = "kagent.runtime.v1alpha1.Skills"
+HISTORY_SERVICE: Final = "kagent.runtime.v1alpha1.History"
+
+TERMINAL_STATES: Final = frozenset(
+    {
+        a2a_pb2.TASK_STATE_COMPLETED,
+        a2a_pb2.TASK_STATE_FAILED,
+        a2a_pb2.TASK_STATE_CANCELED,
+        a2a_pb2.TASK_STATE_REJECTED,
+    }
+)
+WAITING_STATES: Final = frozenset({a2a_pb2.TASK_STATE_INPUT_REQUIRED, a2a_pb2.TASK_STATE_AUTH_REQUIRED})
+"""The states in which a task does nothing until the user sends another message with the task's ID."""
+
+_ACTIVITY_KEY: Final = "kagent.dev/activity"
+_FAILURE_KEY: Final = "kagent.dev/failure"
+_CHUNK_BYTES: Final = 1 << 20
+_RPC_SECONDS: Final = 30.0
+_RESTORE_SECONDS: Final = 240.0
+
+
+@dataclass(frozen=True, slots=True)
+class Activity:
+    """A progress event: a notice for the user, or the start or end of a call to a tool, skill or sub-agent.
+
+    Attributes:
+        id: The same for the start and the end of one call.
+        detail: A call's arguments (at the start), its result (at the end), or a notice's text.
+        agent: The sub-agent that made the call, or empty if the sandbox's main agent made it.
+        server: The name of a tool's MCP server.
+    """
+
+    id: str
+    kind: Literal["tool", "skill", "shared", "dedicated", "notice"]
+    name: str
+    phase: Literal["started", "completed", "failed"]
+    detail: str = ""
+    agent: str = ""
+    server: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """Why a task failed. `reason` is a code such as `MODEL_RATE_LIMITED`."""
+
+    reason: str
+    message: str
+    hint: str = ""
+
+
+OUTCOME_UNKNOWN: Final = Failure(
+    "OUTCOME_UNKNOWN",
+    "outcome unknown: the database was restored from a backup in which this task was unfinished, so its tool"
+    " calls may have run",
+    "check which calls took effect before you ask for them again",
+)
+
+_Record = TypeVar("_Record", Activity, Failure)
+
+
+def status_event(
+    task_id: str, context_id: str, state: a2a_pb2.TaskState, detail: Activity | Failure | None = None
+) -> a2a_pb2.StreamResponse:
+    """Build the A2A event that reports a task's state, optionally with a tool call or failure as `detail`.
+
+    `detail` is attached as structured data. A failure's message is also attached as plain text, for clients
+    that show only text.
+    """
+    status = a2a_pb2.TaskStatus(state=state)
+    status.timestamp.GetCurrentTime()
+    if detail is not None:
+        message = status.message
+        message.message_id, message.role = str(uuid4()), a2a_pb2.ROLE_AGENT
+        message.task_id, message.context_id = task_id, context_id
+        if isinstance(detail, Failure):
+            message.parts.add(text=detail.message)
+        key = _FAILURE_KEY if isinstance(detail, Failure) else _ACTIVITY_KEY
+        message.parts.add().data.struct_value.update({key: asdict(detail)})
+    update = a2a_pb2.TaskStatusUpdateEvent(task_id=task_id, context_id=context_id, status=status)
+    return a2a_pb2.StreamResponse(status_update=update)
+
+
+def text_event(
+    task_id: str, context_id: str, text: str, *, append: bool, media_type: str = ""
+) -> a2a_pb2.StreamResponse:
+    """Build the A2A event that starts the agent's reply with `text`, or extends it if `append` is set."""
+    artifact = a2a_pb2.Artifact(
+        artifact_id=REPLY_ARTIFACT, parts=[a2a_pb2.Part(text=text, media_type=media_type)]
+    )
+    update = a2a_pb2.TaskArtifactUpdateEvent(
+        task_id=task_id, context_id=context_id, artifact=artifact, append=append
+    )
+    return a2a_pb2.StreamResponse(artifact_update=update)
+
+
+def continuation_event(task: a2a_pb2.Task, answer: a2a_pb2.Message) -> a2a_pb2.StreamResponse:
+    """Build the event that continues a waiting task, with the question and `answer` added to its history."""
+    event = a2a_pb2.StreamResponse(task=task)
+    if task.status.HasField("message"):
+        event.task.history.append(task.status.message)
+    event.task.history.append(answer)
+    event.task.history[-1].context_id = task.context_id
+    event.task.status.CopyFrom(a2a_pb2.TaskStatus(state=a2a_pb2.TASK_STATE_WORKING))
+    event.task.status.timestamp.GetCurrentTime()
+    return event
+
+
+def event_number(event: a2a_pb2.StreamResponse) -> int:
+    """Return the event's position in its task, or 0 if the runtime does not number events."""
+    payload = event.WhichOneof("payload")
+    value = getattr(event, payload).metadata.fields.get(NUMBER_KEY) if payload else None
+    return 0 if value is None else int(value.number_value)
+
+
+def set_event_number(event: a2a_pb2.StreamResponse, number: int) -> None:
+    """Write an event's sequence number within its task, starting at 1, to the event's metadata."""
+    getattr(event, event.WhichOneof("payload") or "task").metadata[NUMBER_KEY] = number
+
+
+def message_position(events: Iterable[a2a_pb2.StreamResponse], message_id: str) -> int | None:
+    """Return the index of the event that added a message to the task's history, or None if there is none."""
+    for position, event in enumerate(events):
+        if event.task.history and event.task.history[-1].message_id == message_id:
+            return position
+    return None
+
+
+def is_final(event: a2a_pb2.StreamResponse) -> bool:
+    """Return whether the event ends its task."""
+    return (event.task.status.state or event.status_update.status.state) in TERMINAL_STATES
+
+
+def is_waiting(event: a2a_pb2.StreamResponse) -> bool:
+    """Return whether the event pauses its task until the user answers."""
+    if event.HasField("artifact_update"):  # Most events are text, and reading an unset field allocates it.
+        return False
+    return (event.task.status.state or event.status_update.status.state) in WAITING_STATES
+
+
+def is_whole_artifact(event: a2a_pb2.StreamResponse) -> bool:
+    """Return whether the event has all that an artifact, such as the reply, holds so far."""
+    update = event.artifact_update
+    return not update.append and (update.last_chunk or WHOLE_KEY in update.metadata)
+
+
+def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
+    """Update `task` in place with the status or reply content that `event` carries.
+
+    Streamed pieces of text are joined into a single text part.
+    """
+    if event.HasField("task"):
+        task.CopyFrom(event.task)
+    elif event.HasField("status_update"):
+        task.status.CopyFrom(event.status_update.status)
+        for key in event.status_update.metadata.fields.keys() & {usage.EXTENSION, NOTICES_KEY, DRIFT_KEY}:
+            task.metadata.fields[key].CopyFrom(event.status_update.metadata.fields[key])
+    elif event.HasField("artifact_update"):
+        new = event.artifact_update.artifact
+        old = next((each for each in task.artifacts if each.artifact_id == new.artifact_id), None)
+        if old is None:
+            task.artifacts.append(new)
+        elif not event.artifact_update.append:
+            old.CopyFrom(new)
+        else:
+            for part in new.parts:
+                if part.HasField("text") and old.parts and old.parts[-1].HasField("text"):
+                    old.parts[-1].text += part.text
+                else:
+                    old.parts.append(part)
+
+
+def replay_events(events: Iterable[a2a_pb2.StreamResponse]) -> a2a_pb2.Task:
+    """Return the state of a task after all of its `events`."""
+    task = a2a_pb2.Task()
+    for event in events:
+        apply_event(task, event)
+    return task
+
+
+def reply_text(task: a2a_pb2.Task) -> str:
+    """Return the text of the agent's reply, which A2A keeps in `task.artifacts`."""
+    return "".join(part.text for artifact in task.artifacts for part in artifact.parts)
+
+
+def read_activity(status: a2a_pb2.TaskStatus) -> Activity | None:
+    """Return the tool, skill or sub-agent call that a task's status reports, or None if there is none."""
+    return _read_record(status, _ACTIVITY_KEY, Activity)
+
+
+def read_failure(status: a2a_pb2.TaskStatus) -> Failure | None:
+    """Return the reason, message and hint in a failed task's status, or None if it has none."""
+    return _read_record(status, _FAILURE_KEY, Failure)
+
+
+def is_outcome_unknown(status: a2a_pb2.TaskStatus) -> bool:
+    """Return whether a task was closed because it may have continued after the database's backup."""
+    failure = read_failure(status)
+    return failure is not None and failure.reason == OUTCOME_UNKNOWN.reason
+
+
+def _read_record(status: a2a_pb2.TaskStatus, key: str, record: type[_Record]) -> _Record | None:
+    for part in status.message.parts:
+        if key in part.data.struct_value.fields:
+            data = json_format.MessageToDict(part.data.struct_value.fields[key].struct_value)
+            values: list[Any] = [str(data.get(field.name, "")) for field in fields(record)]
+            return record(*values)
+    return None
+
+
+class ActorClient:
+    """A gRPC client for one actor. Failed calls raise `grpc.aio.AioRpcError`. It never closes `channel`."""
+
+    def __init__(self, channel: grpc.aio.Channel, metadata: Sequence[tuple[str, str]] = ()) -> None:
+        self._channel = channel
+        self._stub = a2a_pb2_grpc.A2AServiceStub(channel)  # type: ignore[no-untyped-call]
+        self._metadata = tuple(metadata)
+
+    def send(
+        self, message: a2a_pb2.Message, token: str = "", after: int = 0, previous: str | None = None
+    ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
+        """Start the task `message.task_id` on the actor and stream its events.
+
+        Closing the stream does not stop the task. If the actor already has this task, it replays all its
+        events. Otherwise the actor first cancels any running task, because it runs only one at a time.
+
+        To answer a waiting task, set `after` to the number of the event that paused it. The call fails with
+        NOT_FOUND if the actor has no record of that event.
+
+        `previous` is the ID of the task before this one in the stored history, or empty if there is none.
+        """
+        headers = {TOKEN_HEADER: token, AFTER_HEADER: str(after)}
+        if previous is not None:
+            headers[PREVIOUS_HEADER] = previous
+        return self._stream(
+            self._stub.SendStreamingMessage, a2a_pb2.SendMessageRequest(message=message), headers
+        )
+
+    def subscribe(
+        self, task_id: str, after: int = 0, token: str = ""
+    ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
+        """Stream the events of a task that was already started, skipping the first `after` events.
+
+        If `token` is set, the actor uses it to call Dedicated sub-agents from now on. The call fails with
+        NOT_FOUND if the actor has no record of the task, or never received the answer to a paused task.
+        """
+        request = a2a_pb2.SubscribeToTaskRequest(id=task_id)
+        return self._stream(
+            self._stub.SubscribeToTask, request, {TOKEN_HEADER: token, AFTER_HEADER: str(after)}
+        )
+
+    async def cancel(self, task_id: str) -> a2a_pb2.Task:
+        """Stop a task and wait until it has ended. A finished task is returned unchanged."""
+        task: a2a_pb2.Task = await self._stub.CancelTask(
+            a2a_pb2.CancelTaskRequest(id=task_id), metadata=self._metadata, timeout=_RPC_SECONDS
+        )
+        return task
+
+    async def missing_skills(self) -> list[str]:
+        """Return the `sha256:<hex>` digests of the skills that the actor needs and has no intact copy of."""
+        method = self._channel.unary_unary(f"/{SKILL_SERVICE}/ListMissing")
+        try:
+            reply: bytes = await method(b"", metadata=self._metadata, timeout=_RPC_SECONDS)
+        except grpc.aio.AioRpcError as error:
+            if error.code() is grpc.StatusCode.UNIMPLEMENTED:  # other runtimes download their own skills
+                return []
+            raise
+        return reply.decode().split()
+
+    async def upload_skill(self, digest: str, archive: bytes) -> None:
+        """Upload a skill to the actor as a ZIP archive.
+
+        The archive must have SKILL.md at the top level and record Unix file modes. The call fails with
+        INVALID_ARGUMENT if the files do not match `digest`.
+        """
+        chunks = (archive[start : start + _CHUNK_BYTES] for start in range(0, len(archive), _CHUNK_BYTES))
+        method = self._channel.stream_unary(f"/{SKILL_SERVICE}/Upload")
+        await method(chunks, metadata=(*self._metadata, (DIGEST_HEADER, digest)), timeout=_RPC_SECONDS)
+
+    async def count_events(self, task_id: str) -> int:
+        """Return how many events of a task the actor has. Other runtimes fail with UNIMPLEMENTED."""
+        method = self._channel.unary_unary(f"/{HISTORY_SERVICE}/CountEvents")
+        return int(await method(task_id.encode(), metadata=self._metadata, timeout=_RPC_SECONDS))
+
+    async def restore(self, events: Sequence[bytes]) -> None:
+        """Upload all serialized events of a finished or waiting task that the actor lost. Idempotent."""
+        method = self._channel.stream_unary(f"/{HISTORY_SERVICE}/Restore")
+        await method(iter(events), metadata=self._metadata, timeout=_RESTORE_SECONDS)
+
+    async def _stream(
+        self, method: Any, request: object, headers: Mapping[str, str]
+    ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
+        propagate.inject(traced := dict(headers))
+        call = method(request, metadata=(*self._metadata, *traced.items()))
+        try:
+            # `async for` would leave the call in a reference cycle, which keeps its connection open.
+            while (event := await call.read()) is not grpc.aio.EOF:
+                yield event
+        finally:
+            call.cancel()

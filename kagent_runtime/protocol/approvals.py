@@ -1,0 +1,187 @@
+"""Build and read the A2A messages that ask for approval of tool calls, and the messages that answer them.
+
+The payloads are those of kagent's human-in-the-loop extension. See docs/guides/approvals.md.
+"""
+
+from __future__ import annotations
+
+import json
+import secrets
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+from uuid import uuid4
+
+from a2a.types import a2a_pb2
+from a2a.types.a2a_pb2 import Message, Part
+from google.protobuf import json_format, struct_pb2
+
+EXTENSION: Final = "https://kagent.dev/extensions/hitl/v1"
+
+_REQUEST: Final = "tool_approval_request"
+_RESPONSE: Final = "tool_approval_response"
+_USER_INPUT: Final = "is_user_input"
+_TRUE: Final = struct_pb2.Value(bool_value=True)
+
+
+class InvalidAnswerError(Exception):
+    """A message does not approve or deny exactly the tool calls that are waiting."""
+
+    def __init__(self, message: str, hint: str) -> None:
+        super().__init__(message)
+        self.message = message
+        self.hint = hint
+
+
+@dataclass(frozen=True, slots=True)
+class ToolCall:
+    """A tool call that must not run until the user approves it.
+
+    Attributes:
+        call_id: The ID that the model or its SDK gave the call. It has no fixed format.
+        agent: The sub-agent that made the call, or empty if the sandbox's main agent made it.
+        id: Identifies the call to the user. It is random, because a model may reuse its own IDs, and a late
+            answer must not approve a newer call.
+        server: The name of the tool's MCP server.
+        session: The MCP session that was open when the model made the call. If other calls used it, this
+            call runs only in it.
+    """
+
+    call_id: str
+    name: str
+    arguments: dict[str, Any]
+    agent: str = ""
+    id: str = field(default_factory=lambda: secrets.token_hex(4))
+    server: str = ""
+    session: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.name} {json.dumps(self.arguments)}"  # JSON escapes make invisible characters visible
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """The user's answer for one tool call. `reason` optionally explains a denial."""
+
+    call: ToolCall
+    approved: bool
+    reason: str = ""
+
+    @property
+    def denial(self) -> str:
+        """The text that the model receives as the result of a denied call."""
+        return f"The user denied this tool call. {self.reason}".strip()
+
+
+def request_message(calls: Sequence[ToolCall]) -> Message:
+    """Build the status message of a task that is waiting for `calls` to be approved."""
+    tools = [
+        {
+            "id": call.id,
+            "call_id": call.call_id,
+            "name": call.name,
+            "args": _struct_arguments(call.arguments),
+            "args_json": json.dumps(call.arguments),  # protobuf rounds the large integers in `args`
+            "agent": call.agent,
+            "server": call.server,
+            "session": call.session,
+        }
+        for call in calls
+    ]
+    text = "\n".join(["Approval required. Answer `approve` or `deny`.", *map(str, calls)])
+    return _message(a2a_pb2.ROLE_AGENT, text, {"type": _REQUEST, "tools": tools})
+
+
+def pending_calls(status: a2a_pb2.TaskStatus) -> list[ToolCall]:
+    """Return the tool calls that a task is waiting to have approved, if any."""
+    if status.state != a2a_pb2.TASK_STATE_INPUT_REQUIRED:
+        return []
+    return requested_calls(status.message)
+
+
+def requested_calls(message: Message) -> list[ToolCall]:
+    """Return the tool calls that a message asks the user to approve, if any."""
+    try:
+        return [
+            ToolCall(
+                str(tool.get("call_id", "")),
+                str(tool["name"]),
+                json.loads(tool["args_json"]) if "args_json" in tool else tool.get("args", {}),
+                str(tool.get("agent", "")),
+                str(tool["id"]),
+                str(tool.get("server", "")),
+                str(tool.get("session", "")),
+            )
+            for tool in _payload(message, _REQUEST)["tools"]
+        ]
+    except (AttributeError, KeyError, TypeError, ValueError):
+        return []  # The message is not a request for approval.
+
+
+def answer_message(decisions: Sequence[Decision]) -> Message:
+    """Build the message that approves or denies tool calls. The caller must set its `task_id`."""
+    approvals = [
+        {"id": each.call.id, "approved": each.approved, "rejection_reason": each.reason} for each in decisions
+    ]
+    text = "\n".join(f"{'Approved' if each.approved else 'Denied'} {each.call.name}" for each in decisions)
+    return _message(a2a_pb2.ROLE_USER, text, {"type": _RESPONSE, "approvals": approvals})
+
+
+def users_parts(message: Message) -> list[Part]:
+    """Return the parts of a message that the user wrote, without the context that a parent agent added.
+
+    Google ADK marks the user's own parts with `is_user_input`. Other clients mark nothing.
+    """
+    if not any(_USER_INPUT in part.metadata for part in message.parts):
+        return list(message.parts)
+    return [part for part in message.parts if part.metadata.fields.get(_USER_INPUT) == _TRUE]
+
+
+def read_decisions(message: Message, calls: Sequence[ToolCall]) -> list[Decision]:
+    """Return the decision that `message` contains for each of the waiting `calls`.
+
+    A client that does not support the extension can answer all calls with the text `approve` or `deny`.
+
+    Raises:
+        InvalidAnswerError: The message omits a call, answers it twice, or names a call that is not waiting.
+    """
+    text = " ".join(part.text for part in users_parts(message)).strip().lower()
+    if EXTENSION not in message.metadata and text in ("approve", "deny"):
+        return [Decision(call, text == "approve") for call in calls]
+    waiting = {call.id: call for call in calls}
+    try:
+        decisions = [
+            Decision(waiting.pop(each["id"]), each["approved"], str(each.get("rejection_reason") or ""))
+            for each in _payload(message, _RESPONSE)["approvals"]
+        ]
+    except (KeyError, TypeError, ValueError):
+        decisions = []
+    if len(decisions) != len(calls) or not all(isinstance(each.approved, bool) for each in decisions):
+        raise InvalidAnswerError(
+            "the message does not approve or deny the tool calls that are waiting",
+            "answer `approve` or `deny`, or send one decision for each of these calls: "
+            + ", ".join(f"{call.id} ({call.name})" for call in calls),
+        )
+    return decisions
+
+
+def _struct_arguments(arguments: dict[str, Any]) -> dict[str, Any]:
+    """Return `arguments`, or their JSON text if protobuf cannot represent a value, such as infinity."""
+    struct = struct_pb2.Struct()
+    try:
+        struct.update(arguments)
+        json_format.MessageToDict(struct)
+    except (OverflowError, ValueError):
+        return {"json": json.dumps(arguments)}
+    return arguments
+
+
+def _message(role: a2a_pb2.Role, text: str, payload: dict[str, Any]) -> Message:
+    message = Message(message_id=str(uuid4()), role=role, parts=[Part(text=text)], extensions=[EXTENSION])
+    message.metadata.update({EXTENSION: payload})
+    return message
+
+
+def _payload(message: Message, kind: str) -> dict[str, Any]:
+    payload = json_format.MessageToDict(message.metadata).get(EXTENSION)
+    return payload if isinstance(payload, dict) and payload.get("type") == kind else {}

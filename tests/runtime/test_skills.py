@@ -1,0 +1,71 @@
+"""Test that the model can read all of an agent's skills, and that its author learns of their limits."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from kagent_apply.loop import run_on_loop
+from kagent_local.conformance.model import Call
+from kagent_render.manifests.packages.needs import MAX_LOADED_LENGTH
+from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
+from tests.render.pipeline.in_tree_skills import create_project
+from tests.running import run
+from tests.runtime.replies import answering
+from tests.runtime.strict import open_world
+from tests.runtime.tool_calls import SKILL, archive
+
+HEAD = "---\nname: proof\ndescription: Proofs.\n"
+
+
+def test_model_follows_links_and_reads_a_file_at_the_limit(tmp_path: Path) -> None:
+    longest = f"{HEAD}---\n".ljust(MAX_LOADED_LENGTH, "x")
+    proof = Package({"SKILL.md": PackageFile(longest.encode()), "the table.md": PackageFile(b"28 degrees")})
+    packages = {"triage": SKILL, "proof": proof}
+    skills = [
+        {"name": name, "sha256": tree_digest(package)[7:], "source": {"path": f"ops/{name}-skill"}}
+        for name, package in packages.items()
+    ]
+    expected = {
+        "../proof/the table.md": "28 degrees",
+        "../../ops/proof-skill/the%20table.md#rye": "28 degrees",
+        "../proof/": longest,
+        "../other/SKILL.md": "No such file",
+        "../../history/main.json": "No such file",
+    }
+    with open_world() as world, world.run(tmp_path, agent_plugins={"skills": skills}) as actor:
+        for package in packages.values():
+            run_on_loop(actor.upload_skill(tree_digest(package), archive(package)))
+        world.provider.script = answering(
+            [Call("load_skill", {"name": "triage", "path": path}) for path in expected]
+        )
+        actor.reply()
+    for text, result in zip(expected.values(), world.last.results, strict=True):
+        assert text in result
+    assert "no shell" in world.last.tools["load_skill"][0]
+
+
+@pytest.mark.parametrize(
+    ("rest", "other", "remark"),
+    [
+        ("---\nWait.", "", ""),
+        ("---\nRun `python scale.py`.", "", "uses the script"),
+        ("allowed-tools: Bash(git:*)\n---\nWait.", "", "lists a shell"),
+        ("---\n```bash\nls\n```", "", "has shell commands"),
+        ("---\nRun `kubectl get pods`.", "", "has shell commands"),
+        ("---\nWait.", "x" * (MAX_LOADED_LENGTH + 1), "has 100,001 characters"),
+    ],
+    ids=["plain", "script", "allowed-tools", "block", "inline", "long"],
+)
+def test_add_skill_and_show_name_a_limit_but_check_does_not(
+    tmp_path: Path, rest: str, other: str, remark: str
+) -> None:
+    create_project(tmp_path)
+    (tmp_path / "proof").mkdir()
+    (tmp_path / "proof/SKILL.md").write_text(HEAD + rest)
+    (tmp_path / "proof/scale.py").write_text(other)
+    added = run("add-skill", "../proof", cwd=tmp_path / "team")
+    assert (added.status, f"warning: the skill `proof` {remark}" in added.err) == (0, bool(remark))
+    assert (f"  ! {remark}" in run("show", cwd=tmp_path / "team").out) == bool(remark)
+    assert "proof" not in run("check", cwd=tmp_path / "team").err
