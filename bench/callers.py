@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 CLIENTS = 16
 CREATE = "/kagent.api.v1alpha1.AgentInstanceService/CreateAgentInstance"
 AGENT = ("agent-team", "python-runtime", "incident-researcher")
-"""An agent from examples/substrate-v1 that needs one actor."""
+"""An agent from examples/incident that needs one actor."""
 
 
 def time_calls(server: str, method: str, count: int) -> float:

@@ -15,7 +15,7 @@ from pathlib import Path
 from bench.measure import PYTHON, SERVICE_PROGRAM, run
 from bench.workspace import IDENTITY
 
-EXAMPLE = Path(__file__).parents[1] / "examples" / "substrate-v1"
+EXAMPLE = Path(__file__).parents[1] / "examples" / "incident"
 _READY = re.compile(rb"ready on 127\.0\.0\.1:(\d+)")
 
 
@@ -30,7 +30,7 @@ class Server:
 
 @contextmanager
 def run_server(directory: Path, *flags: str, echo: bool = True) -> Iterator[Server]:
-    """Serve examples/substrate-v1 in a separate process, by default with echo actors."""
+    """Serve examples/incident in a separate process, by default with echo actors."""
     repository, state = commit_example(directory / "repository"), directory / "state"
     command = [*SERVICE_PROGRAM, "serve", "--listen", "127.0.0.1:0", *(["--echo"] if echo else [])]
     command += ["--repo", str(repository), "--state", str(state), *flags]

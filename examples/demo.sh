@@ -79,7 +79,7 @@ PYTHONPATH="$examples/.." python -m scripts.demo_model >"$workdir/urls" &
 fakes=$!
 read -r model_url <"$workdir/urls"
 
-cp -R "$examples/substrate-v1" "$workdir/team"
+cp -R "$examples/incident" "$workdir/team"
 cd "$workdir/team"
 # The skill's copy stays, with the lock that pins it, because its S3 bucket does not exist.
 rm -r rendered/*/*/*/actortemplates

@@ -21,9 +21,9 @@ from kagent_render.pipeline.disk import DiskOutput
 from tests.offline import network_guard
 from tests.support import REPOSITORY
 
-EXAMPLE = REPOSITORY / "examples" / "substrate-v1"
+EXAMPLE = REPOSITORY / "examples" / "incident"
 """The incident agents, rendered for the default target."""
-JUNE_EXAMPLE = REPOSITORY / "examples" / "incident"
+JUNE_EXAMPLE = REPOSITORY / "tests" / "golden" / "incident-v1alpha1"
 """The same agents, rendered for `ate.dev/v1alpha1`."""
 _KEEP = os.environ.get("RENDERED_TEMPLATES_DIR")
 RENDERED_TEMPLATES_DIR = REPOSITORY / _KEEP if _KEEP else None

@@ -23,7 +23,7 @@ from tests.tokens import fake_token
 
 TIMEOUT = 120.0
 API_KEY = fake_token("sk-test-", 10)
-_EXAMPLE = REPOSITORY / "examples" / "substrate-v1"
+_EXAMPLE = REPOSITORY / "examples" / "incident"
 _S3_ENDPOINT = "https://s3.example.com"  # kagent 1.0 requires one.
 _V1 = "api.kagent.dev/v1alpha3"
 

@@ -21,7 +21,7 @@ from tests.apply.cli.calling import call
 from tests.running import Run
 from tests.support import REPOSITORY
 
-V1_EXAMPLE = REPOSITORY / "examples" / "substrate-v1"
+V1_EXAMPLE = REPOSITORY / "examples" / "incident"
 
 V1ALPHA1_EXAMPLE = REPOSITORY / "examples" / "incident"
 

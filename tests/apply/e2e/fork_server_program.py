@@ -105,7 +105,7 @@ def warm() -> None:
         import_module(name)
     with tempfile.TemporaryDirectory() as place:
         open_store(f"sqlite:///{place}/store").close()
-    lock = next(Path("examples/substrate-v1/rendered").rglob("revision.lock.yaml"))
+    lock = next(Path("examples/incident/rendered").rglob("revision.lock.yaml"))
     read_lock(lock.read_bytes(), lock.name)
     gc.freeze()  # A collection in a child would visit, and so copy, all inherited objects.
 

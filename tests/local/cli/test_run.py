@@ -271,7 +271,7 @@ def test_manifest_errors_have_a_position(project: Path) -> None:
 
 
 def test_local_skill_replaces_the_pinned_one(tmp_path: Path) -> None:
-    path, pair = REPOSITORY / "examples/substrate-v1", "agent-team/python-runtime/incident-coordinator"
+    path, pair = REPOSITORY / "examples/incident", "agent-team/python-runtime/incident-coordinator"
     rendered = Project.open(path).plan().revision(pair)
     skills = {"code-review": _write_skill(tmp_path / "skill", "code-review")}
     root, reviewer = Workspace(path, skills).revision(pair).members

@@ -44,7 +44,7 @@ def test_planted_fault_fails_its_capability(
 
 @pytest.mark.process
 def test_record_of_the_echo_agent_rejects_tools(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
-    project = shutil.copytree(REPOSITORY / "examples/substrate-v1", tmp_path / "project")
+    project = shutil.copytree(REPOSITORY / "examples/incident", tmp_path / "project")
     command, record = ("conformance", "--adapter", "python", "--runtime", ECHO), str(project / "echo.yaml")
     done = call(*command, "--write", record, "--image", f"runtime@sha256:{'0123456789abcdef' * 4}")
     assert done.status == 1

@@ -71,7 +71,7 @@ def test_unknown_rule_lists_the_rules(tmp_path: Path, rules: str) -> None:
     assert all(rule in result.err for rule in RULES)
 
 
-@pytest.mark.parametrize("example", ["abilities", "oncall", "plugins", "substrate-v1"])
+@pytest.mark.parametrize("example", ["abilities", "oncall", "plugins", "incident"])
 def test_review_only_configuration_changes_nothing_but_its_exclusion(tmp_path: Path, example: str) -> None:
     before = run("show", "--offline", cwd=copy_example(tmp_path, example))
     (tmp_path / "kagent-render.yaml").write_text(CONFIG)

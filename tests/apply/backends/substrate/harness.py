@@ -28,7 +28,7 @@ RULES: tuple[Mapping[str, Any], ...] = (
 )
 
 
-EXAMPLE = REPOSITORY / "examples/substrate-v1/rendered/agent-team/python-runtime/incident-coordinator"
+EXAMPLE = REPOSITORY / "examples/incident/rendered/agent-team/python-runtime/incident-coordinator"
 
 TIMEOUT = 10.0
 GET = "GetActor"

@@ -18,22 +18,40 @@ spec:
       env: OPENAI_API_KEY
       name: model-credentials
       key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
     - boundary: ""
       origins:
         - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
   prompts:
     - path: ""
       template: false
       digest: sha256:476a6d3495c415b553208e55f7a57256e900885bf9edfa5003e8be8b5a2c8ab5
       text: Investigate the available evidence.
-  target: ate.dev/v1alpha1
+  target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
     spec.controller.namespace: kagent
-    spec.substrate.pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
     spec.substrate.snapshotLocation: s3://agent-snapshots/agent-team
     spec.substrate.workerPool: shared-pool
+    spec.substrate.workerPoolNamespace: ""
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: python-runtime
@@ -65,10 +83,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-researcher-python-runtime-d2e5c8bd636d
-      specDigest: sha256:05b54fc98140f4042eef189ab332a37256f338f2f08e1c9370881fcf9cfa1bb0
+      actorTemplate: incident-researcher-python-runtime-36b3188f08f9
+      specDigest: sha256:e79edc9cb9d4d7febcb6a5dc736aad600854c3394d40a97977a9900d196854c1
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:b672c0217806152cab4202a7af19a40dc3d7584a97db7633cce430e4d242d864
+  revision: sha256:a53a0d2a01ef57e2a5a889edfeb52d99144669c37f4b8ba0adb83d3da64b30f6

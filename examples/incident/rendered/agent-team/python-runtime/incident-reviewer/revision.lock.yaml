@@ -18,22 +18,40 @@ spec:
       env: OPENAI_API_KEY
       name: model-credentials
       key: token
+      bindings:
+        - hostname: api.openai.com
+          header: authorization
+          prefix: "Bearer "
   egress:
     - boundary: ""
       origins:
         - https://api.openai.com:443
+      rules:
+        - https:
+            hostnames:
+              - api.openai.com
+            ports:
+              numbers:
+                - 443
+            effects:
+              replaceHeaders:
+                - header: authorization
+                  prefix: "Bearer "
+                  credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
   prompts:
     - path: ""
       template: false
       digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
       text: Review the investigation for unsupported conclusions.
-  target: ate.dev/v1alpha1
+  target: ateapi/v1
   settings:
     spec.controller.name: kagent-controller
     spec.controller.namespace: kagent
-    spec.substrate.pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
+    spec.substrate.previewGates: PerTemplateSnapshotLocation
+    spec.substrate.resources: 1000m 1073741824
     spec.substrate.snapshotLocation: s3://agent-snapshots/agent-team
     spec.substrate.workerPool: shared-pool
+    spec.substrate.workerPoolNamespace: ""
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: python-runtime
@@ -65,10 +83,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-reviewer-python-runtime-d82eb5259f59
-      specDigest: sha256:958b4b5d71ef63e177be99089b4f18e53ba9865c3485ca0bbbe0224c26c267be
+      actorTemplate: incident-reviewer-python-runtime-6e05ff437ae4
+      specDigest: sha256:9adf51c7c76e0b23fb623734f1090c5f960ac5b94c297f61ba9ae3cdc750c43d
       manifest: actortemplates/_top.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:e5a6d6304b24bdaab0852e0babd1b3e64c0fb97423bc55ac197a930ba06c1024
+  revision: sha256:6fea465677991ec84306e372659acadf165b9e798f073401c4d7a0c18397f783

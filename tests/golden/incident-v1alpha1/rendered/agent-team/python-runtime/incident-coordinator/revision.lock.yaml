@@ -52,56 +52,18 @@ spec:
       env: OPENAI_API_KEY
       name: model-credentials
       key: token
-      bindings:
-        - hostname: api.openai.com
-          header: authorization
-          prefix: "Bearer "
     - boundary: reviewer
       env: OPENAI_API_KEY
       name: model-credentials
       key: token
-      bindings:
-        - hostname: api.openai.com
-          header: authorization
-          prefix: "Bearer "
   egress:
     - boundary: ""
       origins:
-        - http://kagent-apply.kagent.svc.cluster.local:8085
+        - http://kagent-apply.kagent:8085
         - https://api.openai.com:443
-      rules:
-        - http:
-            hostnames:
-              - kagent-apply.kagent.svc.cluster.local
-            ports:
-              numbers:
-                - 8085
-        - https:
-            hostnames:
-              - api.openai.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  prefix: "Bearer "
-                  credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
     - boundary: reviewer
       origins:
         - https://api.openai.com:443
-      rules:
-        - https:
-            hostnames:
-              - api.openai.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  prefix: "Bearer "
-                  credentialUri: ate-secret://k8s.io/default/agent-team/model-credentials/token
   prompts:
     - path: ""
       template: false
@@ -115,18 +77,16 @@ spec:
       template: false
       digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
       text: Review the investigation for unsupported conclusions.
-  target: ateapi/v1
+  target: ate.dev/v1alpha1
   settings:
     spec.artifacts.s3.endpoint: ""
     spec.artifacts.s3.region: eu-central-1
     spec.controller.name: kagent-controller
     spec.controller.namespace: kagent
-    spec.substrate.previewGates: PerTemplateSnapshotLocation
-    spec.substrate.resources: 1000m 1073741824
+    spec.substrate.pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
     spec.substrate.snapshotLocation: s3://agent-snapshots/agent-team
     spec.substrate.workerPool: shared-pool
-    spec.substrate.workerPoolNamespace: ""
-    spec.tools.url: http://kagent-apply.kagent.svc.cluster.local:8085
+    spec.tools.url: http://kagent-apply.kagent:8085
   harness:
     apiVersion: kagent.dev/v1alpha2
     name: python-runtime
@@ -183,8 +143,8 @@ spec:
         - outputModalities=text
         - privateDedicatedTools
         - skills
-      actorTemplate: incident-coordinator-python-runtime-669581b7be84
-      specDigest: sha256:e8fbb1657fd950df17303c61f6459354e1c9b1af644f6fb5edbbefc63a30e6ed
+      actorTemplate: incident-coordinator-python-runtime-b492bd2b5381
+      specDigest: sha256:ada764ba5a2e07801fd36510bd6ada04e74a580a4f58ee63f937cca5ec8baa49
       manifest: actortemplates/_top.yaml
     - path: reviewer
       adapter:
@@ -194,10 +154,10 @@ spec:
         - inputModalities=text
         - modelProviders=OpenAI
         - outputModalities=text
-      actorTemplate: incident-coordinator-python-runtime-reviewer-ec229c5cbe5a
-      specDigest: sha256:07a2aa063629b6d7ee4bafd61e4bc0fe63c296f674701bef1df6dfa416ccd25e
+      actorTemplate: incident-coordinator-python-runtime-reviewer-0b88f95d822f
+      specDigest: sha256:b4bb64d82e4d868a6f1f28368c69b7f3df419ff82a874482294eddb816fee510
       manifest: actortemplates/reviewer.yaml
   schema:
     version: 4
     revision: 1
-  revision: sha256:39d4e3e63769eaa3faed467d8905d85282339f19eb888151023f1ac43170732a
+  revision: sha256:d7dc7a14ac033b15dae9d48e3538e47007414b87769261f6ec323796be6e4c85
