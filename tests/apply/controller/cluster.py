@@ -22,9 +22,6 @@ from kagent_render.manifests.paths import LOCK
 from tests.api_server import ApiServer
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Substrate, agent
 
-V1, V1ALPHA1 = "substrate-v1", "incident"
-"""The examples for the two targets."""
-
 Object = dict[str, Any]
 _RESOURCES = {
     "PreparedRevision": "render.kagent.dev/v1alpha1/preparedrevisions",

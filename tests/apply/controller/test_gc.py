@@ -15,14 +15,15 @@ from kagent_apply.controller.gc import find_owner
 from kagent_apply.server.settings import SettingsError, load_settings
 from kagent_apply.store.interface import StoreError
 from tests.apply.cli.real_server import wait_for
-from tests.apply.controller.cluster import V1ALPHA1, Cluster, Object, Replica, objects, template_names
+from tests.apply.controller.cluster import Cluster, Object, Replica, objects, template_names
 from tests.apply.revisions.harness import NAMESPACE, agent, edition
+from tests.running import JUNE_EXAMPLE
 from tests.support import REPOSITORY
 
 
 def deploy(cluster: Cluster, number: int, *, ready: bool = True) -> set[str]:
     """Apply an edition of the reviewer for `ate.dev/v1alpha1`, and return the names of its templates."""
-    template, lock = objects(edition(number, V1ALPHA1), "reviewer")
+    template, lock = objects(edition(number, JUNE_EXAMPLE), "reviewer")
     cluster.apply([template, lock])
     if ready:
         cluster.set_status(template, {"phase": "Ready"})
@@ -71,7 +72,7 @@ def test_keeps_templates_that_a_revision_an_instance_or_a_replica_needs(
     replica.run()
     assert cluster.actor_templates() == second
 
-    cluster.delete(objects(edition(2, V1ALPHA1), "reviewer")[1:])
+    cluster.delete(objects(edition(2, JUNE_EXAMPLE), "reviewer")[1:])
     JuneReplica(cluster, tmp_path / "unaware").run()
     assert cluster.actor_templates() == second
     replica.run()
@@ -81,7 +82,7 @@ def test_keeps_templates_that_a_revision_an_instance_or_a_replica_needs(
 @pytest.mark.server
 @pytest.mark.usefixtures("right_to_delete")
 def test_unknown_agents_are_collected_only_in_exclusive_namespaces(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.apply(objects(edition(1, V1ALPHA1), "reviewer")[:1])
+    cluster.apply(objects(edition(1, JUNE_EXAMPLE), "reviewer")[:1])
     JuneReplica(cluster, tmp_path, exclusive_namespaces=(NAMESPACE,), cluster_writes="status").run()
     assert cluster.actor_templates()
     JuneReplica(cluster, tmp_path, exclusive_namespaces=(NAMESPACE,)).run()
@@ -94,7 +95,7 @@ def test_template_that_changes_during_the_pass_is_kept(cluster: Cluster, tmp_pat
     both = deploy(cluster, 1) | deploy(cluster, 2)
     replica = JuneReplica(cluster, tmp_path)
     replica.controller.index.refresh()
-    cluster.set_status(objects(edition(1, V1ALPHA1), "reviewer")[0], {"phase": "Failed"})
+    cluster.set_status(objects(edition(1, JUNE_EXAMPLE), "reviewer")[0], {"phase": "Failed"})
     replica.controller.reconcile()
     assert (cluster.actor_templates(), replica.events[-1].kind) == (both, EventKind.TEMPLATE_KEPT)
 
@@ -183,7 +184,7 @@ def test_outage_restarts_the_grace_period(
     ],
 )
 def test_only_protected_output_of_the_renderer_has_an_owner(change: Callable[[Object], object]) -> None:
-    template = objects(edition(1, V1ALPHA1), "reviewer")[0]
+    template = objects(edition(1, JUNE_EXAMPLE), "reviewer")[0]
     assert find_owner(template) == agent("reviewer")
     changed = copy.deepcopy(template)
     change(changed)

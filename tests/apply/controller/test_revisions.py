@@ -18,11 +18,11 @@ from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableErro
 from kagent_apply.model.instance import PreparedRevision
 from kagent_render.compiler.lock.io import document_revision
 from kagent_render.compiler.lock.model import Lock
-from tests.apply.controller.cluster import V1, V1ALPHA1, Cluster, Object, Replica, objects
+from tests.apply.controller.cluster import Cluster, Object, Replica, objects
 from tests.apply.revisions.forging import sealed
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, agent, edited, edition, revision
 from tests.render.compiler.lock.locks import to_version_1
-from tests.running import run, tree
+from tests.running import EXAMPLE, JUNE_EXAMPLE, run, tree
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
@@ -76,7 +76,7 @@ def test_lock_of_version_1_is_served_until_it_is_replaced(cluster: Cluster, tmp_
 
 
 def test_placeholder_image_stalls_the_sync(cluster: Cluster, tmp_path: Path) -> None:
-    root = shutil.copytree(REPOSITORY / "examples" / V1, tmp_path / "agents")
+    root = shutil.copytree(EXAMPLE, tmp_path / "agents")
     harness = root / "agents" / "python-runtime.yaml"
     harness.write_text(harness.read_text().replace("0123456789abcdef", "0" * 16))
     assert run("render", "--offline", ".", cwd=root).status == 0
@@ -160,7 +160,7 @@ def test_output_that_was_moved_to_another_namespace_is_rejected(cluster: Cluster
 
 
 def test_substrates_own_objects_must_be_ready_and_unchanged(cluster: Cluster, tmp_path: Path) -> None:
-    template, lock = objects(edition(1, V1ALPHA1), "reviewer")
+    template, lock = objects(edition(1, JUNE_EXAMPLE), "reviewer")
     cluster.apply([template, lock])
     replica = Replica(cluster, tmp_path).run()
     assert (replica.serving("reviewer"), cluster.reason("reviewer")) == ("", "ActorTemplatePending")
@@ -215,8 +215,8 @@ def test_restart_without_access_to_the_cluster_keeps_serving(cluster: Cluster, t
     assert "s3cret" not in restarted.controller.index.problem()
 
 
-@pytest.mark.parametrize("example", [V1, V1ALPHA1])
-def test_text_that_flux_would_substitute_survives(cluster: Cluster, example: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("example", [EXAMPLE, JUNE_EXAMPLE])
+def test_text_that_flux_would_substitute_survives(cluster: Cluster, example: Path, tmp_path: Path) -> None:
     project = shutil.copytree(REPOSITORY / "examples" / example, tmp_path / "project")
     source = project / "agents/specialists.yaml"
     source.write_text(source.read_text().replace("Review the", "Review ${X} \u00e9 yes <b> the"))

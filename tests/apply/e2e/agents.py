@@ -17,10 +17,10 @@ def agent(name: str) -> dict[str, Any]:
     return {"namespace": NAMESPACE, "harness": HARNESS, "agent_template": f"incident-{name}"}
 
 
-def upstream(place: Path, example: str = "substrate-v1", number: int = 1) -> Upstream:
-    """Create a repository with one version of an example."""
+def upstream(place: Path, number: int = 1) -> Upstream:
+    """Create a repository with one version of the example."""
     created = Upstream.make(place)
-    created.commit(edition(number, example))
+    created.commit(edition(number))
     return created
 
 

@@ -21,11 +21,11 @@ from tests.apply.e2e.processes import serving
 from tests.apply.revisions.harness import Upstream, edition, revision
 
 CONFIGURATIONS = [
-    ("sqlite", "socket", "substrate-v1"),
-    ("postgresql", "socket", "substrate-v1"),
-    ("sqlite", "embedded", "substrate-v1"),
+    ("sqlite", "socket"),
+    ("postgresql", "socket"),
+    ("sqlite", "embedded"),
 ]
-"""The store, Substrate connection and example."""
+"""The store and the Substrate connection."""
 
 _CALLERS = 100
 
@@ -51,7 +51,7 @@ def tokens_file(place: Path, callers: int = _CALLERS) -> Path:
 class Deployment:
     """A running server with its repository and direct access to its actors."""
 
-    configuration: tuple[str, str, str]
+    configuration: tuple[str, str]
     address: str
     upstream: Upstream
     actors: Callable[[], dict[str, ActorStatus]]
@@ -60,11 +60,6 @@ class Deployment:
     def caller(self) -> Client:
         """Return a client for a new caller."""
         return Client(self.address, token(next(self._callers)))
-
-    @property
-    def example(self) -> str:
-        """The name of the committed example."""
-        return self.configuration[2]
 
     def serves(self, caller: Client) -> dict[str, str]:
         """Return the serving revision of each agent."""
@@ -93,10 +88,10 @@ def deployment(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Deployment]:
     """Run one server for each configuration."""
-    store, backend, example = configuration = request.param
+    store, backend = configuration = request.param
     place = tmp_path_factory.mktemp("deployment")
     state = place / "state"
-    upstream = agents.upstream(place / "repository", example)
+    upstream = agents.upstream(place / "repository")
     arguments = ["--repo", str(upstream.directory), "--ref", "main", "--poll", "0.1"]
     arguments += ["--tokens", str(tokens_file(place / "tokens.yaml"))]
     if store == "postgresql":
@@ -111,6 +106,6 @@ def deployment(
             arguments += ["--echo"]
         process = closing.enter_context(serving(state, *arguments))
         created = Deployment(configuration, process.address, upstream, read_actors)
-        created.until_serving(edition(1, example))
+        created.until_serving(edition(1))
         yield created
         process.end()

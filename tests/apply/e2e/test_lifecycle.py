@@ -34,7 +34,7 @@ def test_actors_follow_instance_lifecycle(name: str, deployment: Deployment, cal
     created = caller.create_ok(name, "first")
     members = actor_names(created.id, BOUNDARIES[name])
     assert state(created) == "READY"
-    assert created.prepared_revision == revision(name, edition(1, deployment.example))
+    assert created.prepared_revision == revision(name, edition(1))
     assert created.a2a_authority == f"ai-{created.id}.{NAMESPACE}.actors.resources.substrate.ate.dev"
     assert created.labels["example.com/runtime"] == "python"
     assert caller.act_ok("Get", created.id) == created

@@ -29,10 +29,8 @@ def test_acknowledged_changes_survive_database_crash(tmp_path: Path) -> None:
         arguments += ["--store", database.fresh_database()]
         with serving(tmp_path / "state", *arguments) as process:
             read_actors = partial(actors.in_directory, tmp_path / "state")
-            configuration = ("postgresql", "embedded", "substrate-v1")
-            Deployment(configuration, process.address, upstream, read_actors).until_serving(
-                edition(1, configuration[2])
-            )
+            configuration = ("postgresql", "embedded")
+            Deployment(configuration, process.address, upstream, read_actors).until_serving(edition(1))
             with run_workload(
                 [Client(process.address, token(place)) for place in range(CLIENTS)], seed=2
             ) as working:

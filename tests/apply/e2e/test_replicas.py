@@ -46,14 +46,14 @@ def replicas(postgresql_server: PostgreSQL, tmp_path_factory: pytest.TempPathFac
         arguments += ["--store", postgresql_server.fresh_database()]
         arguments += ["--substrate", address, "--substrate-plaintext"]
         with serving(place / "one", *arguments) as one, serving(place / "two", *arguments) as two:
-            configuration = ("postgresql", "socket", "substrate-v1")
+            configuration = ("postgresql", "socket")
             read_actors = partial(actors.in_substrate, control)
             deployments = (
                 Deployment(configuration, one.address, upstream, read_actors),
                 Deployment(configuration, two.address, upstream, read_actors),
             )
             for deployment in deployments:
-                deployment.until_serving(edition(1, deployment.example))
+                deployment.until_serving(edition(1))
             yield Replicas(deployments, (one, two), Client(one.address), Client(two.address))
 
 

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.process
 def changing(deployment: Deployment) -> Iterator[Deployment]:
     """Yield the shared server, and restore its repository afterwards."""
     yield deployment
-    commit(deployment, edition(1, deployment.example))
+    commit(deployment, edition(1))
 
 
 @pytest.fixture
@@ -48,10 +48,10 @@ def assert_pinned(caller: Client, deployment: Deployment, number: str, pinned: s
 def test_edit_affects_only_new_instances(changing: Deployment, caller: Client) -> None:
     old = caller.create_ok("coordinator", "old")
     asleep = caller.act_ok("Suspend", caller.create_ok("coordinator", "asleep").id)
-    commit(changing, edition(2, changing.example))
+    commit(changing, edition(2))
     new = caller.create_ok("coordinator", "new")
-    assert old.prepared_revision == revision("coordinator", edition(1, changing.example))
-    assert new.prepared_revision == revision("coordinator", edition(2, changing.example))
+    assert old.prepared_revision == revision("coordinator", edition(1))
+    assert new.prepared_revision == revision("coordinator", edition(2))
     assert caller.create_ok("coordinator", "old") == old
     assert_pinned(caller, changing, old.id, old.prepared_revision)
     assert caller.act_ok("Resume", asleep.id).prepared_revision == old.prepared_revision
@@ -62,7 +62,7 @@ def test_edit_affects_only_new_instances(changing: Deployment, caller: Client) -
 
 
 def test_removed_agent_keeps_existing_instances(changing: Deployment, caller: Client) -> None:
-    files = edition(1, changing.example)
+    files = edition(1)
     created = caller.create_ok("reviewer", "first")
     commit(changing, without(files, "reviewer"), "reviewer")
     refused = caller.create("reviewer", "second")
@@ -76,12 +76,12 @@ def test_removed_agent_keeps_existing_instances(changing: Deployment, caller: Cl
 
 
 def test_broken_commit_keeps_previous_revision(changing: Deployment, caller: Client) -> None:
-    files: dict[str, bytes | Node] = dict(edition(2, changing.example))
+    files: dict[str, bytes | Node] = dict(edition(2))
     path = next(path for path in files if "reviewer/actortemplates" in path)
     files[path] = b"broken: [\n"
     changing.upstream.commit(files)
     numbers = dict.fromkeys(BOUNDARIES, 2) | {"reviewer": 1}
-    wanted = {name: revision(name, edition(number, changing.example)) for name, number in numbers.items()}
+    wanted = {name: revision(name, edition(number)) for name, number in numbers.items()}
     until(lambda: changing.serves(caller) == wanted)
     assert caller.create_ok("reviewer", "first").prepared_revision == wanted["reviewer"]
 

@@ -19,8 +19,7 @@ from kagent_render.compiler.lock.model import Lock
 from kagent_render.sources.git.local import LocalRepository
 from kagent_render.sources.git.objects import Repository
 from tests.render.artifacts.git.repositories import Files, Node, git
-from tests.running import run, tree
-from tests.support import REPOSITORY
+from tests.running import EXAMPLE, run, tree
 
 PAIRS = ("coordinator", "researcher", "reviewer")
 """The example's pairs, by the suffix of their template names."""
@@ -42,11 +41,11 @@ def lock_of(name: str) -> str:
 
 
 @functools.cache
-def edition(number: int, example: str = "substrate-v1") -> Mapping[str, bytes]:
+def edition(number: int, example: Path = EXAMPLE) -> Mapping[str, bytes]:
     """Render an example with `number` in its prompts, so that each edition has distinct revisions."""
     with tempfile.TemporaryDirectory() as location:
         root = Path(location) / "agents"
-        files = tree(REPOSITORY / "examples" / example)
+        files = tree(example)
         for path, data in files.items():
             if not path.startswith("rendered/"):
                 (root / path).parent.mkdir(parents=True, exist_ok=True)

@@ -33,6 +33,7 @@ from tests.apply.revisions.harness import (
 )
 from tests.apply.revisions.memory import MemoryRepository
 from tests.render.artifacts.git.repositories import Node, link, submodule
+from tests.running import EXAMPLE, JUNE_EXAMPLE
 
 ALL = frozenset(PAIRS)
 ONE = frozenset({"researcher"})
@@ -208,7 +209,7 @@ def test_broken_pair_serves_previous_revision_until_fixed(
     case: str, tmp_path: Path, snapshot: SnapshotAssertion
 ) -> None:
     edit, broken = BROKEN[case]
-    example = "incident" if case.startswith("v1alpha1") else "substrate-v1"
+    example = JUNE_EXAMPLE if case.startswith("v1alpha1") else EXAMPLE
     first, second = edition(1, example), edition(2, example)
     upstream = MemoryRepository()
     upstream.commit(first)
@@ -298,12 +299,12 @@ def test_total_revision_size_is_limited(tmp_path: Path, monkeypatch: pytest.Monk
 
 
 def test_served_revision_matches_lock(tmp_path: Path) -> None:
-    for example in ("incident", "substrate-v1"):
+    for example in (JUNE_EXAMPLE, EXAMPLE):
         files = edition(1, example)
         upstream = MemoryRepository()
         upstream.commit(files)
         served = (
-            IndexHarness(upstream, tmp_path / f"cache-{example}")
+            IndexHarness(upstream, tmp_path / f"cache-{example.name}")
             .refresh()
             .index.serving(agent("coordinator"))
         )

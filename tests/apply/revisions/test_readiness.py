@@ -15,6 +15,7 @@ from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
 from tests.apply.revisions.harness import PAIRS, Clock, IndexHarness, Substrate, agent, edition, revision
 from tests.apply.revisions.memory import MemoryRepository
+from tests.running import JUNE_EXAMPLE
 
 EVERY = dict.fromkeys(PAIRS, 0)
 UNAVAILABLE = DriverUnavailableError("connection refused", "try again")
@@ -133,7 +134,7 @@ def test_ready_revision_is_not_prepared_again(tmp_path: Path) -> None:
 
 def test_unready_v1alpha1_revision_has_its_own_hint(tmp_path: Path) -> None:
     upstream = MemoryRepository()
-    upstream.commit(edition(1, "incident"))
+    upstream.commit(edition(1, JUNE_EXAMPLE))
     running = IndexHarness(upstream, tmp_path / "cache", Substrate(default=False)).refresh()
     assert "may `get` the Secrets" in running.problem("researcher")
 
@@ -146,7 +147,7 @@ def test_wrong_target_is_reported_as_pair_problem(tmp_path: Path) -> None:
             return True
 
     upstream = MemoryRepository()
-    upstream.commit(edition(1, "incident"))
+    upstream.commit(edition(1, JUNE_EXAMPLE))
     running = IndexHarness(upstream, tmp_path / "cache", SingleTarget()).refresh()
     assert running.serving(edition(1)) == dict.fromkeys(PAIRS)
     assert "takes no `ate.dev/v1alpha1`" in running.problem("researcher")

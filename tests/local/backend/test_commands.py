@@ -24,7 +24,7 @@ from kagent_local.backend.commands import (
     parse_commands,
 )
 from tests.local.backend.processes import IMAGE
-from tests.support import REPOSITORY
+from tests.running import EXAMPLE, JUNE_EXAMPLE
 
 _DIGEST = IMAGE.rpartition("@")[2]
 _OTHER = IMAGE.replace("0" * 64, "1" * 64)
@@ -78,8 +78,8 @@ def test_rejects_invalid_commands(entries: object) -> None:
         parse_commands(entries)
 
 
-def _manifest(example: str) -> bytes:
-    (path,) = (REPOSITORY / "examples" / example).glob("rendered/*/*/incident-reviewer/actortemplates/*.yaml")
+def _manifest(example: Path) -> bytes:
+    (path,) = example.glob("rendered/*/*/incident-reviewer/actortemplates/*.yaml")
     return path.read_bytes()
 
 
@@ -88,8 +88,8 @@ def _container(**variables: str) -> Container:
 
 
 def test_both_targets_give_the_same_container() -> None:
-    v1 = _manifest("substrate-v1").replace(b".svc.cluster.local", b"")  # Substrate 1.0 needs full DNS names.
-    older = read_container(_manifest("incident"))
+    v1 = _manifest(EXAMPLE).replace(b".svc.cluster.local", b"")  # Substrate 1.0 needs full DNS names.
+    older = read_container(_manifest(JUNE_EXAMPLE))
     assert replace(read_container(v1), worker_labels=older.worker_labels) == older
 
 
@@ -112,7 +112,7 @@ def test_rejects_invalid_template(manifest: str) -> None:
 
 def test_environment_uses_local_ports() -> None:
     manifest, inherited = (
-        _manifest("substrate-v1"),
+        _manifest(EXAMPLE),
         {"PATH": "/bin", "LANG": "C", "SECRET": "s", "HOME": "/root"},
     )
     got = build_environment(read_container(manifest), _RUN, _WORKSPACE, inherited)
@@ -196,5 +196,5 @@ def test_command_env_overrides_template() -> None:
 
 
 def test_template_without_an_address_still_gets_loopback() -> None:
-    container = replace(read_container(_manifest("substrate-v1")), environment={"PORT": "80"})
+    container = replace(read_container(_manifest(EXAMPLE)), environment={"PORT": "80"})
     assert build_environment(container, _RUN, _WORKSPACE, {})["KAGENT_A2A_GRPC_ADDRESS"] == "127.0.0.1:4001"
