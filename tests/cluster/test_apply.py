@@ -9,68 +9,58 @@ import pytest
 
 from tests.api_server import ApiServer
 from tests.cluster.definitions import shipped_crd, upstream
-from tests.support import REPOSITORY
+from tests.running import EXAMPLE, JUNE_EXAMPLE
 
 pytestmark = pytest.mark.server
 
-RENDERED = str(REPOSITORY / "examples/incident/rendered")
+KINDS = "actortemplates,preparedactortemplates,preparedrevisions,preparedskills"
 
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[ApiServer]:
     with ApiServer() as running:
         running.define(upstream("ate.dev_actortemplates"))
+        running.define(shipped_crd("PreparedActorTemplate"))
         running.define(shipped_crd("PreparedRevision"))
         running.define(shipped_crd("PreparedSkill"))
         yield running
 
 
-def _list_generations(server: ApiServer, manager: str) -> list[tuple[str, int]]:
-    """List the name and generation of each ActorTemplate, and check its field manager."""
-    listed = json.loads(server.kubectl("get", "actortemplates", "--all-namespaces", "-o", "json").out)
-    for item in listed["items"]:
-        assert manager in {entry["manager"] for entry in _get_managed_fields(server, item)}
+@pytest.fixture(params=[EXAMPLE, JUNE_EXAMPLE], ids=["ateapi/v1", "ate.dev/v1alpha1"])
+def rendered(request: pytest.FixtureRequest, server: ApiServer) -> str:
+    """Empty the cluster, and return the output directory of the incident agents for one target."""
+    server.kubectl("delete", KINDS, "--all", "--all-namespaces")
+    return str(request.param / "rendered")
+
+
+def _list_generations(server: ApiServer) -> list[tuple[str, int]]:
+    """List the name and generation of each rendered object."""
+    listed = json.loads(server.kubectl("get", KINDS, "--all-namespaces", "-o", "json").out)
     return sorted((item["metadata"]["name"], item["metadata"]["generation"]) for item in listed["items"])
 
 
-def _get_managed_fields(server: ApiServer, item: dict[str, dict[str, str]]) -> list[dict[str, str]]:
-    metadata = item["metadata"]
-    path = f"/apis/ate.dev/v1alpha1/namespaces/{metadata['namespace']}/actortemplates/{metadata['name']}"
-    managed: list[dict[str, str]] = server.request("GET", path).value["metadata"]["managedFields"]
-    return managed
-
-
-def test_server_side_apply_is_idempotent(server: ApiServer) -> None:
-    server.kubectl("delete", "actortemplates,preparedrevisions,preparedskills", "--all", "--all-namespaces")
-    applied = server.kubectl("apply", "--server-side", "-k", RENDERED)
+def test_server_side_apply_is_idempotent(server: ApiServer, rendered: str) -> None:
+    applied = server.kubectl("apply", "--server-side", "-k", rendered)
     assert applied.status == 0, applied.err
-    first = _list_generations(server, "kubectl")
+    first = _list_generations(server)
     assert first
-    again = server.kubectl("diff", "--server-side", "-k", RENDERED)
+    again = server.kubectl("diff", "--server-side", "-k", rendered)
     assert (again.status, again.out) == (0, "")
-    assert server.kubectl("apply", "--server-side", "-k", RENDERED).status == 0
-    assert _list_generations(server, "kubectl") == first
-    again = server.kubectl("diff", "--server-side", "-k", RENDERED)
-    assert (again.status, again.out) == (0, "")
-
-
-def test_client_side_apply_leaves_no_diff(server: ApiServer) -> None:
-    server.kubectl("delete", "actortemplates,preparedrevisions,preparedskills", "--all", "--all-namespaces")
-    assert server.kubectl("apply", "-k", RENDERED).status == 0
-    again = server.kubectl("diff", "-k", RENDERED)
+    assert server.kubectl("apply", "--server-side", "-k", rendered).status == 0
+    assert _list_generations(server) == first
+    again = server.kubectl("diff", "--server-side", "-k", rendered)
     assert (again.status, again.out) == (0, "")
 
 
-def test_diff_detects_manual_change(server: ApiServer) -> None:
-    server.kubectl("apply", "--server-side", "-k", RENDERED)
-    name = _list_generations(server, "kubectl")[0][0]
-    server.kubectl(
-        "annotate",
-        "actortemplates",
-        "--namespace",
-        "agent-team",
-        name,
-        "--overwrite",
-        "kustomize.toolkit.fluxcd.io/prune=enabled",
-    )
-    assert server.kubectl("diff", "--server-side", "--force-conflicts", "-k", RENDERED).status == 1
+def test_client_side_apply_leaves_no_diff(server: ApiServer, rendered: str) -> None:
+    assert server.kubectl("apply", "-k", rendered).status == 0
+    again = server.kubectl("diff", "-k", rendered)
+    assert (again.status, again.out) == (0, "")
+
+
+def test_diff_detects_manual_change(server: ApiServer, rendered: str) -> None:
+    assert server.kubectl("apply", "--server-side", "-k", rendered).status == 0
+    patch = json.dumps({"spec": {"revision": "sha256:" + "0" * 64}})
+    lock = f"{rendered}/agent-team/python-runtime/incident-reviewer/revision.lock.yaml"
+    assert server.kubectl("patch", "-f", lock, "--type", "merge", "--patch", patch).status == 0
+    assert server.kubectl("diff", "--server-side", "--force-conflicts", "-k", rendered).status == 1

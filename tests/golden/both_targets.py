@@ -8,15 +8,19 @@ from pathlib import Path
 from typing import Any
 
 from kagent_render.common.formats.yaml_reader import read_yaml
-from tests.golden.rendering import REPOSITORIES, set_target
-from tests.running import JUNE_EXAMPLE, tree
+from tests.golden.rendering import NEW, OLD, REPOSITORIES, set_target
+from tests.running import EXAMPLE, JUNE_EXAMPLE, tree
 
 GOLDEN = Path(__file__).parent / "targets"
 SOURCES = {"incident": JUNE_EXAMPLE, "ten-trees-python": REPOSITORIES / "ten-trees-python"}
+_INCIDENT = {OLD: JUNE_EXAMPLE / "rendered", NEW: EXAMPLE / "rendered"}
+"""The incident agents are committed as a project for each target, so they need no further copy."""
 
 
 def directory(name: str, target: str) -> Path:
     """Return the golden directory of a repository for a target."""
+    if name == "incident":
+        return _INCIDENT[target]
     return GOLDEN / name / target.replace("/", "-")
 
 

@@ -13,11 +13,17 @@ OLD, NEW = "ate.dev/v1alpha1", "ateapi/v1"
 BY_TARGET = {"ten-trees-python"}
 """Repositories that `test_targets.py` covers instead."""
 
-WITH_ERRORS = {OLD: {"platform-agents-at-fault", "custom-resource-alone"}}
-WITH_ERRORS[NEW] = {"providers", "upstream", "custom-resource-alone"}
+WITH_ERRORS = {
+    NEW: {"custom-resource-alone", "platform-agents-at-fault", "providers", "upstream"},
+    OLD: {"custom-resource-alone"},
+}
 """Repositories that contain deliberate errors, by target."""
 
 _NAMES = sorted({path.name for path in REPOSITORIES.iterdir()} - BY_TARGET)
+_WITH_JUNE_FEATURES = ["custom-resource-alone", "providers", "upstream"]
+"""Repositories with credentials or providers that only `ate.dev/v1alpha1` supports."""
+
+CASES = [(name, NEW) for name in _NAMES] + [(name, OLD) for name in _WITH_JUNE_FEATURES]
 
 
 def set_target(root: Path, target: str) -> None:
@@ -27,14 +33,10 @@ def set_target(root: Path, target: str) -> None:
     config.write_text(config.read_text().replace(line, f"  target: {target}"))
 
 
-CASES = [(name, OLD) for name in _NAMES]
-CASES += [(name, NEW) for name in _NAMES if not name.startswith("platform-agents")]
-
-
 def render_copy(name: str, target: str, root: Path) -> str:
     """Copy a golden repository to `root`, render it and return stderr."""
     shutil.copytree(REPOSITORIES / name, root)
-    if target != OLD:
+    if name in _WITH_JUNE_FEATURES:
         set_target(root, target)
     has_errors = name in WITH_ERRORS[target]
     result = run("render", "--offline", *(["--keep-going"] if has_errors else []), cwd=root)

@@ -116,7 +116,7 @@ def test_golden_pairs_cover_every_kind_of_variable() -> None:
 @pytest.mark.parametrize("name", ["ten-trees-claude", "ten-trees-codex"])
 def test_claude_and_codex_configuration_does_not_depend_on_the_target(name: str, tmp_path: Path) -> None:
     roots = [Path(shutil.copytree(REPOSITORIES / name, tmp_path / target)) for target in (OLD, NEW)]
-    set_target(roots[1], NEW)
+    set_target(roots[0], OLD)
     for root in roots:
         assert run("render", "--offline", cwd=root).status == 0
     outputs = roots[0] / "rendered", roots[1] / "rendered"

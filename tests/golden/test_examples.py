@@ -12,16 +12,13 @@ import yaml
 
 from kagent_render.agentplugin.configmap import config_map_data
 from kagent_render.manifests.decoding import decode_documents
-from tests.golden import both_targets
-from tests.golden.rendering import NEW, OLD
 from tests.render.agentplugin.kustomized import by_identity
-from tests.running import run, tree
+from tests.running import EXAMPLE, JUNE_EXAMPLE, run, tree
 from tests.sample_manifests import documents
 from tests.support import REPOSITORY, find_program
 
 EXAMPLES = REPOSITORY / "examples"
 VARIANTS = EXAMPLES / "variants"
-NEWER = EXAMPLES / "substrate-v1"
 PLUGINS = EXAMPLES / "plugins"
 ROOTS = sorted(path.parent for path in EXAMPLES.rglob("kagent-render.yaml"))
 SHARED = {"summarizer", "assessor"}
@@ -40,20 +37,8 @@ def test_the_same_templates_are_attached_to_all_three_runtimes() -> None:
     assert len(set(found.values())) == 1
 
 
-def test_v1_example_has_the_same_agents_and_skills() -> None:
-    assert tree(NEWER / "agents") == tree(EXAMPLES / "incident/agents")
-
-
-def test_v1_example_config_differs_only_in_target_and_pause_image() -> None:
-    old, new = ((root / "kagent-render.yaml").read_text() for root in (EXAMPLES / "incident", NEWER))
-    kept = "".join(line for line in old.splitlines(keepends=True) if "pauseImage" not in line)
-    assert new == kept.replace("target: ate.dev/v1alpha1", "target: ateapi/v1") != kept
-
-
-def test_unused_pause_image_does_not_change_the_output() -> None:
-    """The golden directories are rendered with a pause image; the `ateapi/v1` example has none."""
-    assert tree(NEWER / "rendered") == tree(both_targets.directory("incident", NEW))
-    assert tree(EXAMPLES / "incident" / "rendered") == tree(both_targets.directory("incident", OLD))
+def test_june_copy_of_the_incident_example_has_the_same_agents() -> None:
+    assert tree(JUNE_EXAMPLE / "agents") == tree(EXAMPLE / "agents")
 
 
 def variables(variant: str, template: str) -> dict[str, Any]:

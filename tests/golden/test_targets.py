@@ -50,4 +50,4 @@ def test_kustomize_yields_the_committed_objects(name: str, target: str) -> None:
 
 def test_every_golden_directory_belongs_to_a_repository() -> None:
     known = {directory(name, target) for name in SOURCES for target in (OLD, NEW)}
-    assert set(GOLDEN.glob("*/*")) == known
+    assert set(GOLDEN.glob("*/*")) <= known

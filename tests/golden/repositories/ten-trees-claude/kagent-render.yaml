@@ -1,7 +1,7 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: RenderConfig
 spec:
-  target: ate.dev/v1alpha1
+  target: ateapi/v1
   substrate:
     workerPool: shared
     snapshotLocation: s3://snapshots/golden
