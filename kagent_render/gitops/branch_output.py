@@ -256,6 +256,3 @@ def _copy_config(
         raise OutputError(error.path, error.problem) from None
     if new != old:
         yield path, new
-    # Earlier releases kept skills here. Nothing reads them, and nobody else would remove them.
-    for directory in (".kagent/artifacts", ".kagent/skills"):
-        yield from ((path, None) for path in branch.files(output_path(project, directory), hidden=True).paths)

@@ -13,7 +13,6 @@ from kagent_render.pipeline.disk import DiskOutput, TrackedOutput, lock_output
 from kagent_render.pipeline.guards import (
     empty_output_error,
     find_ignored_copies,
-    find_leftover_artifacts,
     find_removed_agents,
     removes_everything,
 )
@@ -64,7 +63,6 @@ def plan_project(
         flag = " --staged" if options.staged else "" if options.stdin is None else " -f -"
         raise empty_output_error(os.path.relpath(project.directory / config.output), f"render{flag}")
     problems = [
-        *find_leftover_artifacts(project),
         *find_ignored_copies(project, config.output, compilation.plan),
     ]
     report = dataclasses.replace(report, diagnostics=[*report.diagnostics, *problems])

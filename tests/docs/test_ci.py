@@ -73,7 +73,6 @@ def test_hooks_run_once_on_every_commit() -> None:
         ("teams/search/kagent-render.yaml", True),
         ("agents/lead.yml", True),
         ("agents/lead.json", True),
-        (".kagent/artifacts/abc/plugin.json", True),
         ("teams/a/.kagent/external/team.yaml", True),
         ("rendered/.gitattributes", True),
         ("rendered/team/runtime/lead/revision.lock.yaml", True),

@@ -1,4 +1,4 @@
-"""Run the Alembic migrations in the `versions` package. Never edit a migration: add another."""
+"""Run the Alembic migrations in the `versions` package. Never edit a released one: add another."""
 
 from __future__ import annotations
 
@@ -23,17 +23,18 @@ def migrate(connection: Connection) -> None:
     """Upgrade and verify the schema in the current transaction, and make a restored backup safe to serve.
 
     Raises:
-        StoreOpenError: The schema is newer than this program, or is not what its version says.
+        StoreOpenError: The schema has an unknown version, or is not what its version says.
     """
     config = Config(attributes={"connection": connection})
     config.set_main_option("script_location", str(Path(__file__).parent).replace("%", "%%"))
     config.set_main_option("path_separator", "os")
     steps = ScriptDirectory.from_config(config)
     found = set(MigrationContext.configure(connection).get_current_heads())
-    if found - {step.revision for step in steps.walk_revisions()}:
+    if unknown := found - {step.revision for step in steps.walk_revisions()}:
         raise StoreOpenError(
-            "the store was written by an incompatible version of kagent-apply",
-            "upgrade kagent-apply, or restore the backup from before its upgrade into an empty database",
+            f"the store was written by an incompatible version of kagent-apply (schema `{min(unknown)}`),"
+            " and was not changed",
+            "run the version that wrote it, or point `--store` at an empty database or a restored backup",
         )
     is_outdated = found != set(steps.get_heads())
     is_restored = bool(found) and backups.was_restored(connection)

@@ -60,7 +60,6 @@ class Reason(StrEnum):
     SKILL_PIN_OUTDATED = "SkillPinOutdated"
     SKILL_FIELD_IGNORED = "SkillFieldIgnored"
     SKILL_COMMIT_NOT_MERGED = "SkillCommitNotMerged"
-    ARTIFACTS_LEFT_OVER = "ArtifactsLeftOver"
     TOOL_PIN_INVALID = "ToolPinInvalid"
     TOOL_PIN_UNUSED = "ToolPinUnused"
     TEST_INVALID = "TestInvalid"

@@ -63,7 +63,7 @@ def fill(connection: Connection, count: int) -> None:
         new = instance(revision(labels=labels(number, count)), creator=creator, instance_id=found)
         new = with_state(new, State.READY)
         values = {**immutable_values(new), **mutable_values(new), "revision_key": None}
-        rows.append({**values, "version": 0, "holder": None, "held_until": 0.0})
+        rows.append({**values, "version": 0, "holder": None, "held_until": 0.0, "used_at": new.created_at})
         entries += [{"key": key, "instance": found} for key in listing_keys(new)]
     connection.execute(insert(INSTANCE), rows)
     connection.execute(insert(LISTING), entries)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import signal
 import subprocess
 import sys
@@ -190,7 +189,7 @@ def test_crd_target_does_not_import_protobuf(team: Path, command: str) -> None:
 @pytest.mark.parametrize("module", ["kagent_render", "kagent_render.cli.main"])
 def test_prints_version_when_run_as_module(module: str) -> None:
     output = subprocess.check_output([sys.executable, "-m", module, "--version"], cwd=REPOSITORY, text=True)
-    assert re.fullmatch(rf"kagent-render {__version__} \(build [0-9a-f]{{12}}\)\n", output)
+    assert output == f"kagent-render {__version__}\n"
 
 
 def test_error_subclass_is_printed_only_if_it_sets_exit_code(capsys: pytest.CaptureFixture[str]) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -183,23 +182,7 @@ def test_skill_name_is_not_taken_for_a_special_file(shop: Shop, name: str) -> No
     assert shop.reasons("check", "--frozen") == []
 
 
-def test_leftover_store_gets_one_line(rendered: Shop) -> None:
-    store = rendered.root / ".kagent/artifacts"
-    store.mkdir(parents=True)
-    (store / "index.yaml").write_text("not: [valid")
-    for command in ("check", "render"):
-        done = run(command, cwd=rendered.root)
-        assert done.status == 0
-        assert sum(".kagent/artifacts" in line for line in done.err.splitlines()) == 1
-    shutil.rmtree(store)
-    assert rendered.run("check").json["diagnostics"] == []
-
-
-def test_output_branch_gets_the_copy_and_loses_the_old_store(shop: Shop) -> None:
-    (shop.root / ".kagent/skills").mkdir(parents=True)
-    (shop.root / ".kagent/skills/old.md").write_text("Old.")
-    git(shop.root, "branch", "deploy", commit_all(shop.root))
-    shutil.rmtree(shop.root / ".kagent")
+def test_output_branch_gets_the_copy(shop: Shop) -> None:
     shop.use(shop.publish({"returns/SKILL.md": skill_text("returns")}))
     commit_all(shop.root)
     assert shop.reasons("commit", "--branch", "deploy", "--no-cache") == []

@@ -60,7 +60,7 @@ def list_objects(sources: Sources) -> list[str]:
         ("x/strategic.yaml", False),
         ("patches/json.yaml", False),
         ("x/resource.yaml", True),
-        (".kagent/artifacts/index.yaml", False),
+        (".kagent/tools/index.yaml", False),
     ],
 )
 def test_selects_source_files(path: str, is_source: bool) -> None:

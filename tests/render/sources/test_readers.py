@@ -23,7 +23,7 @@ FILES = {
     "run.sh": b"#!/bin/sh\n",
     ".hidden/x.yaml": b"hidden directory",
     ".file.yaml": b"hidden file",
-    ".kagent/artifacts/.claude/s.md": b"vendored",
+    ".kagent/external/.claude/s.md": b"vendored",
     "rendered/out.yaml": b"output",
 }
 LISTED = [
@@ -94,15 +94,15 @@ def test_excludes_directories(reader: Reader) -> None:
 
 def test_lists_subdirectory(reader: Reader) -> None:
     assert reader.files("a").paths == ("a/b/c.yaml", "a/z.yaml")
-    assert reader.files(".kagent/artifacts").paths == ()
-    assert reader.files(".kagent/artifacts", hidden=True).paths == (".kagent/artifacts/.claude/s.md",)
+    assert reader.files(".kagent/external").paths == ()
+    assert reader.files(".kagent/external", hidden=True).paths == (".kagent/external/.claude/s.md",)
     assert reader.files("absent").paths == ()
     assert reader.files("linked").paths == ()
 
 
 def test_reads_content_and_mode(reader: Reader) -> None:
     assert reader.read("a/b/c.yaml") == b"deep"
-    assert reader.read(".kagent/artifacts/.claude/s.md") == b"vendored"
+    assert reader.read(".kagent/external/.claude/s.md") == b"vendored"
     assert reader.mode("a/b/c.yaml") == 0o644
     assert reader.mode("run.sh") == 0o755
     assert reader.exists("a/z.yaml")
@@ -138,7 +138,7 @@ def test_standard_input_replaces_root_listing() -> None:
     assert reader.read("<stdin>") == b"typed"
     assert (reader.exists("<stdin>"), reader.mode("<stdin>")) == (True, 0o644)
     assert reader.read("kagent-render.yaml") == b"config"
-    assert reader.files(".kagent", hidden=True).paths == (".kagent/artifacts/.claude/s.md",)
+    assert reader.files(".kagent", hidden=True).paths == (".kagent/external/.claude/s.md",)
     assert reader.mode("absent") is None
 
 

@@ -1,4 +1,4 @@
-"""The initial schema."""
+"""The schema of release 0.1.0."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final
 import sqlalchemy as sa
 from alembic import op
 
-revision: Final = "0001"
+revision: Final = "0.1.0"
 down_revision: Final = None
 
 _TEXT: Final = sa.Text().with_variant(sa.Text(collation="C"), "postgresql")
@@ -22,9 +22,11 @@ def upgrade() -> None:
     _prepared_revisions()
     _instances()
     _listing()
-    _shares()
     _tasks()
     _checkpoints()
+    op.create_table(
+        "origin", sa.Column("fingerprint", _TEXT), sa.PrimaryKeyConstraint("fingerprint", name="pk_origin")
+    )
 
 
 def _prepared_revisions() -> None:
@@ -48,7 +50,7 @@ def _prepared_revisions() -> None:
         sa.Column("spec_digest", _TEXT, nullable=False),
         sa.Column("manifest", sa.LargeBinary(), nullable=False),
         sa.Column("egress", _JSON),
-        sa.Column("runtime", _JSON),
+        sa.Column("runtime", _JSON, nullable=False),
         sa.PrimaryKeyConstraint("revision_key", "place", name="pk_prepared_member"),
         sa.ForeignKeyConstraint(
             ["revision_key"],
@@ -100,6 +102,7 @@ def _instances() -> None:
         sa.Column("suspending_until", sa.Double()),
         sa.Column("forked_from", _TEXT),
         sa.Column("blocked", sa.Boolean(), nullable=False),
+        sa.Column("used_at", _TIME, nullable=False),
         sa.PrimaryKeyConstraint("id", name="pk_instance"),
         sa.UniqueConstraint("request_key", name="uq_instance_request_key"),
         sa.ForeignKeyConstraint(
@@ -110,14 +113,13 @@ def _instances() -> None:
             initially="DEFERRED",
         ),
     )
-    _partial_index("revision_key", "revision_key IS NOT NULL")
-    _partial_index("held_until", "operation IS NOT NULL")
-    _partial_index("forked_from", "forked_from IS NOT NULL")
-
-
-def _partial_index(column: str, condition: str) -> None:
-    where = sa.text(condition)
-    op.create_index(f"ix_instance_{column}", "instance", [column], sqlite_where=where, postgresql_where=where)
+    is_live = "revision_key IS NOT NULL"
+    is_awake = _rarely("active_at IS NOT NULL AND state = 2")
+    _partial_index("ix_instance_revision_key", "instance", ["revision_key"], is_live)
+    _partial_index("ix_instance_used_at", "instance", ["used_at", "id"], is_live)
+    _partial_index("ix_instance_forked_from", "instance", ["forked_from"], "forked_from IS NOT NULL")
+    _partial_index("ix_instance_awake", "instance", ["id"], is_awake)
+    _partial_index("ix_instance_busy", "instance", ["held_until"], _rarely("operation IS NOT NULL"))
 
 
 def _listing() -> None:
@@ -128,23 +130,6 @@ def _listing() -> None:
         sa.PrimaryKeyConstraint("key", "instance", name="pk_listing"),
         sqlite_with_rowid=False,
     )
-
-
-def _shares() -> None:
-    op.create_table(
-        "share",
-        sa.Column("id", _TEXT, nullable=False),
-        sa.Column("namespace", _TEXT, nullable=False),
-        sa.Column("instance", _TEXT, nullable=False),
-        sa.Column("creator", _TEXT, nullable=False),
-        sa.Column("permission", sa.SmallInteger(), nullable=False),
-        sa.Column("created_at", _TIME, nullable=False),
-        sa.Column("digest", _DIGEST, nullable=False),
-        sa.PrimaryKeyConstraint("id", name="pk_share"),
-        sa.UniqueConstraint("digest", name="uq_share_digest"),
-        sa.ForeignKeyConstraint(["instance"], ["instance.id"], name="fk_share_instance", ondelete="CASCADE"),
-    )
-    op.create_index("ix_share_instance", "share", ["instance", "id"])
 
 
 def _tasks() -> None:
@@ -168,6 +153,7 @@ def _tasks() -> None:
         sa.Column("lost", sa.Boolean(), nullable=False),
         sa.Column("ended_at", sa.Double()),
         sa.Column("result", sa.LargeBinary()),
+        sa.Column("caller", _TEXT, nullable=False),
         sa.PrimaryKeyConstraint("key", name="pk_task"),
         sa.UniqueConstraint("id", name="uq_task_id"),
         sa.UniqueConstraint("message_key", name="uq_task_message_key"),
@@ -175,9 +161,12 @@ def _tasks() -> None:
         sqlite_autoincrement=True,
     )
     op.create_index("ix_task_instance", "task", ["instance", "path", "key"])
-    is_open = sa.text("ended_at IS NULL")
-    for name, columns in (("ix_task_open", ["instance", "path"]), ("ix_task_token", ["token_digest"])):
-        op.create_index(name, "task", columns, unique=True, sqlite_where=is_open, postgresql_where=is_open)
+    is_open = "ended_at IS NULL"
+    has_token = f"{is_open} AND token_digest IS NOT NULL"
+    is_active = _rarely(f"{is_open} AND (state NOT IN (6, 8) OR stop IS NOT NULL)")
+    _partial_index("ix_task_open", "task", ["instance", "path"], is_open, unique=True)
+    _partial_index("ix_task_token", "task", ["token_digest"], has_token, unique=True)
+    _partial_index("ix_task_active", "task", ["key"], is_active)
     op.create_table(
         "task_event",
         sa.Column("task", _KEY, nullable=False),
@@ -202,6 +191,7 @@ def _checkpoints() -> None:
         sa.Column("history_sequence", sa.BigInteger(), nullable=False),
         sa.Column("created_at", sa.DateTime(timezone=True), nullable=False),
         sa.Column("failed_at", sa.Double()),
+        sa.Column("shares_with", _TEXT),
         sa.PrimaryKeyConstraint("id", name="pk_checkpoint"),
         sa.UniqueConstraint("request_key", name="uq_checkpoint_request_key"),
         sa.ForeignKeyConstraint(["instance"], ["instance.id"], name="fk_checkpoint_instance"),
@@ -209,7 +199,9 @@ def _checkpoints() -> None:
             ["revision_key"], ["prepared_revision.key"], name="fk_checkpoint_revision_key"
         ),
     )
-    for column in ("instance", "listing_key", "revision_key", "state"):
+    op.create_index("ix_checkpoint_of_instance", "checkpoint", ["instance", "state", "id"])
+    op.create_index("ix_checkpoint_listing", "checkpoint", ["listing_key", "state", "id"])
+    for column in ("revision_key", "state", "shares_with"):
         op.create_index(f"ix_checkpoint_{column}", "checkpoint", [column])
     op.create_table(
         "history_reference",
@@ -219,3 +211,15 @@ def _checkpoints() -> None:
         sa.PrimaryKeyConstraint("owner", "instance", name="pk_history_reference"),
     )
     op.create_index("ix_history_reference_instance", "history_reference", ["instance"])
+
+
+def _partial_index(
+    name: str, table: str, columns: list[str], condition: str, *, unique: bool = False
+) -> None:
+    where = sa.text(condition)
+    op.create_index(name, table, columns, unique=unique, sqlite_where=where, postgresql_where=where)
+
+
+def _rarely(condition: str) -> str:
+    """Write a condition as `schema._rarely` does, because a query must repeat it exactly to use the index."""
+    return f"CASE WHEN ({condition}) THEN 1 ELSE 0 END = 1"
