@@ -1,1 +1,4 @@
-"""Benchmarks. Each result is a ratio to a baseline that is measured in the same run."""
+"""The benchmarks: `speed` for what users wait for, and `growth` for how costs scale. They need Linux.
+
+See docs/design/performance.md.
+"""

@@ -1,4 +1,4 @@
-"""The processes of the gateway benchmark. Each prints its address and runs until its stdin is closed."""
+"""The processes that `streams.py` measures. Each prints its address and runs until its stdin is closed."""
 
 from __future__ import annotations
 

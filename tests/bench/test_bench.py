@@ -1,32 +1,59 @@
-"""Smoke tests for the benchmark runner. They do not assert on timings; `make bench` runs every row."""
+"""Smoke tests of the benchmarks at a tiny size. They assert nothing about timings."""
 
 from __future__ import annotations
 
-import itertools
+from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
-from bench.__main__ import main
-from bench.measure import alternate
+from bench.growth import __main__ as growth
+from bench.installation import CURRENT, Installation
+from bench.measure import Cost
+from bench.speed import __main__ as speed
+from bench.speed.workload import Workload
+from tests.support import find_program
 
-pytestmark = pytest.mark.process
+
+@pytest.mark.server
+def test_row_is_printed_beside_its_peer(capsys: pytest.CaptureFixture[str]) -> None:
+    find_program("kustomize")
+    assert speed.main(["generate", "--size=2", "--rounds=1"]) == 0
+    output = capsys.readouterr().out
+    assert "generate, 2 agents" in output
+    assert "kustomize on the output" in output
 
 
-@pytest.mark.parametrize("row", ["render", "yaml", "store"])
-def test_benchmark_prints_a_result(row: str, capsys: pytest.CaptureFixture[str]) -> None:
-    main([row, "--templates", "2", "--factor", "2", "--rounds", "1", "--plugins", "2"])
-    lines = capsys.readouterr().out.splitlines()[2:-1]
+@pytest.mark.process
+def test_growth_prints_a_verdict(capsys: pytest.CaptureFixture[str]) -> None:
+    growth.main(["agents", "--templates=1", "--factor=2"])
+    lines = capsys.readouterr().out.splitlines()[1:-1]
     assert lines
     assert all(line.split("(")[0].rstrip().endswith(("ok", "MISSED")) for line in lines)
 
 
 def test_unknown_benchmark_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
-        main(["speed"])
+        speed.main(["speed"])
     assert "unknown benchmark `speed`" in capsys.readouterr().err
 
 
 def test_ratio_is_the_median_of_pairs_after_the_warm_up() -> None:
-    ours, other = iter([100.0, 1.0, 4.0, 9.0]), itertools.chain([1.0, 1.0, 2.0, 3.0])
-    ratio = alternate(lambda: next(ours), lambda: next(other), 3)
-    assert (ratio.value, ratio.baseline_seconds) == (2.0, 2.0)
+    ours = (Cost(seconds, 1) for seconds in (100, 1, 4, 9))
+    peer = (Cost(seconds, 2) for seconds in (1, 1, 2, 3))
+    assert speed.compare(*speed.alternate([ours.__next__, peer.__next__], 3)) == Cost(2, 0.5)
+
+
+@pytest.mark.parametrize(("cost", "status"), [(Cost(9, 1.19), 0), (Cost(1, 1.21), 1)])
+def test_only_more_cpu_time_than_the_base_commit_fails(
+    cost: Cost, status: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def prepare(installation: Installation, _directory: Path, _size: int) -> Iterator[Workload]:
+        yield Workload(
+            lambda: cost if installation is CURRENT else Cost(1, 1), {"peer": lambda: Cost(0.1, 0.1)}
+        )
+
+    monkeypatch.setattr(speed, "ROWS", [speed.Row("work", "work", prepare, 1)])
+    monkeypatch.setattr(speed, "install_revision", lambda _, directory: Installation(directory, directory))
+    assert speed.main([]) == 0
+    assert speed.main(["--base=main"]) == status

@@ -9,11 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from bench.instance_service import commit_example
 from kagent_apply.cli.main import COMMANDS
 from kagent_apply.server.settings import SETTING_NAMES
 from kagent_apply.settings.model import flag_name
 from tests.apply.cli.calling import call
+from tests.apply.cli.real_server import commit
+from tests.running import EXAMPLE
 from tests.support import REPOSITORY
 
 _LOADED = """
@@ -107,7 +108,7 @@ def test_command_imports_only_required_libraries(arguments: list[str], loaded: s
 
 @pytest.mark.process
 def test_local_server_skips_optional_libraries(tmp_path: Path) -> None:
-    repository = commit_example(tmp_path / "repository")
+    repository = commit(tmp_path / "repository", EXAMPLE)
     loaded = _loaded(_SERVE, str(repository), str(tmp_path / "state"))
     assert "sqlalchemy" in loaded
     assert loaded.isdisjoint({"jwt", "kubernetes", "opentelemetry.sdk", "psycopg"})

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import httpx
 
-from bench.measure import Result, Size
+from bench.growth.results import Result, Size
 from tests.apply.agents.assistant import commit_assistant
 from tests.apply.cli.real_server import running
 
-BUDGET = 1.2
+LIMIT = 1.2
 
 
 def questions(directory: Path, _: Size) -> Iterator[Result]:
@@ -34,7 +34,7 @@ def questions(directory: Path, _: Size) -> Iterator[Result]:
             if count in (10, 100):
                 memory[count] = _tree_kib(server.process.pid)
     label = "local memory, 100 one-message conversations"
-    yield Result(label, memory[100] / memory[10], BUDGET, f"after 10, {memory[10] >> 10} MiB")
+    yield Result(label, memory[100] / memory[10], LIMIT, f"after 10, {memory[10] >> 10} MiB")
 
 
 def _tree_kib(pid: int) -> int:

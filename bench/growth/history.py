@@ -16,15 +16,16 @@ import httpx
 import psycopg
 from sqlalchemy import Connection
 
-from bench.instance_service import run_server
-from bench.measure import Result, Size, alternate, ratio_result
+from bench.growth.results import Result, Size, alternate, ratio_result
+from bench.repository import FIRST_AGENT
+from bench.server import run_server
 from kagent_apply import Client
 from kagent_apply.store.sql import open_store
 from tests import postgresql
 from tests.apply.store.large_history import copy_conversation
 from tests.ports import free_port
 
-BUDGET = 1.5
+LIMIT = 1.5
 MESSAGES = 60
 WORKERS = 4
 
@@ -39,7 +40,7 @@ def history(directory: Path, size: Size) -> Iterator[Result]:
         )
         ratio = alternate(old, young, size.rounds)
     label = f"CPU of {MESSAGES} messages, {counts[0]:,} conversations"
-    yield ratio_result(label, ratio, BUDGET, f"with {counts[1]:,}")
+    yield ratio_result(label, ratio, LIMIT, f"with {counts[1]:,}")
 
 
 @contextmanager
@@ -51,7 +52,8 @@ def _serving(directory: Path, conversations: int) -> Iterator[Callable[[], float
         flags = "--store", url, "--http-listen", a2a, "--metrics-listen", probes
         # The idle timeout is Substrate's default.
         with run_server(directory, *flags, "--max-actors", str(WORKERS), "--idle-timeout", "10") as server:
-            send = partial(_send, http, f"http://{a2a}/agents/agent-team/incident-reviewer/message:send")
+            namespace, _, agent = FIRST_AGENT
+            send = partial(_send, http, f"http://{a2a}/agents/{namespace}/{agent}/message:send")
             first = send()
             with Client(server.address) as client:
                 while client.list_instances(active=True).agent_instances[0].id == first:

@@ -12,13 +12,14 @@ from pathlib import Path
 import pytest
 import yaml
 
-from bench.measure import SERVICE_PROGRAM, Result, Size
+from bench.growth.results import Result, Size
+from bench.installation import CURRENT
 from tests.api_server import ApiServer
 from tests.apply.controller.cluster import Cluster, Object
 from tests.cluster.definitions import shipped_crd
 from tests.publishing import Shop, skill_text, source
 
-BUDGET = 1.6
+LIMIT = 1.6
 
 _SKILL_KIB = (10, 20, 30, 50, 50, 80, 150, 250, 450, 750)
 """The sizes of the ten skills. Like a heavy draw of published ones, they total 1.8 MiB."""
@@ -45,7 +46,7 @@ def shared_skills(directory: Path, size: Size) -> Iterator[Result]:
                 del skills[_TOUCHED_COPIES:]
             peaks.append(_measure_peak(cluster, skills, directory / f"state-{len(peaks)}"))
     label = f"peak memory of serve --cluster, {many} agents that share ten skills"
-    yield Result(label, peaks[1] / peaks[0], BUDGET, f"{few} agents, {peaks[0] // 1024} MiB")
+    yield Result(label, peaks[1] / peaks[0], LIMIT, f"{few} agents, {peaks[0] // 1024} MiB")
 
 
 def _render_agents(directory: Path, count: int) -> list[Path]:
@@ -82,7 +83,14 @@ def _read_objects(directory: Path) -> list[Object]:
 
 def _measure_peak(cluster: Cluster, skills: list[Object], state: Path) -> int:
     """Return the server's peak memory in KiB, after it has started and then seen `skills` change."""
-    command = [*SERVICE_PROGRAM, "serve", "--cluster", "--echo", "--cluster-writes=nothing", "--poll=3600"]
+    command = [
+        str(CURRENT.kagent_apply),
+        "serve",
+        "--cluster",
+        "--echo",
+        "--cluster-writes=nothing",
+        "--poll=3600",
+    ]
     command += ["--listen=127.0.0.1:0", f"--state={state}", f"--kubeconfig={cluster.kubeconfig}"]
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as server:
         assert server.stderr

@@ -12,8 +12,9 @@ from pathlib import Path
 
 from a2a.types import a2a_pb2
 
-from bench.instance_service import run_server
-from bench.measure import Result, Size, alternate, ratio_result
+from bench.growth.results import Result, Size, alternate, ratio_result
+from bench.repository import FIRST_AGENT
+from bench.server import run_server
 from kagent_apply import Client
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import open_store
@@ -21,9 +22,9 @@ from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskSto
 from kagent_runtime.protocol import text_event
 from tests import postgresql
 
-BUDGET = 1.5
+LIMIT = 1.5
 
-_NAMESPACE = "agent-team"
+_NAMESPACE, _HARNESS, _TEMPLATE = FIRST_AGENT
 _EVENTS_PER_TASK = 10
 
 
@@ -37,7 +38,7 @@ def forks(_: Path, size: Size) -> Iterator[Result]:
 
 def _compare(database: str, directory: Path, url: str, size: Size) -> Result:
     with run_server(directory, "--store", url) as server, Client(server.address) as client:
-        create = partial(client.create, _NAMESPACE, harness="python-runtime", template="incident-coordinator")
+        create = partial(client.create, _NAMESPACE, harness=_HARNESS, template=_TEMPLATE)
         task_counts = {create().id: size.templates, create().id: 1}
     # Writing the history directly to the store keeps the data directories equal.
     with closing(open_store(url)) as store:
@@ -50,7 +51,7 @@ def _compare(database: str, directory: Path, url: str, size: Size) -> Result:
             partial(_time_fork, client, long.id), partial(_time_fork, client, short.id), 3 * size.rounds
         )
     label = f"fork with {long.history_sequence:,} events, {database}"
-    return ratio_result(label, ratio, BUDGET, f"a fork with {short.history_sequence}")
+    return ratio_result(label, ratio, LIMIT, f"a fork with {short.history_sequence}")
 
 
 def _add_task(tasks: TaskStore, instance: str) -> None:

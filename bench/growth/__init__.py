@@ -1,0 +1,1 @@
+"""Check that costs do not grow with size, and that memory stays bounded."""

@@ -1,0 +1,66 @@
+"""Check that costs do not grow with size, and that memory stays bounded."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from bench.growth.agents import agents
+from bench.growth.forks import forks
+from bench.growth.history import history
+from bench.growth.leaks import leaks
+from bench.growth.open_streams import open_streams
+from bench.growth.pages import pages
+from bench.growth.questions import questions
+from bench.growth.results import Result, Size
+from bench.growth.review import bindings, routes, vendored
+from bench.growth.shared_skills import shared_skills
+from bench.growth.turns import turns
+from bench.measure import temporary_directory
+
+BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
+    "agents": agents,
+    "bindings": bindings,
+    "routes": routes,
+    "vendored": vendored,
+    "shared-skills": shared_skills,
+    "turns": turns,
+    "questions": questions,
+    "fork": forks,
+    "leaks": leaks,
+    "pages": pages,
+    "history": history,
+    "streams": open_streams,
+}
+
+
+def main(arguments: list[str] | None = None) -> int:
+    """Run the selected benchmarks, and return 1 if any exceeds its limit."""
+    defaults = Size()
+    parser = argparse.ArgumentParser(prog="python -m bench.growth", description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(BENCHMARKS)} (default: all)")
+    parser.add_argument("--templates", type=int, default=defaults.templates, help="the small size")
+    parser.add_argument("--factor", type=int, default=defaults.factor, help="the large size, as a multiple")
+    parser.add_argument("--rounds", type=int, default=defaults.rounds, help="slow rows stop after three")
+    options = parser.parse_args(arguments)
+    if unknown := set(options.names) - BENCHMARKS.keys():
+        parser.error(f"unknown benchmark `{min(unknown)}`")
+    size = Size(options.templates, options.factor, options.rounds)
+
+    exceeded, started = False, time.monotonic()
+    print(f"{'benchmark':62} {'ratio':>6} {'limit':>6}        (baseline)")
+    for name in options.names or BENCHMARKS:
+        with temporary_directory() as directory:
+            for result in BENCHMARKS[name](directory, size):
+                status = "ok" if result.ratio <= result.limit else "MISSED"
+                exceeded |= result.ratio > result.limit
+                figures = f"{result.ratio:6.2f} {result.limit:6.2f} {status:6}"
+                print(f"{result.name:62} {figures} ({result.baseline})", flush=True)
+    print(f"Finished in {(time.monotonic() - started) / 60:.1f} minutes")
+    return int(exceeded)
+
+
+if __name__ == "__main__":
+    raise SystemExit(main())

@@ -1,0 +1,1 @@
+"""Time what users wait for, beside a peer that does comparable work."""

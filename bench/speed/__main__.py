@@ -1,0 +1,133 @@
+"""Time what users wait for, beside a peer. With --base, fail if a row needs over 20% more CPU time."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import platform
+import statistics
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from bench.installation import CURRENT, Installation, install_revision
+from bench.measure import Cost, take_rounds, temporary_directory
+from bench.speed import renderer, service
+from bench.speed.first_reply import first_reply
+from bench.speed.flux import flux_review
+from bench.speed.workload import Timer, Workload
+
+MAX_CPU_RATIO = 1.2
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """A workload at one size. `prepare` sets it up in an empty directory, yields it, and then cleans up."""
+
+    name: str
+    title: str
+    prepare: Callable[[Installation, Path, int], Iterator[Workload]]
+    size: int
+
+
+ROWS = (
+    Row("hook", "the hook, {size} agents with skills", renderer.hook, 20),
+    Row("hook", "the hook, {size} agents with skills", renderer.hook, 125),
+    Row("generate", "generate, {size} agents", renderer.generate, 125),
+    Row("check", "check, {size:,} agents", renderer.check, 1000),
+    Row("render", "cold render, {size:,} agents", renderer.render, 1000),
+    Row("diff", "diff after one edit, {size} agents", renderer.diff, 125),
+    Row("flux", "cold diff, {size} Flux builds", flux_review, 120),
+    Row("create", "create an instance, on PostgreSQL", service.create, 100),
+    Row("turn", "a short turn, on PostgreSQL", service.turn, 100),
+    Row("event", "an event, {size} streams at 20/s", service.event, 200),
+    Row("run", "run -m, until the reply", first_reply, 1),
+)
+
+
+def main(arguments: list[str] | None = None) -> int:
+    """Run the selected rows, and return 1 if any needs too much more CPU time than at the base commit."""
+    names = list(dict.fromkeys(row.name for row in ROWS))
+    parser = argparse.ArgumentParser(prog="python -m bench.speed", description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(names)} (default: all)")
+    parser.add_argument("--base", metavar="REVISION", help="also run this commit")
+    parser.add_argument("--rounds", type=int, default=7, help="default: 7; slow rows stop after three")
+    parser.add_argument("--size", type=int, help="the number of agents, builds, calls or streams in each row")
+    options = parser.parse_args(arguments)
+    if unknown := set(options.names) - set(names):
+        parser.error(f"unknown benchmark `{min(unknown)}`")
+    rows = [row for row in ROWS if row.name in (options.names or names)]
+    if options.size:
+        rows = [replace(row, size=options.size) for row in rows]
+
+    started = time.monotonic()
+    with tempfile.TemporaryDirectory() as directory:
+        try:
+            base = install_revision(options.base, Path(directory)) if options.base else None
+        except RuntimeError as error:
+            parser.error(f"cannot install {options.base}: {error}")
+        print(f"Python {platform.python_version()}, {os.cpu_count()} CPUs, medians in seconds\n")
+        print(f"{'':40}{'time':>10}{'CPU':>10}{'ours / peer':>14}{'in CPU':>8}")
+        passed = [_run_row(row, base, options.rounds) for row in rows]
+    print(f"\nFinished in {(time.monotonic() - started) / 60:.1f} minutes")
+    return 0 if all(passed) else 1
+
+
+def _run_row(row: Row, base: Installation | None, rounds: int) -> bool:
+    """Measure and print a row. Return False if it needs too much more CPU time than `base`."""
+    with ExitStack() as stack:
+
+        def prepare(installation: Installation) -> Workload:
+            directory = stack.enter_context(temporary_directory())
+            return stack.enter_context(contextmanager(row.prepare)(installation, directory, row.size))
+
+        workload = prepare(CURRENT)
+        peers = dict(workload.peers)
+        if base:
+            peers["the base commit"] = prepare(base).ours
+        ours, *others = alternate([workload.ours, *peers.values()], rounds)
+
+    print(f"{row.title.format(size=row.size):40}{_format_median(ours)}")
+    for name, costs in zip(peers, others, strict=True):
+        ratio = compare(ours, costs)
+        print(f"  {name:38}{_format_median(costs)}{ratio.seconds:14.2f}{ratio.cpu_seconds:8.2f}", flush=True)
+    if base and compare(ours, others[-1]).cpu_seconds > MAX_CPU_RATIO:
+        print(f"  FAILED: over {MAX_CPU_RATIO - 1:.0%} more CPU time than the base commit")
+        return False
+    return True
+
+
+def alternate(timers: Sequence[Timer], rounds: int) -> list[list[Cost]]:
+    """Run the timers in turn, so that other load affects all of them, and return the costs of each.
+
+    A first round fills the caches, and is not counted.
+    """
+    for timer in timers:
+        timer()
+    costs: list[list[Cost]] = [[] for _ in timers]
+    for _ in take_rounds(rounds):
+        for timer, measured in zip(timers, costs, strict=True):
+            measured.append(timer())
+    return costs
+
+
+def compare(ours: Sequence[Cost], peer: Sequence[Cost]) -> Cost:
+    """Return the median ratios of the costs that were measured in the same round."""
+    pairs = list(zip(ours, peer, strict=True))
+    return Cost(
+        statistics.median(first.seconds / second.seconds for first, second in pairs),
+        statistics.median(first.cpu_seconds / second.cpu_seconds for first, second in pairs),
+    )
+
+
+def _format_median(costs: Sequence[Cost]) -> str:
+    seconds = statistics.median(cost.seconds for cost in costs)
+    cpu_seconds = statistics.median(cost.cpu_seconds for cost in costs)
+    return f"{seconds:10.3g}{cpu_seconds:10.3g}"
+
+
+if __name__ == "__main__":
+    raise SystemExit(main())
