@@ -20,7 +20,6 @@ class Phase(StrEnum):
     READ = "read"
     CREATE = "create"
     RESTRICT = "restrict"
-    RESUME = "resume"
     SUSPEND = "suspend"
     SNAPSHOT = "snapshot"
     UPDATE = "update"

@@ -33,7 +33,6 @@ from sqlalchemy import (
 from sqlalchemy.dialects import postgresql, sqlite
 
 from kagent_apply.model.instance import (
-    STARTING_OPERATIONS,
     AgentName,
     Instance,
     Lease,
@@ -268,10 +267,8 @@ def list_awake(
     """Do what `list_instances` does, but only for the instances that hold or wait for workers."""
     # There are few. If the database filtered and sorted them, it might scan another index instead.
     awake = map(read_instance, connection.execute(SELECT_INSTANCE.where(IS_AWAKE)).mappings().all())
-    busy = map(read_instance, connection.execute(SELECT_INSTANCE.where(HAS_OPERATION)).mappings().all())
-    starting = [instance for instance in busy if instance.status.operation in STARTING_OPERATIONS]
     found = []
-    for instance in {instance.id: instance for instance in (*awake, *starting)}.values():
+    for instance in awake:
         is_in_scope = instance.agent.namespace == namespace and creator in (None, instance.creator)
         if is_in_scope and instance.id > page.after and match_labels.items() <= instance.labels.items():
             found.append(instance)

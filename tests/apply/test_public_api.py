@@ -22,7 +22,8 @@ from kagent_apply.model.errors import Reason
 from kagent_apply.server.app import serve
 from kagent_apply.server.errors import RpcFailure, rich_status
 from kagent_apply.settings.model import Settings
-from tests.apply.cli.real_server import V1_EXAMPLE, commit
+from tests.apply.cli.real_server import commit
+from tests.running import EXAMPLE
 
 
 def test_exports_resolve() -> None:
@@ -30,7 +31,7 @@ def test_exports_resolve() -> None:
 
 
 def test_instance_survives_restart(tmp_path: Path) -> None:
-    repository = commit(tmp_path / "repository", V1_EXAMPLE)
+    repository = commit(tmp_path / "repository", EXAMPLE)
     settings = Settings(repo=str(repository), echo=True, listen="127.0.0.1:0", state=tmp_path / "state")
     handler = signal.getsignal(signal.SIGTERM)
     with serve(settings) as server, Client(server.address) as client:
@@ -59,7 +60,7 @@ def test_batch_scheduling_is_optional_and_spares_the_caller(
     async def read_policy() -> int:
         return os.sched_getscheduler(0)
 
-    repository = commit(tmp_path / "repository", V1_EXAMPLE)
+    repository = commit(tmp_path / "repository", EXAMPLE)
     settings = Settings(repo=str(repository), echo=True, listen="127.0.0.1:0", state=tmp_path / "state")
     with serve(settings):
         assert (run_on_loop(read_policy()), os.sched_getscheduler(0)) == (os.SCHED_BATCH, os.SCHED_OTHER)

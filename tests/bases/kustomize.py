@@ -48,7 +48,6 @@ APPLY = {
 
 COMPONENTS = {
     "kustomize/apply/cluster": APPLY,
-    "kustomize/apply/v1alpha1": APPLY,
     "kustomize/argocd-cmp": REPO_SERVER,
     "kustomize/argocd-cmp-next": REPO_SERVER,
     "kustomize/argocd-health": SETTINGS,

@@ -272,14 +272,6 @@ def test_image_installs_locked_packages_and_runs_as_the_pod_user(pod: Any) -> No
     assert [name for name in copied if not (REPOSITORY / name).exists()] == []
 
 
-def test_component_for_the_older_target_selects_it_and_may_delete(tmp_path: Path) -> None:
-    objects = build_component("kustomize/apply/v1alpha1", tmp_path, namespace="kagent")
-    (container,) = _one(objects, "Deployment")["spec"]["template"]["spec"]["containers"]
-    assert {"name": "KAGENT_APPLY_TARGET", "value": "ate.dev/v1alpha1"} in container["env"]
-    (rule,) = _one(objects, "ClusterRole")["rules"]
-    assert (rule["verbs"], rule["resources"]) == (["delete"], ["actortemplates"])
-
-
 def test_upgrade_guide_stops_the_replicas_through_git(tmp_path: Path) -> None:
     (setting,) = re.findall(r"`(replicas: .*?)`", (REPOSITORY / "docs/guides/operating.md").read_text())
     platform = shutil.copytree(REPOSITORY / "examples/cluster", tmp_path / "cluster") / "platform"

@@ -23,7 +23,6 @@ from kagent_apply.store.sql import open_store
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from tests.apply.backends.substrate.fake_control import Fault
 from tests.apply.backends.substrate.fake_v1 import V1Control
-from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.backends.substrate.harness import DOCUMENT, TEMPLATE, make_harness, member, revision
 from tests.apply.e2e.actors import start_actors
 
@@ -54,18 +53,15 @@ class Scenario:
 
 
 @pytest.fixture
-def scenario(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Scenario]:
-    harness = make_harness(getattr(request, "param", V1Control)())
-    served = revision(target=harness.target)
+def scenario(tmp_path: Path) -> Iterator[Scenario]:
+    harness = make_harness(V1Control())
+    served = revision()
     harness.driver.prepare(served, TIMEOUT)
     with closing(open_store(f"sqlite:///{tmp_path}/store")) as store:
-        operations = Operations(
-            store, Mock(serving=lambda _: served, pairs=lambda _: []), lambda _: harness.driver
-        )
+        operations = Operations(store, Mock(serving=lambda _: served, pairs=lambda _: []), harness.driver)
         checkpoints = Checkpoints(operations, CheckpointStore(store.database, 10))
         source = operations.create("alice", CreateRequest(served.agent, "create"), TIMEOUT)
-        if isinstance(harness.control, V1Control):
-            start_actors(harness.control, source.id)
+        start_actors(harness.control, source.id)
         harness.control.take_calls()
         yield Scenario(harness.control, operations, checkpoints, InstanceName("team", source.id))
         operations.drain(TIMEOUT)
@@ -82,12 +78,6 @@ def test_fork_starts_from_the_tag_with_its_own_egress_policy(scenario: Scenario)
     assert (tag.scope, tag.source_actor.name) == (api.TAG_SCOPE_ATESPACE, f"ai-{scenario.source.id}")
     assert scenario.control.actors[key].source_tag.name == tag.metadata.name == f"checkpoint-{checkpoint.id}"
     assert scenario.control.policies[key].rules
-
-
-@pytest.mark.parametrize("scenario", [V1Alpha1Control], indirect=True)
-def test_substrate_without_tags_is_rejected_before_any_call(scenario: Scenario) -> None:
-    assert scenario.refusal() == ("FAILED_PRECONDITION", "CHECKPOINTS_NOT_SERVED")
-    assert scenario.control.take_calls() == []
 
 
 def test_crashed_actor_is_not_saved(scenario: Scenario) -> None:
@@ -147,7 +137,7 @@ def _update(scenario: Scenario, instance: InstanceName, **spec: Any) -> Instance
     """Move an instance to a revision with the ActorTemplate `new`, which has the fields `spec`."""
     document = {**DOCUMENT, "metadata": {"atespace": "team", "name": "new"}, **spec}
     new = replace(revision(member(document, actor_template="new")), revision=f"sha256:{'2' * 64}")
-    scenario.operations.executor.drivers(new.target).prepare(new, TIMEOUT)
+    scenario.operations.executor.driver.prepare(new, TIMEOUT)
     with patch.object(scenario.operations, "_revisions", Mock(serving=lambda _: new, pairs=lambda _: [])):
         return scenario.operations.update("alice", instance, TIMEOUT)
 

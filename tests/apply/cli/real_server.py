@@ -21,10 +21,6 @@ from tests.apply.cli.calling import call
 from tests.running import Run
 from tests.support import REPOSITORY
 
-V1_EXAMPLE = REPOSITORY / "examples" / "incident"
-
-V1ALPHA1_EXAMPLE = REPOSITORY / "tests" / "golden" / "incident-v1alpha1"
-
 DEFAULT_FLAGS = ("--listen", "127.0.0.1:0", "--log-format", "json")
 AGENT = ("-n", "agent-team", "agent-team/python-runtime/incident-coordinator")
 TIMEOUT = 90.0

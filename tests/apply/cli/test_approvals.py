@@ -17,7 +17,8 @@ from kagent_apply.cli.terminal import Terminal
 from kagent_runtime.engine import ApprovalRequiredError, EchoEngine, Turn
 from kagent_runtime.protocol.approvals import ToolCall
 from tests.apply.cli.calling import call
-from tests.apply.cli.real_server import V1_EXAMPLE, commit
+from tests.apply.cli.real_server import commit
+from tests.running import EXAMPLE
 
 NAMESPACE = "agent-team"
 
@@ -36,7 +37,7 @@ async def ask_about_each_word(_engine: EchoEngine, turn: Turn) -> None:
 @pytest.fixture(scope="module")
 def client(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Client]:
     place = tmp_path_factory.mktemp("approvals")
-    repository = commit(place / "repository", V1_EXAMPLE)
+    repository = commit(place / "repository", EXAMPLE)
     settings = Settings(repo=str(repository), echo=True, listen="127.0.0.1:0", state=place / "state")
     with (
         patch.object(EchoEngine, "run", ask_about_each_word),

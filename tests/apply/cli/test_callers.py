@@ -14,7 +14,6 @@ import pytest
 from tests.apply.cli.addresses import free_address
 from tests.apply.cli.real_server import (
     AGENT,
-    V1_EXAMPLE,
     ServerProcess,
     commit,
     get_probe,
@@ -22,7 +21,7 @@ from tests.apply.cli.real_server import (
     wait_for,
 )
 from tests.apply.server.telemetry.collector import Collector, collecting
-from tests.running import Run
+from tests.running import EXAMPLE, Run
 
 pytestmark = pytest.mark.process
 
@@ -99,7 +98,7 @@ def spans_of(collector: Collector) -> bytes:
 
 
 def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
-    files, repository, probes = Files(tmp_path), commit(tmp_path / "repository", V1_EXAMPLE), free_address()
+    files, repository, probes = Files(tmp_path), commit(tmp_path / "repository", EXAMPLE), free_address()
     run = tmp_path / "run"
     args = (
         *("--repo", str(repository), "--echo", "--log-level", "debug", "--audit", str(run / "audit.log")),
@@ -149,7 +148,7 @@ def _denied(server: ServerProcess, files: Files, named: tuple[str, ...]) -> str:
 
 
 def test_sighup_reloads_valid_files_and_ignores_broken_ones(tmp_path: Path) -> None:
-    files, repository = Files(tmp_path), commit(tmp_path / "repository", V1_EXAMPLE)
+    files, repository = Files(tmp_path), commit(tmp_path / "repository", EXAMPLE)
     args = (
         "--repo",
         str(repository),

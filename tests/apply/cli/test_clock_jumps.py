@@ -18,9 +18,10 @@ from tests.apply.backends.substrate.fake_control import HANG
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import Served, serve
 from tests.apply.cli.calling import call
-from tests.apply.cli.real_server import AGENT, TIMEOUT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit, running, wait_for
 from tests.apply.cli.substrates import is_serving
 from tests.apply.e2e.client import Client
+from tests.running import EXAMPLE
 from tests.support import skip_or_fail
 
 pytestmark = [pytest.mark.process, pytest.mark.server]
@@ -64,7 +65,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory, clock_library: Path) -> Iter
     place = tmp_path_factory.mktemp("jumps")
     clock = place / "clock"
     clock.write_bytes(bytes(8))
-    repository, control = commit(place / "repository", V1_EXAMPLE), V1Control()
+    repository, control = commit(place / "repository", EXAMPLE), V1Control()
     env = {"LD_PRELOAD": str(clock_library), "SHIFTED_CLOCK": str(clock)}
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")

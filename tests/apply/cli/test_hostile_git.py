@@ -10,12 +10,12 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.apply.cli.real_server import AGENT, TIMEOUT, V1_EXAMPLE, ServerProcess, running, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, running, wait_for
 from tests.apply.revisions.harness import Upstream
 from tests.render.artifacts.git.backend import git_backend
 from tests.render.artifacts.git.packs import endless_pack
 from tests.render.artifacts.git.repositories import Node, git
-from tests.running import tree
+from tests.running import EXAMPLE, tree
 from tests.servers import Answer, Request, ScriptedServer, drip, serving
 
 pytestmark = pytest.mark.process
@@ -55,7 +55,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     place = tmp_path_factory.mktemp("hostile")
     upstream = Upstream.make(place / "served" / "r")
     upstream.git("config", "uploadpack.allowFilter", "true")
-    upstream.commit(tree(V1_EXAMPLE))
+    upstream.commit(tree(EXAMPLE))
     honest = git_backend(place / "served")
     with serving(honest) as remote:
         args = ("--repo", f"{remote.url}/r", "--ref", "main", "--echo", "--poll", "3600")
@@ -70,7 +70,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
 def restored(scene: Scene) -> Iterator[Scene]:
     """Restore the normal remote after the test, and check that the server recovers."""
     yield scene
-    scene.upstream.commit(tree(V1_EXAMPLE))
+    scene.upstream.commit(tree(EXAMPLE))
     scene.switch(scene.honest)
     wait_for(lambda: not scene.problem() and scene.serves())
 
@@ -108,7 +108,7 @@ def commit_of(upstream: Upstream, entries: bytes) -> None:
 
 def commit_unsafe_paths(upstream: Upstream) -> None:
     """Commit the example with path traversal names and a symlink loop."""
-    upstream.commit({**tree(V1_EXAMPLE), "a/b": Node(b"../b/a", "link"), "b/a": Node(b"../a/b", "link")})
+    upstream.commit({**tree(EXAMPLE), "a/b": Node(b"../b/a", "link"), "b/a": Node(b"../a/b", "link")})
     root = upstream.git("rev-parse", "main^{tree}")
     data = git(upstream.directory, "cat-file", "tree", root)
     out = bytes.fromhex(upstream.git("rev-parse", "main:rendered"))

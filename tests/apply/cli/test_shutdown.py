@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.apply.cli.real_server import AGENT, TIMEOUT, V1_EXAMPLE, ServerProcess, commit, running, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit, running, wait_for
 from tests.postgresql import PostgreSQL
+from tests.running import EXAMPLE
 
 pytestmark = pytest.mark.process
 
@@ -22,7 +23,7 @@ EARLY = "stopped during startup"
 
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return commit(tmp_path_factory.mktemp("repository"), V1_EXAMPLE)
+    return commit(tmp_path_factory.mktemp("repository"), EXAMPLE)
 
 
 class BlackHole:

@@ -18,7 +18,6 @@ from tests.apply.cli.addresses import free_address
 from tests.apply.cli.real_server import (
     AGENT,
     TIMEOUT,
-    V1_EXAMPLE,
     ServerProcess,
     commit,
     get_probe,
@@ -27,6 +26,7 @@ from tests.apply.cli.real_server import (
     wait_for,
 )
 from tests.postgresql import PostgreSQL
+from tests.running import EXAMPLE
 from tests.support import find_program
 
 pytestmark = pytest.mark.process
@@ -36,7 +36,7 @@ SECRET = "hunter2-is-no-password"
 
 @pytest.fixture(scope="module")
 def repository(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return commit(tmp_path_factory.mktemp("repository"), V1_EXAMPLE)
+    return commit(tmp_path_factory.mktemp("repository"), EXAMPLE)
 
 
 @pytest.fixture(scope="module")

@@ -1,4 +1,4 @@
-"""Test the server against a separate fake Substrate of each API version, with and without TLS."""
+"""Test the server against a separate fake Substrate."""
 
 from __future__ import annotations
 
@@ -7,20 +7,16 @@ import signal
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
-from tests.apply.backends.substrate.fake_control import HANG, FakeControl
-from tests.apply.backends.substrate.fake_v1 import V1Control
-from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
+from tests.apply.backends.substrate.fake_control import HANG
+from tests.apply.backends.substrate.fake_v1 import PreReleaseControl, V1Control
 from tests.apply.backends.substrate.serving import Served, serve
 from tests.apply.cli.real_server import (
     AGENT,
     TIMEOUT,
-    V1_EXAMPLE,
-    V1ALPHA1_EXAMPLE,
     ServerProcess,
     commit,
     running,
@@ -28,57 +24,37 @@ from tests.apply.cli.real_server import (
 )
 from tests.apply.cli.substrates import certificates, is_serving, run_lifecycle
 from tests.apply.e2e.client import Client
+from tests.running import EXAMPLE, JUNE_EXAMPLE
 
 pytestmark = pytest.mark.process
 
 
-@dataclass(frozen=True)
-class Version:
-    """An API version, an example that targets it, and one that does not."""
-
-    target: str
-    right: Path
-    wrong: Path
-
-
-VERSIONS = {
-    "v1-TLS": Version("ateapi/v1", V1_EXAMPLE, V1ALPHA1_EXAMPLE),
-    "v1alpha1": Version("ate.dev/v1alpha1", V1ALPHA1_EXAMPLE, V1_EXAMPLE),
-}
-
-
 @contextmanager
-def _substrate(name: str, directory: Path) -> Iterator[tuple[str, ...]]:
-    """Start a Substrate and yield the flags that connect to it."""
-    fake: FakeControl = V1Alpha1Control() if "v1alpha1" in name else V1Control()
-    if "TLS" not in name:
-        with serve(fake) as (_, port):
-            yield ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
-        return
+def _substrate(directory: Path) -> Iterator[tuple[str, ...]]:
+    """Start a Substrate with mutual TLS, and yield the flags that connect to it."""
     credentials, files = certificates(directory)
-    with serve(fake, credentials) as (served, port):
+    with serve(V1Control(), credentials) as (served, port):
         yield ("--substrate", f"dns:///localhost:{port}", *files)
     assert set(served.peers) == {"apply.example"}
 
 
-@pytest.mark.parametrize("name", VERSIONS)
-def test_serves_only_matching_target(tmp_path: Path, name: str) -> None:
+def test_serves_only_matching_target(tmp_path: Path) -> None:
     """The repository starts with the wrong target, and a later commit corrects it."""
-    version, repository = VERSIONS[name], commit(tmp_path / "repository", VERSIONS[name].wrong)
-    with _substrate(name, tmp_path) as flags:
-        args = ("--repo", str(repository), "--target", version.target, "--poll", "3600", *flags)
+    repository = commit(tmp_path / "repository", JUNE_EXAMPLE)
+    with _substrate(tmp_path) as flags:
+        args = ("--repo", str(repository), "--poll", "3600", *flags)
         with running(tmp_path / "run", *args) as server:
             server.until("cannot serve the committed revision of some agents")
             pairs = server.pairs()
             (problem,) = {pair["problem"] for pair in pairs.values()}
-            mismatch = f"the server's `--target` is `{version.target}`"
+            mismatch = "the revision targets `ate.dev/v1alpha1`"
             assert mismatch in problem
             assert not [pair for pair in pairs.values() if pair.get("serving")]
             done = server.call("create", *AGENT)
             assert (done.status, mismatch in done.err) == (1, True)
             for kept in ("agents", "rendered"):
                 shutil.rmtree(repository / kept)
-            commit(repository, version.right)
+            commit(repository, EXAMPLE)
             server.process.send_signal(signal.SIGHUP)
             wait_for(lambda: is_serving(server))
             run_lifecycle(server)
@@ -86,8 +62,8 @@ def test_serves_only_matching_target(tmp_path: Path, name: str) -> None:
 
 
 def test_detects_wrong_api_version(tmp_path: Path) -> None:
-    repository = commit(tmp_path / "repository", V1_EXAMPLE)
-    control = V1Alpha1Control()
+    repository = commit(tmp_path / "repository", EXAMPLE)
+    control = PreReleaseControl()
     with serve(control) as (_, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         with running(tmp_path / "run", "--repo", str(repository), *flags) as server:
@@ -98,7 +74,7 @@ def test_detects_wrong_api_version(tmp_path: Path) -> None:
 
 
 def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
-    repository = commit(tmp_path / "repository", V1_EXAMPLE)
+    repository = commit(tmp_path / "repository", EXAMPLE)
     control = V1Control()
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")

@@ -11,10 +11,10 @@ from typing import Any, cast
 import yaml
 
 from kagent_apply import Settings
-from kagent_apply.backends.registry import select_backend
 from kagent_apply.controller.events import ControllerEvent
 from kagent_apply.controller.run import Controller
 from kagent_apply.model.errors import DriverUnavailableError
+from kagent_apply.model.instance import PreparedRevision
 from kagent_apply.revisions.outages import Outages
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
@@ -27,7 +27,6 @@ _RESOURCES = {
     "PreparedRevision": "render.kagent.dev/v1alpha1/preparedrevisions",
     "PreparedSkill": "render.kagent.dev/v1alpha1/preparedskills",
     "PreparedActorTemplate": "render.kagent.dev/v1alpha1/preparedactortemplates",
-    "ActorTemplate": "ate.dev/v1alpha1/actortemplates",
     "Harness": "kagent.dev/v1alpha2/harnesses",
 }
 
@@ -103,16 +102,16 @@ class Cluster:
         """Return the reason of an agent's `Ready` condition, or "" if it has not been observed."""
         return str(self.conditions(name).get("Ready", {}).get("reason", ""))
 
-    def actor_templates(self) -> set[str]:
-        return {template["metadata"]["name"] for template in self.get("ActorTemplate", "")["items"]}
-
 
 @dataclass
-class MemoryTemplates:
-    """Stores the names of ActorTemplates, as Substrate 1.0 does."""
+class TemplateSubstrate(Substrate):
+    """Also stores the names of ActorTemplates, as Substrate 1.0 does."""
 
     names: dict[str, list[str]] = field(default_factory=dict)
     down: bool = False
+
+    def check(self, revision: PreparedRevision) -> None:
+        pass
 
     def templates(self, namespace: str, timeout: float) -> Sequence[str]:
         if self.down:
@@ -127,7 +126,7 @@ class Replica:
     """A controller for an external Substrate. `in_use` stands for the store."""
 
     def __init__(self, cluster: Cluster, state: Path, **settings: Any) -> None:
-        self.substrate, self.templates = Substrate(), MemoryTemplates()
+        self.substrate = TemplateSubstrate()
         self.outages = Outages()
         self.in_use: Any = dict
         self.events: list[ControllerEvent] = []
@@ -135,13 +134,11 @@ class Replica:
         merged = Settings().model_copy(update={"cluster": True, "kubeconfig": cluster.kubeconfig, **given})
         self.controller = Controller(
             merged,
-            select_backend(merged),
             RevisionCache(state),
             cast(
                 "Any", SimpleNamespace(actor_templates=lambda: self.in_use(), revision=lambda *_, **__: None)
             ),
-            cast("Any", lambda _target: self.substrate),
-            self.templates,
+            cast("Any", self.substrate),
             self.outages,
             self.events.append,
         )

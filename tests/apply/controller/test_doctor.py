@@ -15,11 +15,11 @@ from tests import postgresql
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.calling import call
-from tests.apply.cli.real_server import V1_EXAMPLE, commit
+from tests.apply.cli.real_server import commit
 from tests.apply.cli.substrates import certificates
 from tests.apply.controller.cluster import Cluster, objects
 from tests.apply.revisions.harness import NAMESPACE, edition
-from tests.running import Run, run, tree
+from tests.running import EXAMPLE, Run, run, tree
 
 pytestmark = pytest.mark.server
 
@@ -49,7 +49,7 @@ def test_cluster_passes_once_it_has_a_pool_and_nothing_is_changed(cluster: Clust
     with postgresql.running() as database, serve(V1Control(), credentials) as (_, port):
         url = database.fresh_database()
         flags = (
-            *("--repo", str(commit(tmp_path / "repository", V1_EXAMPLE)), "--state", str(tmp_path / "state")),
+            *("--repo", str(commit(tmp_path / "repository", EXAMPLE)), "--state", str(tmp_path / "state")),
             *(
                 "--cluster",
                 "--kubeconfig",

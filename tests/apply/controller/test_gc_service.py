@@ -11,7 +11,7 @@ from kagent_apply import Settings
 from kagent_apply.controller.applied import AppliedRevision, AppliedState
 from kagent_apply.controller.gc import GarbageCollector
 from tests.apply.checkpoints.harness import connect, delete_everything, history, start
-from tests.apply.controller.cluster import MemoryTemplates
+from tests.apply.controller.cluster import TemplateSubstrate
 from tests.apply.e2e import agents, composition
 from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file
@@ -39,13 +39,13 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
     )
     old, current = template_names(1, "incident-coordinator"), template_names(2)
     assert old.isdisjoint(current)
-    templates = MemoryTemplates({NAMESPACE: sorted(template_names(1) | current)})
+    templates = TemplateSubstrate(names={NAMESPACE: sorted(template_names(1) | current)})
     with (
         composition.run_in_process(settings, tmp_path / "state") as (server, components),
         connect(f"127.0.0.1:{server.port}", tmp_path) as client,
     ):
         revisions, store = components.dependencies.revisions, components.dependencies.store
-        collector = GarbageCollector(None, templates, store.actor_templates, lambda _: None, grace=0)
+        collector = GarbageCollector(templates, store.actor_templates, lambda _: None, grace=0)
         applied = [AppliedRevision({}, read(name, edition(2)), Mock()) for name in agents.BOUNDARIES]
 
         def collect() -> set[str]:

@@ -23,7 +23,6 @@ from tests.apply.revisions.forging import sealed
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, agent, edited, edition, revision
 from tests.render.compiler.lock.locks import to_version_1
 from tests.running import EXAMPLE, JUNE_EXAMPLE, run, tree
-from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
@@ -159,24 +158,11 @@ def test_output_that_was_moved_to_another_namespace_is_rejected(cluster: Cluster
     )
 
 
-def test_substrates_own_objects_must_be_ready_and_unchanged(cluster: Cluster, tmp_path: Path) -> None:
-    template, lock = objects(edition(1, JUNE_EXAMPLE), "reviewer")
-    cluster.apply([template, lock])
+def test_revision_for_the_removed_substrate_api_is_refused(cluster: Cluster, tmp_path: Path) -> None:
+    cluster.apply(objects(edition(1, JUNE_EXAMPLE), "reviewer")[1:])
     replica = Replica(cluster, tmp_path).run()
-    assert (replica.serving("reviewer"), cluster.reason("reviewer")) == ("", "ActorTemplatePending")
-    cluster.set_status(template, {"phase": "Failed"})
-    assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == ("", "ActorTemplateRejected")
-    cluster.set_status(template, {"phase": "Ready"})
-    assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == (
-        lock["spec"]["revision"],
-        "Ready",
-    )
-
-    # Substrate would start actors from the replacement, so the verified copy in memory is of no use.
-    cluster.delete([template])
-    template["spec"]["containers"][0]["command"] = ["/bin/sh"]
-    cluster.apply([template])
-    assert (replica.run().serving("reviewer"), cluster.reason("reviewer")) == ("", "RevisionInvalid")
+    assert (replica.serving("reviewer"), cluster.reason("reviewer")) == ("", "BackendIncompatible")
+    assert "`spec.target: ateapi/v1`" in cluster.conditions("reviewer")["Stalled"]["message"]
 
 
 def test_replica_corrects_an_overwritten_status_without_fighting(cluster: Cluster, tmp_path: Path) -> None:
@@ -215,9 +201,8 @@ def test_restart_without_access_to_the_cluster_keeps_serving(cluster: Cluster, t
     assert "s3cret" not in restarted.controller.index.problem()
 
 
-@pytest.mark.parametrize("example", [EXAMPLE, JUNE_EXAMPLE])
-def test_text_that_flux_would_substitute_survives(cluster: Cluster, example: Path, tmp_path: Path) -> None:
-    project = shutil.copytree(REPOSITORY / "examples" / example, tmp_path / "project")
+def test_text_that_flux_would_substitute_survives(cluster: Cluster, tmp_path: Path) -> None:
+    project = shutil.copytree(EXAMPLE, tmp_path / "project")
     source = project / "agents/specialists.yaml"
     source.write_text(source.read_text().replace("Review the", "Review ${X} \u00e9 yes <b> the"))
     assert run("render", "--offline", cwd=project).status == 0

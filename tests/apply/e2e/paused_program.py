@@ -75,7 +75,7 @@ def replica(store: str, address: str, on_call: Callable[[str], None], clock: Ski
     """Create a replica that uses the shared store and Substrate."""
     driver = V1Driver(ObservedTransport(address, on_call), clock)
     skipping = replace(system_clock(), monotonic=clock.now)
-    return Operations(open_store(store), OneRevision(), lambda _: driver, limits=LIMITS, clock=skipping)
+    return Operations(open_store(store), OneRevision(), driver, limits=LIMITS, clock=skipping)
 
 
 def main(store: str, address: str, calls: int) -> None:

@@ -22,6 +22,7 @@ from kagent_apply.model.instance import (
     Operation,
     PreparedMember,
     PreparedRevision,
+    Snapshot,
     State,
 )
 from tests.apply.instances.clocks import ManualClock
@@ -49,10 +50,7 @@ STOPPED_STATES = {ActorState.SUSPENDED, ActorState.CRASHED, ActorState.DELETING}
 
 
 class MemoryDriver:
-    """A fake driver that checks each call against the stored instance.
-
-    Like the driver for `ate.dev/v1alpha1`, it has no `wake`, so an instance cannot outlive its actors.
-    """
+    """A fake driver that checks each call against the stored instance."""
 
     def __init__(self, store: Any, seconds: ManualClock) -> None:
         self.actors: dict[ActorName, Actor] = {}
@@ -63,12 +61,14 @@ class MemoryDriver:
         self.foreign: set[str] = set()
         self._store = store
         self._seconds = seconds
-        self._restricted: set[str] = set()
         self._uids = 0
         self._lock = RLock()
 
     def prepare(self, revision: PreparedRevision, timeout: float) -> bool:
         return self._call(None, "prepare", timeout, lambda: True)
+
+    def check(self, revision: PreparedRevision) -> None:
+        pass
 
     def actor(self, name: ActorName, timeout: float) -> Actor | None:
         return self._call(name, "actor", timeout, lambda: self.actors.get(name))
@@ -78,10 +78,10 @@ class MemoryDriver:
 
     def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
         assert actor.actor_template == member.actor_template
-        return self._call(actor.name, "restrict", timeout, lambda: self._restrict(actor))
+        return self._call(actor.name, "restrict", timeout, lambda: self._require_actor(actor))
 
-    def resume(self, actor: Actor, timeout: float) -> Actor:
-        return self._call(actor.name, "resume", timeout, lambda: self._resume(actor))
+    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
+        raise AssertionError("only a turn starts an actor")
 
     def suspend(self, actor: Actor, timeout: float) -> Actor:
         return self._call(actor.name, "suspend", timeout, lambda: self._suspend(actor))
@@ -89,7 +89,19 @@ class MemoryDriver:
     def delete(self, actor: Actor, timeout: float) -> None:
         self._call(actor.name, "delete", timeout, lambda: self._delete(actor))
 
-    def delete_template(self, namespace: str, actor_template: str, timeout: float) -> None:
+    def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
+        raise NotImplementedError
+
+    def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:
+        raise NotImplementedError
+
+    def delete_snapshot(self, atespace: str, snapshot: Snapshot, timeout: float) -> None:
+        raise NotImplementedError
+
+    def can_update(self, before: PreparedMember, after: PreparedMember) -> bool:
+        raise NotImplementedError
+
+    def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
         raise NotImplementedError
 
     def ping(self, timeout: float) -> None:
@@ -113,19 +125,6 @@ class MemoryDriver:
             self.foreign.discard(self.actors[name].uid)
             self.created[name] += 1
         return self.actors[name]
-
-    def _restrict(self, actor: Actor) -> Actor:
-        self._restricted.add(self._require_actor(actor).uid)
-        return self.actors[actor.name]
-
-    def _resume(self, actor: Actor) -> Actor:
-        self._require_actor(actor)
-        assert actor.uid in self._restricted, "it runs before it is restricted"
-        owner = self._owner(actor.name)
-        assert owner.status.issued
-        (member,) = (member for member in owner.members if member.actor == actor.name.name)
-        assert member.uid == actor.uid, "it runs before its UID is stored"
-        return self._move(actor, ActorState.RUNNING)
 
     def _suspend(self, actor: Actor) -> Actor:
         self._require_actor(actor)
@@ -203,19 +202,3 @@ class MemoryDriver:
             self.put(name, now.actor_template)
         elif fault is Fault.NAME_CLASH:
             self.put(name, "of-another")
-
-
-class WakingDriver(MemoryDriver):
-    """A fake of the drivers for Substrate 1.0 and the local backend, which can restart a crashed actor."""
-
-    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
-        def restart() -> tuple[Route, bool]:
-            current = self._require_actor(actor)
-            self.actors[actor.name] = replace(current, state=ActorState.SUSPENDED)
-            self._resume(self._restrict(actor))
-            return Route("router"), current.state is ActorState.CRASHED
-
-        return self._call(actor.name, "wake", timeout, restart)
-
-
-DRIVERS = [WakingDriver, MemoryDriver]

@@ -22,7 +22,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import NotServed, PairStatus
 from tests.apply.instances.clocks import ManualClock
-from tests.apply.instances.memory_driver import MemoryDriver, WakingDriver
+from tests.apply.instances.memory_driver import MemoryDriver
 from tests.apply.instances.observed_store import no_hook, observed_store
 
 AGENT = AgentName("payments", "python", "triage")
@@ -54,7 +54,7 @@ ACTORS = {
     State.DELETED: None,
 }
 
-_STEPS = {"reserve", "replace", "renew", "prepare", "create", "restrict", "resume", "suspend", "delete"}
+_STEPS = {"reserve", "replace", "renew", "prepare", "create", "restrict", "suspend", "delete"}
 """Calls with side effects. A kill at any other call is equivalent to a kill between two of these."""
 CREATION = CreateRequest(AGENT, "first")
 
@@ -88,22 +88,19 @@ class Scenario:
     """A store, driver and revision index shared by simulated replicas."""
 
     members: int = 1
-    driver_type: type[MemoryDriver] = WakingDriver
     seconds: ManualClock = field(default_factory=ManualClock)
-    limits: OperationLimits = field(
-        default_factory=lambda: OperationLimits(concurrent_starts=1)
-    )  # The steps must have a fixed order.
+    limits: OperationLimits = field(default_factory=OperationLimits)
 
     def __post_init__(self) -> None:
         self.store = observed_store(self.seconds)
-        self.driver = self.driver_type(self.store, self.seconds)
+        self.driver = MemoryDriver(self.store, self.seconds)
         self.revisions = MemoryRevisions(revision(self.members))
         self._had_a_turn = False
 
     def process(self, **changed: Any) -> Operations:
         """Create a replica that runs operations synchronously."""
         parts: dict[str, Any] = {"clock": self.seconds.clock(), "submit": run_inline, "limits": self.limits}
-        return Operations(self.store, self.revisions, lambda _: self.driver, **(parts | changed))
+        return Operations(self.store, self.revisions, self.driver, **(parts | changed))
 
     def instance(self) -> Instance:
         """Return the only stored instance."""
@@ -155,9 +152,9 @@ class Scenario:
         ]
 
     def expected_state(self, state: State) -> ActorState | None:
-        """Return the state of an instance's actors. If the driver can wake them, only a turn starts them."""
+        """Return the state of an instance's actors. Only a turn starts them."""
         is_started = self._had_a_turn and all(call != "suspend" for call, _ in self.driver.calls)
-        if state is State.READY and isinstance(self.driver, WakingDriver) and not is_started:
+        if state is State.READY and not is_started:
             return ActorState.SUSPENDED
         return ACTORS[state]
 

@@ -24,7 +24,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import NotServed
 from kagent_apply.store.interface import StoreError
-from tests.apply.instances.memory_driver import Fault, MemoryDriver
+from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.scenario import CREATION, CREATOR, OPERATIONS, TIMEOUT, Scenario
 
 Arrange = Callable[[], object]
@@ -45,12 +45,20 @@ def after_operations(operation: Operation, *before: Operation) -> Arrange:
 def with_fault(operation: Operation, fault: Fault, index: int = 0) -> Arrange:
 
     def arrange() -> object:
-        scenario = Scenario(driver_type=MemoryDriver)  # With `wake`, a lost actor is no error.
+        scenario = Scenario()
         scenario.advance_to(operation)
         scenario.driver.faults[index] = fault
         return scenario.request(scenario.process(), operation)
 
     return arrange
+
+
+def crashed_before_the_creation_is_retried() -> object:
+    scenario = Scenario()
+    scenario.driver.faults = {2: Fault.REQUEST_LOST, 4: Fault.CRASHED}
+    with pytest.raises(OperationError):
+        scenario.request(scenario.process(), Operation.CREATE)
+    return scenario.request(scenario.process(), Operation.CREATE)
 
 
 def no_revision() -> object:
@@ -169,9 +177,9 @@ CASES: list[tuple[Arrange, StatusCode, Reason | FailureReason]] = [
     (with_fault(CREATE, Fault.DENIED), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_DENIED),
     (with_fault(SUSPEND, Fault.REFUSED), StatusCode.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED),
     (with_fault(CREATE, Fault.REFUSED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_REFUSED),
-    (with_fault(SUSPEND, Fault.GONE), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
-    (with_fault(SUSPEND, Fault.CRASHED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
-    (with_fault(SUSPEND, Fault.NAME_CLASH), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
+    (with_fault(CREATE, Fault.GONE, 2), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
+    (crashed_before_the_creation_is_retried, StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
+    (with_fault(CREATE, Fault.NAME_CLASH, 1), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
     (too_many_operations, StatusCode.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS),
     (while_stopping, StatusCode.UNAVAILABLE, Reason.SERVER_STOPPING),
     (waited_for_too_long, StatusCode.DEADLINE_EXCEEDED, Reason.DEADLINE_EXCEEDED),
@@ -198,7 +206,7 @@ RPC_REASONS = {
     *(Reason.CHECKPOINT_NOT_FOUND, Reason.TOO_MANY_CHECKPOINTS, Reason.ACTOR_UNUSABLE),
     *(Reason.STORE_UNAVAILABLE, Reason.STORE_FULL),
     FailureReason.SNAPSHOT_UNUSABLE,
-    *(Reason.CHECKPOINTS_NOT_SERVED, Reason.CALL_NOT_SERVED),
+    Reason.CALL_NOT_SERVED,
 }
 """Reasons that are tested in `tests/apply/server`, `tests/apply/cli` and `tests/apply/checkpoints`."""
 

@@ -1,31 +1,23 @@
-"""Inject every fault into every driver call of every operation, with and without `ActorWaker`."""
+"""Inject every fault into every driver call of every operation."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cache
-from itertools import product
 from unittest.mock import patch
 
 import pytest
 
-from kagent_apply.backends.driver import ActorDriver, ActorState
+from kagent_apply.backends.driver import ActorState
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
-from kagent_apply.instances.service import Operations
-from kagent_apply.model.errors import DriverRejectedError, Reason, StatusCode
+from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import FailureReason, Operation, State
-from tests.apply.instances.memory_driver import DRIVERS, Fault, MemoryDriver, WakingDriver
-from tests.apply.instances.scenario import ENDS, OPERATIONS, Scenario, run_inline
+from tests.apply.instances.memory_driver import Fault
+from tests.apply.instances.scenario import ENDS, OPERATIONS, Scenario
 
-ACTOR_FAULTS = {
-    Fault.CRASHED: FailureReason.ACTOR_CRASHED,
-    Fault.GONE: FailureReason.ACTOR_MISSING,
-    Fault.REPLACED: FailureReason.ACTOR_MISMATCH,
-    Fault.NAME_CLASH: FailureReason.ACTOR_MISMATCH,
-}
-"""The failure reason if a read detects the fault. In later calls, a replaced actor appears as missing."""
+ACTOR_FAULTS = {Fault.CRASHED, Fault.GONE, Fault.REPLACED, Fault.NAME_CLASH}
 
 
 STATUSES = {
@@ -42,7 +34,6 @@ STATUSES = {
 class Case:
     """A fault in one call of a two-member operation."""
 
-    driver: type[MemoryDriver]
     operation: Operation
     index: int
     call: str
@@ -50,25 +41,25 @@ class Case:
     recovered: bool = False
 
     def __str__(self) -> str:
-        where = f"{self.driver.__name__}, {self.operation.name}, call {self.index} ({self.call})"
+        where = f"{self.operation.name}, call {self.index} ({self.call})"
         return f"{where}: {self.fault}" + (", then recovered" if self.recovered else "")
 
 
 @cache
-def _calls(driver: type[MemoryDriver], operation: Operation) -> list[str]:
-    scenario = Scenario(2, driver)
+def _calls(operation: Operation) -> list[str]:
+    scenario = Scenario(2)
     scenario.advance_to(operation)
     scenario.request(scenario.process(), operation)
     return [call for call, _ in scenario.driver.calls]
 
 
 def _cases() -> Iterator[Case]:
-    for driver, operation in product(DRIVERS, OPERATIONS):
-        for index, call in enumerate(_calls(driver, operation)):
+    for operation in OPERATIONS:
+        for index, call in enumerate(_calls(operation)):
             for fault in Fault:
                 if (fault is Fault.NOT_READY) <= (call == "prepare"):
-                    yield Case(driver, operation, index, call, fault)
-                    yield Case(driver, operation, index, call, fault, recovered=True)
+                    yield Case(operation, index, call, fault)
+                    yield Case(operation, index, call, fault, recovered=True)
 
 
 CASES = [case for case in _cases() if not case.recovered or case.fault in STATUSES]
@@ -86,16 +77,9 @@ def _reason(case: Case) -> FailureReason | None:
         return None
     if case.call == "create":  # The actor does not exist yet, so only a name clash matters.
         return FailureReason.ACTOR_MISMATCH if case.fault is Fault.NAME_CLASH else None
-    if case.operation is Operation.DELETE:
-        return None
-    if case.driver is WakingDriver and (
-        case.operation is not Operation.CREATE or case.fault is Fault.CRASHED
-    ):
+    if case.operation is not Operation.CREATE or case.fault is Fault.CRASHED:
         return None  # A crashed actor is restarted, and the next message replaces a lost one.
-    if case.fault is Fault.CRASHED and case.call == "restrict":
-        return FailureReason.ACTOR_CRASHED  # Detected by the following resume.
-    read = case.call == "actor" or case.fault is Fault.CRASHED
-    return ACTOR_FAULTS[case.fault] if read else FailureReason.ACTOR_MISSING
+    return FailureReason.ACTOR_MISSING  # To the call that sets its policy, a replaced actor is missing.
 
 
 RETRYABLE_REASONS = {
@@ -116,7 +100,7 @@ def _try_request(scenario: Scenario, operation: Operation) -> OperationError | N
 
 @pytest.mark.parametrize("case", CASES, ids=str)
 def test_fault_at_each_call(case: Case) -> None:
-    scenario = Scenario(2, case.driver)
+    scenario = Scenario(2)
     scenario.advance_to(case.operation)
     state = None if case.operation is Operation.CREATE else scenario.instance().status.state
     scenario.driver.faults[case.index] = case.fault
@@ -137,14 +121,13 @@ def test_fault_at_each_call(case: Case) -> None:
     else:
         assert error is None
     if scenario.instance().status.state is not State.FAILED:
-        may_lose = case.driver is WakingDriver
         _, actor = scenario.driver.calls[case.index]
-        scenario.assert_consistent([actor] if may_lose and case.fault in ACTOR_FAULTS else [])
+        scenario.assert_consistent([actor] if case.fault in ACTOR_FAULTS else [])
         _assert_leaves_only_foreign_actors(scenario)
 
 
 def _uses_up_the_step(case: Case) -> bool:
-    is_long = case.call in {"resume", "suspend"} and case.operation is not Operation.DELETE
+    is_long = case.call == "suspend" and case.operation is not Operation.DELETE
     return is_long and case.fault is Fault.SLOW
 
 
@@ -153,8 +136,7 @@ def _assert_failed(
 ) -> None:
     assert error is not None
     assert (error.status, error.reason) == (StatusCode.FAILED_PRECONDITION, reason)
-    if case.operation in {Operation.CREATE, Operation.RESUME}:
-        assert ActorState.RUNNING not in scenario.states()
+    assert ActorState.RUNNING not in scenario.states()
     if reason is FailureReason.ACTOR_REFUSED:
         assert (scenario.instance().status.state, scenario.driver.actors) == (State.DELETED, {})
     else:
@@ -224,33 +206,6 @@ def test_event_reports_outcome_of_attempt(fault: Fault | None, outcome: PhaseRes
     assert (last.phase, last.outcome, last.problem) == (Phase.WHOLE, outcome, reported)
 
 
-@pytest.mark.parametrize("operation", OPERATIONS)
-def test_replica_with_wrong_target_does_not_fail_instance(operation: Operation) -> None:
-    """After a mistyped `--target` is corrected, the operation must be able to continue."""
-    scenario = Scenario(2)
-    scenario.advance_to(operation)
-    scenario.driver.faults[len(_calls(WakingDriver, operation)) - 1] = Fault.REQUEST_LOST
-    _try_request(scenario, operation)
-    scenario.seconds.now += 2 * scenario.limits.lease_seconds
-
-    def none_of(_target: str) -> ActorDriver:
-        raise DriverRejectedError("the revision is for another target", "give another `--target`")
-
-    mistaken = Operations(
-        scenario.store, scenario.revisions, none_of, clock=scenario.seconds.clock(), submit=run_inline
-    )
-    with pytest.raises(OperationError) as raised:
-        scenario.request(mistaken, operation)
-    assert (raised.value.status, raised.value.reason) == (
-        StatusCode.FAILED_PRECONDITION,
-        Reason.SUBSTRATE_REFUSED,
-    )
-    assert scenario.instance().status.operation is operation
-    scenario.settle()
-    assert scenario.instance().status.state is ENDS[operation]
-    scenario.assert_consistent()
-
-
 def test_resumed_create_detects_lost_actor() -> None:
     scenario = Scenario(3)
     scenario.driver.faults[4] = Fault.REQUEST_LOST  # The first call after the UIDs are stored.
@@ -277,58 +232,32 @@ def test_persistent_error_is_returned_to_every_caller(operation: Operation) -> N
         assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "Substrate is unavailable")
 
 
-FAILING_STATES = {
-    Operation.SUSPEND: {
-        ActorState.CRASHED: FailureReason.ACTOR_CRASHED,
-        ActorState.DELETING: FailureReason.ACTOR_MISSING,
-    },
-    Operation.RESUME: {
-        ActorState.CRASHED: FailureReason.ACTOR_CRASHED,
-        ActorState.DELETING: FailureReason.ACTOR_MISSING,
-    },
-    Operation.DELETE: {},
-}
-"""Actor states that fail each operation, unless the driver has `wake`. Others succeed."""
-
-
 @pytest.mark.parametrize("state", ActorState)
-@pytest.mark.parametrize("operation", FAILING_STATES)
-@pytest.mark.parametrize("driver", DRIVERS)
-def test_operation_handles_every_actor_state(
-    driver: type[MemoryDriver], operation: Operation, state: ActorState
-) -> None:
-    scenario = Scenario(2, driver)
+@pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.RESUME, Operation.DELETE])
+def test_operation_handles_every_actor_state(operation: Operation, state: ActorState) -> None:
+    scenario = Scenario(2)
     scenario.advance_to(operation)
     for name, actor in scenario.driver.actors.items():
         scenario.driver.actors[name] = replace(actor, state=state)
-    error = _try_request(scenario, operation)
-    reason = FAILING_STATES[operation].get(state)
-    assert (error.reason if error else None) == (reason if driver is MemoryDriver else None)
-    if driver is WakingDriver and operation is Operation.RESUME and not reason:
+    assert _try_request(scenario, operation) is None
+    is_lost = state in {ActorState.CRASHED, ActorState.DELETING}
+    if operation is Operation.RESUME and not is_lost:
         # The actors are left as they are. If they hold workers, the store knows that it must pause them.
         assert scenario.states() == [state] * 2
         assert (scenario.instance().members[0].progress == "running") == (state is not ActorState.SUSPENDED)
-    elif error is None:
-        scenario.assert_consistent([name.name for name in scenario.driver.actors] if reason else [])
+    else:
+        scenario.assert_consistent([name.name for name in scenario.driver.actors] if is_lost else [])
 
 
-@pytest.mark.parametrize(
-    ("operation", "call", "state"),
-    [
-        (Operation.CREATE, "resume", ActorState.RESUMING),
-        (Operation.RESUME, "resume", ActorState.SUSPENDED),
-        (Operation.SUSPEND, "suspend", ActorState.SUSPENDING),
-    ],
-)
-def test_incomplete_transition_is_not_reported_as_success(
-    operation: Operation, call: str, state: ActorState
-) -> None:
-    scenario = Scenario(1, MemoryDriver)
-    scenario.advance_to(operation)
-    with patch.object(scenario.driver, call, lambda actor, timeout: replace(actor, state=state)):
-        error = _try_request(scenario, operation)
+def test_incomplete_suspend_is_not_reported_as_success() -> None:
+    scenario = Scenario()
+    scenario.advance_to(Operation.SUSPEND)
+    with patch.object(
+        scenario.driver, "suspend", lambda actor, _: replace(actor, state=ActorState.SUSPENDING)
+    ):
+        error = _try_request(scenario, Operation.SUSPEND)
     assert error is not None
-    assert (error.status, scenario.instance().status.operation) == (StatusCode.UNAVAILABLE, operation)
+    assert (error.status, scenario.instance().status.operation) == (StatusCode.UNAVAILABLE, Operation.SUSPEND)
     scenario.settle()
     scenario.assert_consistent()
 

@@ -9,7 +9,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.model.errors import StatusCode
 from kagent_apply.model.instance import FailureReason, Operation, State
-from tests.apply.instances.memory_driver import DRIVERS, Fault, MemoryDriver
+from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.scenario import ACTORS, ENDS, Kill, Killed, Scenario, arm, disarm
 from tests.support import repeats
 
@@ -35,9 +35,9 @@ STEPS = st.integers(0, 18)
 class OperationsMachine(RuleBasedStateMachine):
     """One two-member instance, two replicas and an unreliable Substrate."""
 
-    @initialize(driver=st.sampled_from(DRIVERS))
-    def begin(self, driver: type[MemoryDriver]) -> None:
-        self.scenario = Scenario(2, driver)
+    @initialize()
+    def begin(self) -> None:
+        self.scenario = Scenario(2)
         self.processes = [self.scenario.process(), self.scenario.process()]
         self.harmed = False
 

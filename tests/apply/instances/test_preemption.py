@@ -9,11 +9,11 @@ from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.service import Operations
 from kagent_apply.model.errors import Reason, StatusCode
 from kagent_apply.model.instance import Operation, State
-from tests.apply.instances.memory_driver import Fault, MemoryDriver, WakingDriver
+from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.observed_store import no_hook
 from tests.apply.instances.scenario import AGENT, Scenario
 
-ISSUED_CALLS = {Operation.CREATE: range(7), Operation.SUSPEND: range(2, 4), Operation.RESUME: range(2, 6)}
+ISSUED_CALLS = {Operation.CREATE: range(5), Operation.SUSPEND: range(2, 4), Operation.RESUME: range(2, 4)}
 """Indexes of the driver calls made after a two-member operation is issued."""
 
 CALLS_BEFORE_UIDS = range(3)
@@ -30,10 +30,7 @@ CASES = [
 
 def _stall(operation: Operation, index: int, fault: Fault) -> tuple[Scenario, Operations]:
     """Stall an issued operation with a fault. Return the scenario and the lease holder."""
-    starts_actors = (operation is Operation.CREATE and index > 4) or (
-        operation is Operation.RESUME and index > 3
-    )
-    scenario = Scenario(2, MemoryDriver if starts_actors else WakingDriver)
+    scenario = Scenario(2)
     scenario.advance_to(operation)
     process = scenario.process()
     scenario.driver.faults[index] = fault
@@ -65,7 +62,7 @@ def test_lease_holder_can_delete_without_waiting_for_expiry(
 
 
 def test_other_replica_can_delete_after_lease_expires() -> None:
-    scenario, _ = _stall(Operation.RESUME, 4, Fault.REFUSED)
+    scenario, _ = _stall(Operation.RESUME, 3, Fault.REFUSED)
     another = scenario.process()
     reported = _delete_error(scenario, another)
     assert (reported.status, reported.reason) == (StatusCode.ABORTED, Reason.OPERATION_IN_PROGRESS)

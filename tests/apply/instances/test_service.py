@@ -29,22 +29,22 @@ from kagent_apply.model.instance import (
 )
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import NotServed
-from tests.apply.instances.memory_driver import DRIVERS, MemoryDriver, WakingDriver
+from tests.apply.instances.memory_driver import MemoryDriver
 from tests.apply.instances.scenario import CREATION, CREATOR, ENDS, OPERATIONS, TIMEOUT, Scenario, revision
 
 CALLS = {
-    Operation.CREATE: "prepare; create -2 -1 .; restrict -2 -1 .; resume -2 -1 .",
+    Operation.CREATE: "prepare; create -2 -1 .; restrict -2 -1 .",
     Operation.SUSPEND: "actor . -1 -2; suspend . -1 -2",
-    Operation.RESUME: "actor . -1 -2; restrict -2 -1 .; resume -2 -1 .",
+    Operation.RESUME: "actor . -1 -2; restrict -2 -1 .",
     Operation.DELETE: "actor . -1 -2; suspend . -1 -2; delete -2 -1 .",
 }
 """Expected calls for three members. `.` is the root; the others are actor name suffixes."""
 
 WRITES = {
-    Operation.CREATE: "CREATING CREATE planned, CREATING CREATE created, READY running",
-    Operation.SUSPEND: "READY SUSPEND running, READY SUSPEND fenced, SUSPENDED suspended",
-    Operation.RESUME: "SUSPENDED RESUME suspended, SUSPENDED RESUME suspended, READY running",
-    Operation.DELETE: "READY DELETE running, DELETING DELETE fenced, DELETED deleted",
+    Operation.CREATE: "CREATING CREATE planned, CREATING CREATE created, READY suspended",
+    Operation.SUSPEND: "READY SUSPEND suspended, READY SUSPEND fenced, SUSPENDED suspended",
+    Operation.RESUME: "SUSPENDED RESUME suspended, SUSPENDED RESUME suspended, READY suspended",
+    Operation.DELETE: "READY DELETE suspended, DELETING DELETE fenced, DELETED deleted",
 }
 
 CRASHED = Failure(FailureReason.ACTOR_CRASHED, "the Actor of the root has crashed")
@@ -78,19 +78,13 @@ def _writes(scenario: Scenario) -> str:
 
 
 @pytest.mark.parametrize("operation", OPERATIONS)
-@pytest.mark.parametrize("driver", DRIVERS)
-def test_operation_makes_three_writes_and_ordered_calls(
-    driver: type[MemoryDriver], operation: Operation
-) -> None:
-    scenario = Scenario(3, driver)
+def test_operation_makes_three_writes_and_ordered_calls(operation: Operation) -> None:
+    scenario = Scenario(3)
     scenario.advance_to(operation)
     result = scenario.request(scenario.process(), operation)
     assert result.status.state is ENDS[operation]
     assert result == scenario.instance()
-    calls, writes = CALLS[operation], WRITES[operation]
-    if driver is WakingDriver:  # Only a turn starts the actors.
-        calls, writes = calls.partition("; resume")[0], writes.replace("running", "suspended")
-    assert (_calls(scenario), _writes(scenario)) == (calls, writes)
+    assert (_calls(scenario), _writes(scenario)) == (CALLS[operation], WRITES[operation])
     scenario.assert_consistent()
 
 

@@ -1,7 +1,4 @@
-"""Test slow restores and a full worker pool, with the real drivers and a fake Substrate.
-
-Only on `ate.dev/v1alpha1` does an operation start actors. For turns, see tests/apply/server.
-"""
+"""Test slow calls and a full worker pool, with the real driver and a fake Substrate."""
 
 from __future__ import annotations
 
@@ -11,15 +8,14 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
-from functools import partial
 from typing import Any
 from unittest.mock import patch
 
 import pytest
 
 from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
-from kagent_apply.backends.substrate.backend import open_driver
 from kagent_apply.backends.substrate.transport import GrpcTransport
+from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.instances.actors import InstanceActors
 from kagent_apply.instances.errors import OperationError
@@ -30,11 +26,10 @@ from kagent_apply.instances.steps import instance_name
 from kagent_apply.instances.workers import ActorGroup, WorkerPool
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError, PoolFullError, StatusCode
-from kagent_apply.model.instance import Instance, Operation, State
+from kagent_apply.model.instance import Instance, InstanceName, Operation, State
 from kagent_apply.model.requests import CreateRequest
-from tests.apply.backends.substrate.fake_control import FakeControl, Fault
-from tests.apply.backends.substrate.fake_v1 import CRASHED, V1Control
-from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
+from tests.apply.backends.substrate.fake_control import FakeControl
+from tests.apply.backends.substrate.fake_v1 import CRASHED, SUSPENDING, V1Control
 from tests.apply.backends.substrate.harness import DOCUMENT, TEMPLATE, make_harness, member, revision
 from tests.apply.backends.substrate.serving import serve
 from tests.apply.cli.real_server import wait_for
@@ -45,19 +40,13 @@ from tests.apply.store.builders import with_state
 TIMEOUT = 60
 
 
-def _target(control: FakeControl) -> str:
-    return "ateapi/v1" if isinstance(control, V1Control) else "ate.dev/v1alpha1"
-
-
-def _scenario(
-    control: FakeControl, driver: Any, children: tuple[str, ...] = ("child",), **limits: Any
-) -> Scenario:
+def _scenario(driver: Any, children: tuple[str, ...] = ("child",), **limits: Any) -> Scenario:
     """Set up an agent with Dedicated sub-agents, whose ActorTemplate is ready."""
     document = {**DOCUMENT, "metadata": {"atespace": AGENT.namespace, "name": TEMPLATE}}
     members = member(document), *(member(document, path=path) for path in children)
-    served = replace(revision(*members, target=_target(control)), agent=AGENT)
+    served = replace(revision(*members), agent=AGENT)
     driver.prepare(served, TIMEOUT)
-    scenario = Scenario(limits=OperationLimits(**{"concurrent_starts": 1, **limits}))
+    scenario = Scenario(limits=OperationLimits(**limits))
     scenario.driver, scenario.revisions = driver, MemoryRevisions(served)
     return scenario
 
@@ -65,31 +54,41 @@ def _scenario(
 @contextmanager
 def _over_grpc(control: FakeControl, **limits: Any) -> Iterator[Scenario]:
     with serve(control) as (_, port):
-        driver = open_driver(_target(control), GrpcTransport(f"127.0.0.1:{port}"), Route("127.0.0.1:1"))
+        driver = V1Driver(GrpcTransport(f"127.0.0.1:{port}"), router=Route("127.0.0.1:1"))
         with closing(driver):
-            yield _scenario(control, driver, **limits)
+            yield _scenario(driver, **limits)
 
 
 def _create(operations: Operations, number: int = 0) -> Instance:
     return operations.create(CREATOR, CreateRequest(AGENT, f"request-{number}"), TIMEOUT)
 
 
+def _start_instance(control: V1Control, scenario: Scenario) -> InstanceName:
+    name = instance_name(_create(scenario.process()))
+    start_actors(control, name.id)
+    return name
+
+
 @pytest.mark.parametrize("seconds", [12, 25, 115])
-def test_slow_restore_is_not_interrupted(seconds: int) -> None:
-    control = V1Alpha1Control()
-    control.restore_seconds = seconds
-    assert _create(_scenario(control, make_harness(control).driver).process()).status.state is State.READY
-    assert control.canceled_restores == 0
+def test_slow_suspend_is_not_interrupted(seconds: int) -> None:
+    control = V1Control()
+    scenario = _scenario(make_harness(control).driver)
+    name = _start_instance(control, scenario)
+    control.suspend_seconds = seconds
+    assert scenario.process().suspend(CREATOR, name, TIMEOUT).status.state is State.SUSPENDED
+    assert control.canceled_transfers == 0
 
 
-def test_timed_out_restore_names_the_flag_and_is_not_repeated() -> None:
-    control = V1Alpha1Control()
-    control.restore_seconds = 25
+def test_timed_out_suspend_names_the_flag_and_is_not_repeated() -> None:
+    control = V1Control()
+    scenario = _scenario(make_harness(control).driver, step_timeout=20)
+    name = _start_instance(control, scenario)
+    control.suspend_seconds = 25
     with pytest.raises(OperationError) as caught:
-        _create(_scenario(control, make_harness(control).driver, step_timeout=20).process())
+        scenario.process().suspend(CREATOR, name, TIMEOUT)
     assert caught.value.status is StatusCode.UNAVAILABLE
     assert "--substrate-timeout" in caught.value.hint
-    assert control.canceled_restores == 1
+    assert control.canceled_transfers == 1
 
 
 @pytest.mark.parametrize("cause", ["takeover", "shutdown", "deletion"])
@@ -101,19 +100,20 @@ def test_long_call_renews_its_lease_until_it_is_canceled(cause: str, monkeypatch
             return rpc_timeout(lease, requested)
 
     monkeypatch.setattr(HeldLease, "rpc_timeout", locked_rpc_timeout)
-    control = V1Alpha1Control()
-    control.restore_seconds = TIMEOUT
+    control = V1Control()
     with ThreadPoolExecutor(1) as thread, _over_grpc(control) as scenario:
         operations = scenario.process()
-        thread.submit(_create, operations)
-        wait_for(lambda: "ResumeActor" in control.calls and control.busy_workers() == 1)
+        name = _start_instance(control, scenario)
+        control.suspend_seconds = TIMEOUT
+        thread.submit(operations.suspend, CREATOR, name, TIMEOUT)
+        wait_for(lambda: SUSPENDING in [actor.status.state for actor in control.actors.values()])
         for _ in range(2):
             with renewing:  # If the clock jumped during a renewal, the lease would be lost.
                 scenario.seconds.now += 20
             wait_for(lambda: not scenario.store.list_orphaned(1))
-        assert control.canceled_restores == 0
+        assert control.canceled_transfers == 0
 
-        control.restore_seconds = 0
+        control.suspend_seconds = 0
         if cause == "takeover":
             scenario.store.release(operations.executor.holder)
             assert scenario.process().recover() == 1
@@ -122,7 +122,7 @@ def test_long_call_renews_its_lease_until_it_is_canceled(cause: str, monkeypatch
             operations.drain(0)
         else:
             operations.executor.request_preemption(scenario.instance())
-        wait_for(lambda: control.canceled_restores == 1)
+        wait_for(lambda: control.canceled_transfers == 1)
 
 
 def test_crashes_during_suspend_and_resume_do_not_fail_the_instance() -> None:
@@ -137,24 +137,7 @@ def test_crashes_during_suspend_and_resume_do_not_fail_the_instance() -> None:
         assert operations.suspend(CREATOR, second, TIMEOUT).status.state is State.SUSPENDED
 
 
-@pytest.mark.parametrize("end", [State.FAILED, State.SUSPENDED])
-def test_instance_that_is_larger_than_its_pool_stops_trying(end: State) -> None:
-    control = V1Alpha1Control()
-    scenario = _scenario(control, make_harness(control).driver)
-    operations = scenario.process()
-    start = partial(_create, operations)
-    if end is State.SUSPENDED:
-        name = instance_name(operations.suspend(CREATOR, instance_name(start()), TIMEOUT))
-        start = partial(operations.resume, CREATOR, name, TIMEOUT)
-    control.workers = 1
-    with pytest.raises(OperationError):
-        start()
-    assert scenario.instance().status.operation is not None
-    scenario.settle()
-    assert (scenario.instance().status.state, control.busy_workers()) == (end, 0)
-
-
-def _collide(control: FakeControl) -> None:
+def _collide(control: V1Control) -> None:
     """Limit the pool to four workers, and make four instances take one each before any takes a second."""
     control.workers = 4
     barrier = threading.Barrier(4, action=control.changed.clear)
@@ -163,58 +146,6 @@ def _collide(control: FakeControl) -> None:
         barrier.wait(TIMEOUT)
 
     control.changed["ResumeActor"] = wait_for_the_others
-
-
-@pytest.mark.parametrize("operation", ["create", "resume"])
-def test_two_of_four_instances_get_the_four_workers(operation: str) -> None:
-    control = V1Alpha1Control()
-    with _over_grpc(control) as scenario, ThreadPoolExecutor(4) as threads:
-        operations = scenario.process()
-        names = [instance_name(_create(operations, number)) for number in range(4) if operation == "resume"]
-        for name in names:
-            operations.suspend(CREATOR, name, TIMEOUT)
-
-        def start(number: int) -> Instance:
-            return (
-                operations.resume(CREATOR, names[number], TIMEOUT) if names else _create(operations, number)
-            )
-
-        _collide(control)
-        results = [threads.submit(start, number) for number in range(4)]
-        errors: list[Any] = [result.exception() for result in results if result.exception()]
-        assert {error.status for error in errors} == {StatusCode.UNAVAILABLE}
-        assert control.busy_workers() == 2 * (4 - len(errors))
-
-        for number in range(4):
-            with suppress(OperationError):
-                start(number)
-        ready = [instance for instance in scenario.store.all() if instance.status.state is State.READY]
-        assert len(ready) == 2
-        for instance in ready:
-            operations.suspend(CREATOR, instance_name(instance), TIMEOUT)
-        assert control.busy_workers() == 0
-
-        scenario.settle()  # The other two continue without another request.
-        assert [instance.status.state for instance in scenario.store.all()].count(State.READY) == 2
-        assert control.busy_workers() == 4
-
-
-@pytest.mark.parametrize("code", ["UNAVAILABLE", "FAILED_PRECONDITION"])
-def test_failed_release_of_a_worker_is_retried(code: str, caplog: pytest.LogCaptureFixture) -> None:
-    control = V1Alpha1Control()
-    scenario = _scenario(control, make_harness(control).driver, ("first", "second"))
-    operations = scenario.process()
-    control.workers = 2
-    control.fail("SuspendActor", Fault(code), forever=True)
-    with pytest.raises(OperationError, match="worker"):
-        _create(operations)
-    assert "cannot suspend" in caplog.text
-
-    control.fail("SuspendActor", Fault("FAILED_PRECONDITION"))
-    for held in (1, 0):
-        with pytest.raises(OperationError):
-            _create(operations)
-        assert control.busy_workers() == held
 
 
 @pytest.mark.parametrize("state", [ActorState.RESUMING, ActorState.SUSPENDING])
@@ -232,11 +163,23 @@ def test_actor_whose_transition_was_interrupted_is_released(state: ActorState) -
     assert suspended == [""]
 
 
+def test_members_of_a_tree_start_together() -> None:
+    both_started = threading.Barrier(2)
+    actor = Actor(ActorName("team", "a"), "1", "team", "t", ActorState.SUSPENDED)
+
+    def start(_path: str) -> Actor:
+        both_started.wait(TIMEOUT)
+        return actor
+
+    ActorGroup(revision(member(DOCUMENT)), {"child": actor, "": actor}, start, print).start_remaining()
+    assert not both_started.broken
+
+
 def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
     control = V1Control()
     with _over_grpc(control) as scenario, ThreadPoolExecutor(4) as threads:
         instances, workers = [_create(scenario.process(), number) for number in range(4)], WorkerPool()
-        actors = Actors(InstanceActors(scenario.store, lambda _: scenario.driver, timeout=TIMEOUT), workers)
+        actors = Actors(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
 
         async def suspend(selected: list[Instance]) -> None:
             for instance in selected:
@@ -268,7 +211,7 @@ def test_actor_is_not_replaced_once_an_operation_has_begun() -> None:
     control = V1Control()
     with _over_grpc(control) as scenario:
         instance, workers = _create(scenario.process()), WorkerPool()
-        actors = Actors(InstanceActors(scenario.store, lambda _: scenario.driver, timeout=TIMEOUT), workers)
+        actors = Actors(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
         before = set(control.actors)
 
         def begin_operation(*_: object) -> bool:
@@ -290,25 +233,3 @@ def test_actor_is_not_replaced_once_an_operation_has_begun() -> None:
             run_on_loop(connect())
         run_on_loop(actors.close())
     assert set(control.actors) == before
-
-
-def test_members_of_a_tree_start_together() -> None:
-    control, both_started = V1Alpha1Control(), threading.Barrier(2)
-    control.changed["ResumeActor"] = lambda _: both_started.wait(TIMEOUT)
-    with _over_grpc(control, concurrent_starts=2) as scenario:
-        assert _create(scenario.process()).status.state is State.READY
-    assert not both_started.broken
-
-
-def test_instance_whose_start_was_interrupted_can_be_deleted() -> None:
-    control = V1Alpha1Control()
-    control.restore_seconds = 25
-    scenario = _scenario(control, make_harness(control).driver, (), step_timeout=20)
-    operations = scenario.process()
-    with pytest.raises(OperationError):
-        _create(operations)
-    control.restore_seconds = 0
-    assert (
-        operations.delete(CREATOR, instance_name(scenario.instance()), TIMEOUT).status.state is State.DELETED
-    )
-    assert control.busy_workers() == 0

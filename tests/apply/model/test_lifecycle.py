@@ -19,7 +19,6 @@ from kagent_apply.model.instance import (
     admits_messages,
 )
 from kagent_apply.model.lifecycle import (
-    FAILURE_REASONS,
     AlreadyDone,
     Claimed,
     Joined,
@@ -215,11 +214,11 @@ def test_issued_operation_can_be_joined_but_not_abandoned(status: str) -> None:
 
 @pytest.mark.parametrize("status", IN_PROGRESS)
 @pytest.mark.parametrize("reason", FailureReason)
-def test_fail_accepts_only_reasons_valid_for_operation(status: str, reason: FailureReason) -> None:
+def test_only_a_creation_can_fail(status: str, reason: FailureReason) -> None:
     claimed = IN_PROGRESS[status]
     failure = Failure(reason, "as it is")
     assert claimed.operation is not None
-    if reason in FAILURE_REASONS[claimed.operation]:
+    if claimed.operation is Operation.CREATE:
         assert fail(claimed, claimed, failure) == LifecycleStatus(
             State.FAILED, claim=claimed.claim, failure=failure
         )
@@ -234,7 +233,7 @@ def test_second_worker_sees_first_workers_result(status: str) -> None:
     ended = finish(claimed, claimed)
     assert isinstance(ended, LifecycleStatus)
     assert finish(ended, claimed) is ended
-    if claimed.operation is Operation.DELETE:  # A deletion never fails.
+    if claimed.operation is not Operation.CREATE:  # Only a creation can fail.
         return
     assert isinstance(fail(ended, claimed, MISMATCH), Rejected)
     failed = fail(claimed, claimed, MISMATCH)
@@ -247,7 +246,7 @@ def test_stale_worker_cannot_end_later_operation(status: str) -> None:
     claimed = IN_PROGRESS[status]
     later = replace(claimed, claim=claimed.claim + 2)
     assert all(isinstance(step(later, claimed), Rejected) for step in (issue, finish))
-    if claimed.operation is not Operation.DELETE:  # A deletion never fails.
+    if claimed.operation is Operation.CREATE:  # Only a creation can fail.
         assert isinstance(fail(later, claimed, MISMATCH), Rejected)
     assert abandon(later, claimed) is later
 

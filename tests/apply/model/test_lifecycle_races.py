@@ -18,7 +18,6 @@ from kagent_apply.model.instance import (
 )
 from kagent_apply.model.lifecycle import (
     END_STATES,
-    FAILURE_REASONS,
     INITIAL_STATUS,
     ChangeOperation,
     Claimed,
@@ -168,9 +167,9 @@ class LifecycleMachine(RuleBasedStateMachine):
     @rule(data=st.data())
     def try_fail(self, data: st.DataObject) -> None:
         current_status, claim_status, work, _ = self._worker(data)
-        if not FAILURE_REASONS[work.operation]:
+        if work.operation is not Operation.CREATE:
             return
-        reason = data.draw(st.sampled_from(sorted(FAILURE_REASONS[work.operation])))
+        reason = data.draw(st.sampled_from(sorted(FailureReason)))
         stored = fail(current_status, claim_status, Failure(FailureReason(reason), "as it is"))
         assert isinstance(stored, LifecycleStatus) == (work is self.open)
         if isinstance(stored, LifecycleStatus):

@@ -132,13 +132,6 @@ def test_ready_revision_is_not_prepared_again(tmp_path: Path) -> None:
     assert sorted(running.substrate.calls) == sorted(revision(name, edition(1)) for name in PAIRS)
 
 
-def test_unready_v1alpha1_revision_has_its_own_hint(tmp_path: Path) -> None:
-    upstream = MemoryRepository()
-    upstream.commit(edition(1, JUNE_EXAMPLE))
-    running = IndexHarness(upstream, tmp_path / "cache", Substrate(default=False)).refresh()
-    assert "may `get` the Secrets" in running.problem("researcher")
-
-
 def test_wrong_target_is_reported_as_pair_problem(tmp_path: Path) -> None:
     class SingleTarget(Substrate):
         def prepare(self, revision: PreparedRevision, timeout: float) -> bool:

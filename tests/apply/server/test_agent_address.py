@@ -17,9 +17,10 @@ from google.protobuf.json_format import ParseDict
 from kagent_apply import Client, Settings, serve
 from kagent_apply.loop import run_on_loop
 from kagent_runtime.protocol import reply_text
-from tests.apply.cli.real_server import V1_EXAMPLE, commit
+from tests.apply.cli.real_server import commit
 from tests.apply.server.a2a_agent import NAMESPACE, Agent, write_access_file
 from tests.apply.server.a2a_calls import BINDINGS, Caller, card_path, message
+from tests.running import EXAMPLE
 
 pytestmark = [pytest.mark.process, pytest.mark.parametrize("binding", BINDINGS)]
 
@@ -33,7 +34,7 @@ def agent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Agent]:
     rules = [{"subjects": [name], "namespaces": ["*"], "verbs": verbs} for name, verbs in VERBS.items()]
     rules.append({"subjects": ["ann"], "namespaces": ["*"], "verbs": ["all-creators"]})
     settings = Settings(
-        repo=str(commit(directory / "repository", V1_EXAMPLE)),
+        repo=str(commit(directory / "repository", EXAMPLE)),
         echo=True,
         state=directory / "state",
         listen="127.0.0.1:0",

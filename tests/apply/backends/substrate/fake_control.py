@@ -13,7 +13,7 @@ from typing import Any
 from google.protobuf.message import Message
 
 from kagent_apply.backends.channels import ReplyT, StatusError
-from kagent_render.compiler.targets.messages import call_path
+from kagent_render.compiler.targets.messages import SERVICE
 
 
 @dataclass(frozen=True)
@@ -37,8 +37,6 @@ class Fault:
     late: bool = False
 
 
-_RESUMING, _SUSPENDED = 1, 4  # The same in both API versions.
-
 HANG = Fault("HANG")
 """Sends no response until the caller times out."""
 
@@ -57,20 +55,12 @@ class FakeClock:
 
 
 class FakeControl:
-    """Dispatches calls to `handlers`, injects `faults` and lets `changed` modify responses.
-
-    As observed on a real Substrate, each actor occupies one of `workers` unless it is suspended. Resuming
-    takes `restore_seconds`. If the call ends earlier, the restore is canceled, the actor stays RESUMING and
-    keeps its worker, and the next call starts over.
-    """
+    """Dispatches calls to `handlers`, injects `faults` and lets `changed` modify responses."""
 
     service = ""
     """The gRPC service name. Calls to another service fail with UNIMPLEMENTED."""
 
     def __init__(self) -> None:
-        self.workers = 1_000_000
-        self.restore_seconds = 0.0
-        self.canceled_restores = 0
         self._lock = threading.Lock()
         self.calls: list[str] = []
         self.faults: dict[str, Iterator[Fault | None]] = {}
@@ -103,21 +93,6 @@ class FakeControl:
             reply = copied
         return reply.SerializeToString()
 
-    def busy_workers(self) -> int:
-        """Count the actors that occupy a worker."""
-        raise NotImplementedError
-
-    def restore(self, status: Any, field: str, pool_full: StatusError) -> None:
-        """Assign a worker to an actor and wait for its restore. Its state is the `field` of `status`."""
-        with self._lock:
-            if getattr(status, field) == _SUSPENDED:
-                if self.busy_workers() >= self.workers:
-                    raise pool_full
-                setattr(status, field, _RESUMING)
-        if getattr(status, field) == _RESUMING and not CALLER.get().wait(self.restore_seconds):
-            self.canceled_restores += 1
-            raise StatusError("DEADLINE_EXCEEDED", "context deadline exceeded")
-
     def take_calls(self) -> list[str]:
         """Return and clear the list of called methods."""
         taken, self.calls = self.calls, []
@@ -140,7 +115,7 @@ class FakeTransport:
         CALLER.set(Caller({"ate-preview-allowed": "true"}, wait))
         try:
             return reply_type.FromString(
-                self.control.answer(call_path(method, request), request.SerializeToString())
+                self.control.answer(f"/{SERVICE}/{method}", request.SerializeToString())
             )
         except StatusError as error:
             if error.code == HANG.code:

@@ -52,12 +52,20 @@ class Sandboxes:
 
 
 class V1Control(FakeControl):
-    """`ends` sets the state after a suspend or resume. `next_state` advances the state on each read."""
+    """`ends` sets the state after a suspend or resume. `next_state` advances the state on each read.
+
+    As observed on a real Substrate, each actor occupies one of `workers` unless it is suspended. Resuming
+    takes `restore_seconds`. If the call ends earlier, the transfer is canceled, the actor stays RESUMING and
+    keeps its worker, and the next call starts over. We assume the same of `suspend_seconds`.
+    """
 
     service = "substrate.ateapi.v1.Control"
 
     def __init__(self) -> None:
         super().__init__()
+        self.workers = 1_000_000
+        self.restore_seconds = self.suspend_seconds = 0.0
+        self.canceled_transfers = 0
         self.atespaces: dict[Key, api.Atespace] = {}
         self.templates: dict[Key, api.ActorTemplate] = {}
         self.actors: dict[Key, api.Actor] = {}
@@ -222,12 +230,27 @@ class V1Control(FakeControl):
 
     def _resume(self, request: api.ResumeActorRequest) -> api.ResumeActorResponse:
         status = _require(self.actors, _key(request.actor)).status
-        self.restore(status, "state", StatusError("RESOURCE_EXHAUSTED", "no worker has room for the actor"))
+        with self._lock:
+            if status.state == SUSPENDED:
+                if self.busy_workers() >= self.workers:
+                    raise StatusError("RESOURCE_EXHAUSTED", "no worker has room for the actor")
+                status.state = RESUMING
+        if status.state == RESUMING:
+            self._transfer_snapshot(self.restore_seconds)
         actor = self._move(request.actor, "ResumeActor", {SUSPENDED, RESUMING, RUNNING})
         return api.ResumeActorResponse(actor=actor, resumed=True)
 
+    def _transfer_snapshot(self, seconds: float) -> None:
+        if not CALLER.get().wait(seconds):
+            self.canceled_transfers += 1
+            raise StatusError("DEADLINE_EXCEEDED", "context deadline exceeded")
+
     def _suspend(self, request: api.SuspendActorRequest) -> api.SuspendActorResponse:
-        was_suspended = _require(self.actors, _key(request.actor)).status.state == SUSPENDED
+        status = _require(self.actors, _key(request.actor)).status
+        was_suspended = status.state == SUSPENDED
+        if self.suspend_seconds and status.state in {RUNNING, SUSPENDING}:
+            status.state = SUSPENDING
+            self._transfer_snapshot(self.suspend_seconds)
         actor = self._move(request.actor, "SuspendActor", {RUNNING, SUSPENDING, SUSPENDED})
         if not was_suspended:
             snapshot = actor.status.snapshots.add(generation=next(self._numbers))
@@ -329,6 +352,12 @@ class V1Control(FakeControl):
                 rule.https.ports.numbers.append(443)
         self.policies[key] = policy
         return policy
+
+
+class PreReleaseControl(V1Control):
+    """A Substrate from before version 1.0, whose gRPC service has another name."""
+
+    service = "ateapi.Control"
 
 
 def _key(ref: api.ObjectRef) -> Key:

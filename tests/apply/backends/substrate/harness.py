@@ -4,19 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
-from kagent_apply.backends.driver import Actor, ActorDriver, ActorName, ActorState
+from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.backends.substrate.v1 import V1Driver
-from kagent_apply.backends.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 from tests.apply.backends.substrate.fake_control import FakeClock, FakeControl, FakeTransport
 from tests.apply.backends.substrate.fake_v1 import V1Control
-from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.support import REPOSITORY
 
 NAME = ActorName("team", "ai-1")
@@ -69,14 +67,14 @@ def elsewhere() -> PreparedRevision:
 class DriverHarness:
     """A driver with its fake server and clock."""
 
-    driver: ActorDriver
+    driver: V1Driver
     control: Any
     clock: FakeClock
     transport: FakeTransport
 
     def create_actor(self, state: int | None = None) -> Actor:
         """Create an actor, optionally set its state, and clear the recorded calls."""
-        self.driver.prepare(revision(target=self.target), 10)
+        self.driver.prepare(revision(), 10)
         actor = self.driver.create(NAME, member(), 10)
         if state is not None:
             self.put(state)
@@ -86,25 +84,16 @@ class DriverHarness:
         self.control.calls.clear()
         return actor
 
-    @property
-    def target(self) -> str:
-        return "ateapi/v1" if isinstance(self.driver, V1Driver) else "ate.dev/v1alpha1"
-
     def put(self, state: int) -> None:
         """Set the actor's state on the server."""
-        actor = self.control.actors[KEY]
-        if isinstance(self.control, V1Control):
-            actor.status.state = state
-        else:
-            actor.status = state
+        self.control.actors[KEY].status.state = state
 
 
 def make_harness(control: FakeControl, *, probed: bool = True) -> DriverHarness:
-    """Create the matching driver for a fake server, by default with the version check already done."""
+    """Create a driver for a fake server, by default with the version check already done."""
     clock = FakeClock()
     transport = FakeTransport(control, clock)
-    is_v1 = isinstance(control, V1Control)
-    driver = V1Driver(transport, clock) if is_v1 else V1Alpha1Driver(transport, clock)
+    driver = V1Driver(transport, clock)
     if probed:
         driver.ping(1)
         control.calls.clear()
@@ -116,17 +105,12 @@ def v1() -> DriverHarness:
     return make_harness(V1Control())
 
 
-@pytest.fixture(params=[V1Control, V1Alpha1Control], ids=["v1", "v1alpha1"])
-def each_api(request: pytest.FixtureRequest) -> DriverHarness:
-    return make_harness(request.param())
-
-
 def state_number(state: ActorState) -> int:
-    """Return the enum number in Substrate 1.0. The first four are the same in `ate.dev/v1alpha1`."""
+    """Return a state's number in Substrate's enum."""
     return ateapi_v1_pb2.ActorState.Value(f"ACTOR_STATE_{state.name}")
 
 
-METHODS: dict[str, tuple[str, Callable[[ActorDriver, Actor], Any]]] = {
+METHODS: dict[str, tuple[str, Callable[[V1Driver, Actor], Any]]] = {
     "prepare": ("CreateAtespace", lambda driver, _: driver.prepare(elsewhere(), TIMEOUT)),
     "prepare, reading": ("GetActorTemplate", lambda driver, _: driver.prepare(revision(), TIMEOUT)),
     "actor": (GET, lambda driver, _: driver.actor(NAME, TIMEOUT)),
@@ -140,7 +124,7 @@ METHODS: dict[str, tuple[str, Callable[[ActorDriver, Actor], Any]]] = {
     "delete": ("DeleteActor", lambda driver, actor: driver.delete(actor, TIMEOUT)),
     "delete_template": (
         "DeleteActorTemplate",
-        lambda driver, _: cast("V1Driver", driver).delete_template("team", TEMPLATE, TIMEOUT),
+        lambda driver, _: driver.delete_template("team", TEMPLATE, TIMEOUT),
     ),
     "ping": ("GetAtespace", lambda driver, _: driver.ping(TIMEOUT)),
 }

@@ -14,13 +14,12 @@ from tests.apply.backends.substrate.harness import (
     KEY,
     TIMEOUT,
     DriverHarness,
-    each_api,
     member,
     state_number,
     v1,
 )
 
-__all__ = ["each_api", "v1"]
+__all__ = ["v1"]
 
 
 @pytest.mark.parametrize(
@@ -79,13 +78,13 @@ def test_returns_actor_that_crashes_during_transition(v1: DriverHarness) -> None
     assert v1.driver.resume(actor, TIMEOUT).state is ActorState.CRASHED
 
 
-def test_full_worker_pool_is_reported_at_once(each_api: DriverHarness) -> None:
-    actor = each_api.create_actor()
-    each_api.control.workers = 0
+def test_full_worker_pool_is_reported_at_once(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    v1.control.workers = 0
     with pytest.raises(PoolFullError) as caught:
-        each_api.driver.resume(actor, TIMEOUT)
+        v1.driver.resume(actor, TIMEOUT)
     assert "replicas" in caught.value.hint
-    assert each_api.control.take_calls() == ["ResumeActor"]
+    assert v1.control.take_calls() == ["ResumeActor"]
 
 
 def test_suspend_waits_for_the_upload_of_the_newest_snapshot(v1: DriverHarness) -> None:
@@ -102,14 +101,12 @@ def test_suspend_waits_for_the_upload_of_the_newest_snapshot(v1: DriverHarness) 
 
 
 @pytest.mark.parametrize("action", ["resume", "suspend"])
-def test_hanging_call_leaves_time_for_read_back(each_api: DriverHarness, action: str) -> None:
-    actor = each_api.create_actor(
-        state_number(ActorState.SUSPENDED if action == "resume" else ActorState.RUNNING)
-    )
+def test_hanging_call_leaves_time_for_read_back(v1: DriverHarness, action: str) -> None:
+    actor = v1.create_actor(state_number(ActorState.SUSPENDED if action == "resume" else ActorState.RUNNING))
     method, goal_state = ("ResumeActor", 2) if action == "resume" else ("SuspendActor", 4)
-    each_api.control.fail(method, Fault(HANG.code, late=True))
-    assert state_number(getattr(each_api.driver, action)(actor, TIMEOUT).state) == goal_state
-    assert each_api.control.take_calls() == [method, GET]
+    v1.control.fail(method, Fault(HANG.code, late=True))
+    assert state_number(getattr(v1.driver, action)(actor, TIMEOUT).state) == goal_state
+    assert v1.control.take_calls() == [method, GET]
 
 
 def test_missing_dependency_is_retryable(v1: DriverHarness) -> None:

@@ -8,13 +8,11 @@ from kagent_apply.backends.driver import ActorState, TemplateStore
 from kagent_apply.model.errors import DriverRejectedError
 from tests.apply.backends.substrate.fake_control import Fault, states_in_turn
 from tests.apply.backends.substrate.fake_v1 import V1Control
-from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.backends.substrate.harness import (
     DOCUMENT,
     NAME,
     TEMPLATE,
     DriverHarness,
-    each_api,
     make_harness,
     member,
     revision,
@@ -22,7 +20,7 @@ from tests.apply.backends.substrate.harness import (
     v1,
 )
 
-__all__ = ["each_api", "v1"]
+__all__ = ["v1"]
 
 LOST = Fault("UNAVAILABLE", "connection reset", late=True)
 """The call takes effect, but its response is lost."""
@@ -37,12 +35,6 @@ def test_first_call_checks_api_version() -> None:
     assert control.take_calls() == ["GetAtespace", "GetActor"]
     harness.driver.actor(NAME, 1)
     assert control.take_calls() == ["GetActor"]
-
-
-def test_v1alpha1_version_check_uses_two_probes() -> None:
-    control = V1Alpha1Control()
-    make_harness(control, probed=False).driver.actor(NAME, 1)
-    assert control.take_calls() == ["GetActorTemplate", "GetAtespace", "GetActor"]
 
 
 def test_prepare_creates_atespace_then_templates(v1: DriverHarness) -> None:
@@ -75,13 +67,6 @@ def test_prepare_recreates_atespace_after_error(v1: DriverHarness) -> None:
     assert v1.control.take_calls() == ["CreateAtespace", "GetActorTemplate"]
 
 
-def test_v1alpha1_prepare_creates_only_atespace() -> None:
-    v1alpha1 = make_harness(V1Alpha1Control())
-    for _ in range(2):
-        assert v1alpha1.driver.prepare(revision(target="ate.dev/v1alpha1"), 1)
-        assert v1alpha1.control.take_calls() == ["CreateAtespace"]
-
-
 @pytest.mark.parametrize(
     ("faults", "calls"),
     [
@@ -93,16 +78,14 @@ def test_v1alpha1_prepare_creates_only_atespace() -> None:
         ([Fault("INTERNAL", late=True)], ["CreateActor", "GetActor"]),
     ],
 )
-def test_create_reads_back_before_retrying(
-    each_api: DriverHarness, faults: list[Fault], calls: list[str]
-) -> None:
-    each_api.driver.prepare(revision(target=each_api.target), 1)
-    each_api.control.calls.clear()
-    each_api.control.fail("CreateActor", *faults)
-    actor = each_api.driver.create(NAME, member(), 10)
-    assert each_api.control.take_calls() == calls
+def test_create_reads_back_before_retrying(v1: DriverHarness, faults: list[Fault], calls: list[str]) -> None:
+    v1.driver.prepare(revision(), 1)
+    v1.control.calls.clear()
+    v1.control.fail("CreateActor", *faults)
+    actor = v1.driver.create(NAME, member(), 10)
+    assert v1.control.take_calls() == calls
     assert (actor.name, actor.actor_template, actor.state) == (NAME, TEMPLATE, ActorState.SUSPENDED)
-    assert len(each_api.control.actors) == 1
+    assert len(v1.control.actors) == 1
 
 
 def test_create_returns_existing_actor_with_any_template(v1: DriverHarness) -> None:
@@ -130,7 +113,7 @@ MOVES: list[tuple[str, ActorState, list[str]]] = [
 ]
 
 
-@pytest.mark.parametrize("state", sorted(set(ActorState) - {ActorState.PAUSING, ActorState.PAUSED}))
+@pytest.mark.parametrize("state", ActorState)
 @pytest.mark.parametrize("method", ["resume", "suspend"])
 def test_transition_succeeds_from_stale_state(v1: DriverHarness, method: str, state: ActorState) -> None:
     seen = v1.create_actor(state_number(state))
@@ -197,13 +180,11 @@ def test_deletes_crashed_or_deleting_actor(v1: DriverHarness, state: ActorState)
         (Fault("RESOURCE_EXHAUSTED"), [RESUME, GET, RESUME]),
     ],
 )
-def test_resume_reads_back_after_ambiguous_error(
-    each_api: DriverHarness, fault: Fault, calls: list[str]
-) -> None:
-    actor = each_api.create_actor()
-    each_api.control.fail("ResumeActor", fault)
-    assert each_api.driver.resume(actor, 10).state is ActorState.RUNNING
-    assert each_api.control.take_calls() == calls
+def test_resume_reads_back_after_ambiguous_error(v1: DriverHarness, fault: Fault, calls: list[str]) -> None:
+    actor = v1.create_actor()
+    v1.control.fail("ResumeActor", fault)
+    assert v1.driver.resume(actor, 10).state is ActorState.RUNNING
+    assert v1.control.take_calls() == calls
 
 
 @pytest.mark.parametrize(
@@ -215,16 +196,14 @@ def test_resume_reads_back_after_ambiguous_error(
         ([Fault("NOT_FOUND", late=True)], [GET, "DeleteActor"]),
     ],
 )
-def test_delete_reads_before_each_attempt(
-    each_api: DriverHarness, faults: list[Fault], calls: list[str]
-) -> None:
-    actor = each_api.create_actor()
-    each_api.control.fail("DeleteActor", *faults)
-    each_api.driver.delete(actor, 10)
-    assert each_api.control.take_calls() == calls
-    assert not each_api.control.actors
-    each_api.driver.delete(actor, 10)
-    assert each_api.control.take_calls() == [GET]
+def test_delete_reads_before_each_attempt(v1: DriverHarness, faults: list[Fault], calls: list[str]) -> None:
+    actor = v1.create_actor()
+    v1.control.fail("DeleteActor", *faults)
+    v1.driver.delete(actor, 10)
+    assert v1.control.take_calls() == calls
+    assert not v1.control.actors
+    v1.driver.delete(actor, 10)
+    assert v1.control.take_calls() == [GET]
 
 
 CREATE_POLICY, GET_POLICY, UPDATE_POLICY = (
@@ -268,14 +247,6 @@ def test_restrict_without_egress_sends_nothing(v1: DriverHarness) -> None:
     assert not v1.control.take_calls()
 
 
-def test_v1alpha1_sends_no_policy_or_template_calls() -> None:
-    v1alpha1 = make_harness(V1Alpha1Control())
-    actor = v1alpha1.create_actor()
-    v1alpha1.driver.restrict(actor, member(), 1)
-    assert not isinstance(v1alpha1.driver, TemplateStore)
-    assert not v1alpha1.control.take_calls()
-
-
 @pytest.mark.parametrize(
     ("faults", "calls"),
     [
@@ -296,23 +267,14 @@ def test_delete_template_reads_before_each_attempt(
     assert not v1.control.templates
 
 
-def test_ping_is_not_cached(each_api: DriverHarness) -> None:
-    each_api.driver.ping(1)
-    probed = each_api.control.take_calls()
-    each_api.driver.ping(1)
-    assert each_api.control.take_calls() == probed != []
+def test_ping_is_not_cached(v1: DriverHarness) -> None:
+    v1.driver.ping(1)
+    probed = v1.control.take_calls()
+    v1.driver.ping(1)
+    assert v1.control.take_calls() == probed != []
 
 
-def test_close_only_closes_transport(each_api: DriverHarness) -> None:
-    each_api.driver.close()
-    assert each_api.transport.closed
-    assert not each_api.control.take_calls()
-
-
-@pytest.mark.parametrize(("method", "call"), [("resume", RESUME), ("suspend", SUSPEND)])
-def test_paused_v1alpha1_actor_can_be_resumed_or_suspended(method: str, call: str) -> None:
-    harness = make_harness(V1Alpha1Control())
-    actor = harness.create_actor(6)
-    assert actor.state is ActorState.PAUSED
-    getattr(harness.driver, method)(actor, 10)
-    assert harness.control.take_calls() == [call]
+def test_close_only_closes_transport(v1: DriverHarness) -> None:
+    v1.driver.close()
+    assert v1.transport.closed
+    assert not v1.control.take_calls()

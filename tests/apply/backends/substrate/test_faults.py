@@ -25,14 +25,13 @@ from tests.apply.backends.substrate.harness import (
     NAME,
     TIMEOUT,
     DriverHarness,
-    each_api,
     make_harness,
     revision,
     state_number,
     v1,
 )
 
-__all__ = ["each_api", "v1"]
+__all__ = ["v1"]
 
 TRANSIENT_CODES = (
     "UNAVAILABLE",
@@ -125,14 +124,14 @@ def test_reports_failed_precondition(v1: DriverHarness, action: str) -> None:
 
 
 @pytest.mark.parametrize("state", [ActorState.RUNNING, ActorState.RESUMING])
-def test_only_v1_deletes_running_actor(each_api: DriverHarness, state: ActorState) -> None:
-    actor = each_api.create_actor(state_number(state))
-    if isinstance(each_api.control, V1Control):
-        each_api.driver.delete(actor, TIMEOUT)
-        assert not each_api.control.actors
+def test_only_v1_deletes_running_actor(v1: DriverHarness, state: ActorState) -> None:
+    actor = v1.create_actor(state_number(state))
+    if isinstance(v1.control, V1Control):
+        v1.driver.delete(actor, TIMEOUT)
+        assert not v1.control.actors
     else:
         with pytest.raises(DriverUnavailableError, match="cannot delete"):
-            each_api.driver.delete(actor, TIMEOUT)
+            v1.driver.delete(actor, TIMEOUT)
 
 
 @pytest.mark.parametrize("action", ["restrict", "resume", "suspend, reading"])
@@ -244,21 +243,21 @@ def test_unknown_state_is_retryable(v1: DriverHarness) -> None:
         v1.driver.actor(NAME, TIMEOUT)
 
 
-def test_both_versions_parse_crashed_state(each_api: DriverHarness) -> None:
-    actor = each_api.create_actor(5 if each_api.target == "ateapi/v1" else 7)
-    assert each_api.driver.suspend(actor, TIMEOUT).state is ActorState.CRASHED
+def test_parses_crashed_state(v1: DriverHarness) -> None:
+    actor = v1.create_actor(5)
+    assert v1.driver.suspend(actor, TIMEOUT).state is ActorState.CRASHED
 
 
-def test_uses_existing_atespace_without_create_permission(each_api: DriverHarness) -> None:
+def test_uses_existing_atespace_without_create_permission(v1: DriverHarness) -> None:
     denied = Fault("PERMISSION_DENIED", "no role")
-    each_api.control.fail("CreateAtespace", denied, forever=True)
+    v1.control.fail("CreateAtespace", denied, forever=True)
     with pytest.raises(DriverDeniedError, match="`CreateAtespace` for the atespace `team`"):
-        each_api.driver.prepare(revision(target=each_api.target), TIMEOUT)
-    each_api.control.fail("CreateAtespace")
-    each_api.create_actor()
-    each_api.control.fail("CreateAtespace", denied)
-    another = make_harness(each_api.control)
-    assert another.driver.prepare(revision(target=each_api.target), TIMEOUT)
+        v1.driver.prepare(revision(), TIMEOUT)
+    v1.control.fail("CreateAtespace")
+    v1.create_actor()
+    v1.control.fail("CreateAtespace", denied)
+    another = make_harness(v1.control)
+    assert another.driver.prepare(revision(), TIMEOUT)
 
 
 def test_timed_out_retry_does_not_hide_the_cause(v1: DriverHarness) -> None:

@@ -1,4 +1,4 @@
-"""Test the drivers against fake servers over real gRPC connections."""
+"""Test the driver against fake servers over real gRPC connections."""
 
 from __future__ import annotations
 
@@ -10,53 +10,38 @@ from collections.abc import Iterator
 import pytest
 
 from kagent_apply.backends.channels import MAX_MESSAGE_BYTES, StatusError
-from kagent_apply.backends.driver import Actor, ActorDriver, ActorState, TemplateStore
+from kagent_apply.backends.driver import Actor, ActorState
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.backends.substrate.v1 import V1Driver
-from kagent_apply.backends.substrate.v1alpha1 import V1Alpha1Driver
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 from tests.apply.backends.substrate.fake_control import HANG, FakeClock, FakeControl, Fault
-from tests.apply.backends.substrate.fake_v1 import V1Control
-from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
+from tests.apply.backends.substrate.fake_v1 import PreReleaseControl, V1Control
 from tests.apply.backends.substrate.harness import KEY, NAME, member, revision
 from tests.apply.backends.substrate.serving import Served, serve, wire
 from tests.ports import free_port
 
 pytestmark = pytest.mark.server
 
-BOTH = pytest.mark.parametrize("server", [V1Control, V1Alpha1Control], ids=["v1", "v1alpha1"])
 TIMEOUT = 60.0
 """A generous timeout for calls that should succeed quickly."""
 
 
-@contextlib.contextmanager
-def _driver(control: FakeControl, port: int) -> Iterator[ActorDriver]:
-    transport = GrpcTransport(f"127.0.0.1:{port}")
-    driver: ActorDriver
-    driver = V1Alpha1Driver(transport) if isinstance(control, V1Alpha1Control) else V1Driver(transport)
-    try:
-        yield driver
-    finally:
-        driver.close()
+def _driver(port: int) -> contextlib.closing[V1Driver]:
+    return contextlib.closing(V1Driver(GrpcTransport(f"127.0.0.1:{port}")))
 
 
 @contextlib.contextmanager
-def _served(control: FakeControl) -> Iterator[tuple[Served, ActorDriver]]:
-    with serve(control) as (served, port), _driver(control, port) as driver:
+def _served(control: FakeControl) -> Iterator[tuple[Served, V1Driver]]:
+    with serve(control) as (served, port), _driver(port) as driver:
         yield served, driver
 
 
-def _target(control: FakeControl) -> str:
-    return "ate.dev/v1alpha1" if isinstance(control, V1Alpha1Control) else "ateapi/v1"
-
-
-@BOTH
-def test_full_lifecycle(server: type[FakeControl]) -> None:
-    control = server()
+def test_full_lifecycle() -> None:
+    control = V1Control()
     with _served(control) as (_, driver):
-        driver.prepare(revision(target=_target(control)), TIMEOUT)
-        assert driver.prepare(revision(target=_target(control)), TIMEOUT)
+        driver.prepare(revision(), TIMEOUT)
+        assert driver.prepare(revision(), TIMEOUT)
         assert driver.actor(NAME, TIMEOUT) is None
         actor = driver.create(NAME, member(), TIMEOUT)
         driver.restrict(actor, member(), TIMEOUT)
@@ -64,22 +49,15 @@ def test_full_lifecycle(server: type[FakeControl]) -> None:
         suspended = driver.suspend(actor, TIMEOUT)
         assert suspended == driver.actor(NAME, TIMEOUT)
         driver.delete(suspended, TIMEOUT)
-        if isinstance(driver, TemplateStore):
-            driver.delete_template("team", member().actor_template, TIMEOUT)
+        driver.delete_template("team", member().actor_template, TIMEOUT)
         assert driver.actor(NAME, TIMEOUT) is None
 
 
-@pytest.mark.parametrize(
-    ("server", "driver_class"),
-    [(V1Control, V1Alpha1Driver), (V1Alpha1Control, V1Driver), (FakeControl, V1Driver)],
-)
-def test_rejects_wrong_api_version(server: type[FakeControl], driver_class: type) -> None:
-    control = server()
-    with serve(control) as (_, port):
-        driver: ActorDriver = driver_class(GrpcTransport(f"127.0.0.1:{port}"))
-        with pytest.raises(DriverDeniedError, match="does not implement"):
-            driver.create(NAME, member(), TIMEOUT)
-        driver.close()
+@pytest.mark.parametrize("api", [PreReleaseControl, FakeControl])
+def test_rejects_wrong_api_version(api: type[FakeControl]) -> None:
+    control = api()
+    with _served(control) as (_, driver), pytest.raises(DriverDeniedError, match="does not implement"):
+        driver.create(NAME, member(), TIMEOUT)
     assert "CreateActor" not in control.calls
 
 
@@ -112,11 +90,10 @@ def test_classifies_each_status(code: str, error: type[Exception]) -> None:
             driver.actor(NAME, TIMEOUT)
 
 
-@BOTH
-def test_hanging_call_times_out(server: type[FakeControl]) -> None:
-    control = server()
+def test_hanging_call_times_out() -> None:
+    control = V1Control()
     with _served(control) as (_, driver):
-        driver.prepare(revision(target=_target(control)), TIMEOUT)
+        driver.prepare(revision(), TIMEOUT)
         actor = driver.create(NAME, member(), TIMEOUT)
         control.fail("ResumeActor", HANG, forever=True)
         with pytest.raises(DriverUnavailableError):
@@ -140,14 +117,11 @@ def test_connects_to_server_that_starts_later() -> None:
             V1Driver(transport).ping(TIMEOUT)
 
 
-@BOTH
 @pytest.mark.parametrize("late", [False, True], ids=["before the effect", "after the effect"])
-def test_disconnect_during_create_makes_one_actor(
-    server: type[V1Control | V1Alpha1Control], late: bool
-) -> None:
-    control = server()
-    with serve(control) as (served, port), wire(port) as line, _driver(control, line.port) as driver:
-        driver.prepare(revision(target=_target(control)), TIMEOUT)
+def test_disconnect_during_create_makes_one_actor(late: bool) -> None:
+    control = V1Control()
+    with serve(control) as (served, port), wire(port) as line, _driver(line.port) as driver:
+        driver.prepare(revision(), TIMEOUT)
         control.fail("CreateActor", Fault("HANG", late=late))
         created: list[object] = []
         thread = threading.Thread(target=lambda: created.append(driver.create(NAME, member(), TIMEOUT)))
@@ -162,7 +136,7 @@ def test_disconnect_during_create_makes_one_actor(
 
 def test_reconnects_during_resume() -> None:
     control = V1Control()
-    with serve(control) as (served, port), wire(port) as line, _driver(control, line.port) as driver:
+    with serve(control) as (served, port), wire(port) as line, _driver(line.port) as driver:
         driver.prepare(revision(), TIMEOUT)
         actor = driver.create(NAME, member(), TIMEOUT)
         control.fail("ResumeActor", HANG)
@@ -216,7 +190,7 @@ def test_ignores_proxy_variables(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_threads_share_one_connection() -> None:
     control = V1Control()
-    with serve(control) as (_, port), wire(port) as line, _driver(control, line.port) as driver:
+    with serve(control) as (_, port), wire(port) as line, _driver(line.port) as driver:
         driver.prepare(revision(), TIMEOUT)
         threads = [threading.Thread(target=driver.create, args=(NAME, member(), TIMEOUT)) for _ in range(8)]
         for thread in threads:

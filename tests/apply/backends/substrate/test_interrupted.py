@@ -10,12 +10,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as some
 
-from kagent_apply.backends.driver import Actor, ActorState, TemplateStore
+from kagent_apply.backends.driver import Actor, ActorState
 from kagent_apply.backends.substrate.v1 import rule_set
 from kagent_apply.model.errors import DriverUnavailableError
-from tests.apply.backends.substrate.fake_control import HANG, FakeControl, Fault
+from tests.apply.backends.substrate.fake_control import HANG, Fault
 from tests.apply.backends.substrate.fake_v1 import V1Control
-from tests.apply.backends.substrate.fake_v1alpha1 import V1Alpha1Control
 from tests.apply.backends.substrate.harness import (
     KEY,
     NAME,
@@ -59,7 +58,6 @@ SCRIPTS = some.fixed_dictionaries(
         )
     },
 )
-SERVERS = pytest.mark.parametrize("server", [V1Control, V1Alpha1Control], ids=["v1", "v1alpha1"])
 
 
 def _retry(invoke: Callable[[], Result]) -> Result:
@@ -71,11 +69,10 @@ def _retry(invoke: Callable[[], Result]) -> Result:
     raise AssertionError("it never worked")
 
 
-@SERVERS
 @pytest.mark.parametrize("move", ["suspend", "delete"])
-def test_no_mutation_after_deadline_passes_during_read(server: type[FakeControl], move: str) -> None:
+def test_no_mutation_after_deadline_passes_during_read(move: str) -> None:
     """The caller's lease may have expired while it was paused."""
-    harness = make_harness(server())
+    harness = make_harness(V1Control())
     actor = _create(harness)
     if move == "suspend":
         harness.driver.resume(actor, 2)
@@ -86,9 +83,8 @@ def test_no_mutation_after_deadline_passes_during_read(server: type[FakeControl]
     assert set(harness.control.take_calls()) == {"GetActor"}
 
 
-@SERVERS
-def test_no_mutation_with_expired_deadline(server: type[FakeControl]) -> None:
-    harness = make_harness(server())
+def test_no_mutation_with_expired_deadline() -> None:
+    harness = make_harness(V1Control())
     actor = _create(harness)
     harness.control.take_calls()
     with pytest.raises(DriverUnavailableError):
@@ -96,13 +92,10 @@ def test_no_mutation_with_expired_deadline(server: type[FakeControl]) -> None:
     assert "ResumeActor" not in harness.control.take_calls()
 
 
-@SERVERS
 @settings(max_examples=40)
 @given(script=SCRIPTS)
-def test_lifecycle_converges_despite_faults(
-    server: type[FakeControl], script: dict[str, list[Fault | None]]
-) -> None:
-    harness = make_harness(server())
+def test_lifecycle_converges_despite_faults(script: dict[str, list[Fault | None]]) -> None:
+    harness = make_harness(V1Control())
     for method, faults in script.items():
         harness.control.fail(method, *faults)
     actor = _retry(lambda: _create(harness))
@@ -115,27 +108,24 @@ def test_lifecycle_converges_despite_faults(
         moved = _retry(lambda invoke=invoke: invoke(actor, 2))  # type: ignore[misc]
         assert moved.uid == actor.uid
         assert moved.state is list(ActorState)[state - 1]
-    if isinstance(harness.control, V1Control):
-        rules = harness.control.policies[KEY].rules
-        assert len(rule_set(rules)) == len(rules) == len(RULES)
+    rules = harness.control.policies[KEY].rules
+    assert len(rule_set(rules)) == len(rules) == len(RULES)
     _retry(lambda: harness.driver.delete(harness.driver.suspend(actor, 2), 2))
     assert not harness.control.actors
-    if isinstance(driver := harness.driver, TemplateStore):
-        _retry(lambda: driver.delete_template("team", member().actor_template, 2))
-    assert not getattr(harness.control, "templates", {})
+    _retry(lambda: harness.driver.delete_template("team", member().actor_template, 2))
+    assert not harness.control.templates
 
 
 def _create(harness: DriverHarness) -> Actor:
-    harness.driver.prepare(revision(target=harness.target), 2)
+    harness.driver.prepare(revision(), 2)
     actor = harness.driver.create(NAME, member(), 2)
     harness.driver.restrict(actor, member(), 2)
     return actor
 
 
-@SERVERS
-def test_concurrent_creates_make_one_actor(server: type[FakeControl]) -> None:
-    harness = make_harness(server())
-    harness.driver.prepare(revision(target=harness.target), 10)
+def test_concurrent_creates_make_one_actor() -> None:
+    harness = make_harness(V1Control())
+    harness.driver.prepare(revision(), 10)
 
     def create(_: int) -> Any:
         return harness.driver.create(NAME, member(), 10)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 from collections.abc import Callable, Mapping
 from contextlib import closing
-from typing import Any, cast
+from typing import Any
 
 import pytest
 
@@ -268,7 +268,7 @@ def test_template_replaced_during_deletion_is_kept(v1: DriverHarness) -> None:
         return delete(request)
 
     v1.control.handlers["DeleteActorTemplate"] = (message, another)
-    cast("V1Driver", v1.driver).delete_template("team", TEMPLATE, 10)
+    v1.driver.delete_template("team", TEMPLATE, 10)
     assert v1.control.templates
 
 
@@ -276,12 +276,12 @@ def test_template_without_uid_is_not_deleted(v1: DriverHarness) -> None:
     v1.driver.prepare(revision(), 1)
     v1.control.changed["GetActorTemplate"] = _set("metadata.uid", "")
     with pytest.raises(DriverDeniedError, match="is not valid for Substrate"):
-        cast("V1Driver", v1.driver).delete_template("team", TEMPLATE, 1)
+        v1.driver.delete_template("team", TEMPLATE, 1)
     assert v1.control.templates
 
 
 def test_deleting_missing_template_succeeds(v1: DriverHarness) -> None:
-    cast("V1Driver", v1.driver).delete_template("team", TEMPLATE, 1)
+    v1.driver.delete_template("team", TEMPLATE, 1)
     assert v1.control.take_calls() == ["GetActorTemplate"]
 
 

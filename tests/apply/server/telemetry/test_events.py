@@ -43,7 +43,7 @@ def _levels(caplog: pytest.LogCaptureFixture) -> str:
     [
         ([_event("done"), _event("lost"), _event("stopped")], "INFO INFO INFO"),
         ([_event("internal", error="KeyError")], "ERROR"),
-        ([_event("unavailable", phase=Phase.RESUME)], ""),
+        ([_event("unavailable", phase=Phase.RESTRICT)], ""),
         ([_event("done", phase=Phase.TAKE_OVER)], "INFO"),
         ([_event("unavailable"), _event("unavailable"), _event("failed")], "WARNING DEBUG WARNING"),
         ([_event("refused"), _event("done"), _event("refused")], "WARNING INFO WARNING"),

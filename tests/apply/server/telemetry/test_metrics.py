@@ -49,14 +49,14 @@ def test_operations_and_steps_are_counted_separately() -> None:
     metrics = new_metrics()
     reporter = EventReporter(metrics)
     for operation, phase, seconds, outcome in (
-        (Operation.CREATE, Phase.RESUME, 0.5, PhaseResult.DONE),
+        (Operation.CREATE, Phase.RESTRICT, 0.5, PhaseResult.DONE),
         (Operation.CREATE, Phase.WHOLE, 2.0, PhaseResult.DONE),
         (Operation.DELETE, Phase.WHOLE, 2.0, PhaseResult.UNAVAILABLE),
     ):
         reporter.on_operation(OperationEvent(operation, _INSTANCE, phase, seconds, outcome))
     found = scrape(metrics.registry)
-    assert value(found, "operation_steps_total", operation="CREATE", step="resume", outcome="done") == 1
-    assert value(found, "operation_step_seconds_sum", operation="CREATE", step="resume") == 0.5
+    assert value(found, "operation_steps_total", operation="CREATE", step="restrict", outcome="done") == 1
+    assert value(found, "operation_step_seconds_sum", operation="CREATE", step="restrict") == 0.5
     assert value(found, "operations_total", operation="CREATE", outcome="done") == 1
     assert value(found, "operations_total", operation="DELETE", outcome="unavailable") == 1
     assert value(found, "operation_seconds_sum", operation="CREATE") == 2.0
@@ -182,7 +182,7 @@ def test_guide_lists_every_label() -> None:
     metrics.record_substrate_call("GetActor", "OK", 1)
     metrics.record_store_call("ping", 1, failed=True)
     metrics.record_operation("CREATE", "done", 1)
-    metrics.record_step("CREATE", "resume", "done", 1)
+    metrics.record_step("CREATE", "restrict", "done", 1)
     metrics.record_task("FAILED", "MODEL_UNAVAILABLE")
     metrics.record_tokens(pair("a").agent, "model", dict.fromkeys(COUNTS, 1))
     labels: dict[str, set[str]] = {}

@@ -31,10 +31,9 @@ class Messages:
 
 SUBSTRATE = Messages(
     "kagent_render.compiler.targets.messages",
-    ("proto/ateapi_v1", "proto/ateapi_june"),
-    ("ateapi_v1.proto", "ateapi_june.proto"),
+    ("proto/ateapi_v1",),
+    ("ateapi_v1.proto",),
 )
-"""The file names must differ, because protobuf identifies descriptors by file name."""
 
 _KAGENT = "kagent/api/v1alpha1"
 KAGENT = Messages(

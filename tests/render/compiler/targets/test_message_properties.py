@@ -12,14 +12,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kagent_render.compiler.targets.committed import MalformedError, read_rules, read_template
-from kagent_render.compiler.targets.messages import ateapi_june_pb2, ateapi_v1_pb2
+from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 from tests.render.compiler.targets.templates import RULES, TEMPLATE, with_field
 
-KINDS = [
-    message
-    for file in (ateapi_v1_pb2.DESCRIPTOR, ateapi_june_pb2.DESCRIPTOR)
-    for message in file.message_types_by_name.values()
-]
+KINDS = list(ateapi_v1_pb2.DESCRIPTOR.message_types_by_name.values())
 TEXTS = st.text(max_size=5)
 NUMBERS = {3: st.integers(-(1 << 63), (1 << 63) - 1), 5: st.integers(-(1 << 31), (1 << 31) - 1)}
 VALUES: dict[int, st.SearchStrategy[Any]] = {

@@ -11,16 +11,15 @@ import pytest
 from google.protobuf.json_format import MessageToDict, ParseDict
 from google.protobuf.message_factory import GetMessageClass
 
-from kagent_render.compiler.targets.messages import ateapi_june_pb2, ateapi_v1_pb2, call_path
+from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 from tests.docs.markdown import read_page
 from tests.render.compiler.targets.generation import ALL, generate
-from tests.render.compiler.targets.wire_samples import JUNE, V1, Sample, decoded, encoded
+from tests.render.compiler.targets.wire_samples import V1, Sample, decoded, encoded
 from tests.support import REPOSITORY
 
 MESSAGES = [
-    pytest.param(message, samples.get(name), id=message.full_name)
-    for module, samples in ((ateapi_v1_pb2, V1), (ateapi_june_pb2, JUNE))
-    for name, message in module.DESCRIPTOR.message_types_by_name.items()
+    pytest.param(message, V1.get(name), id=message.full_name)
+    for name, message in ateapi_v1_pb2.DESCRIPTOR.message_types_by_name.items()
 ]
 
 ENUMS = {
@@ -32,9 +31,8 @@ ENUMS = {
     "SnapshotOwner": "ACTOR TAG",
     "SnapshotStorageState": "PENDING COMPLETED",
     "TagScope": "ATESPACE PUBLISHED",
-    "Status": "RESUMING RUNNING SUSPENDING SUSPENDED PAUSING PAUSED CRASHED",
 }
-"""The values of each enum, numbered from 1. `Status` belongs to `ate.dev/v1alpha1`."""
+"""The values of each enum, numbered from 1."""
 
 
 @pytest.mark.parametrize(("descriptor", "sample"), MESSAGES)
@@ -49,18 +47,13 @@ def test_wire_format(descriptor: Any, sample: Sample | None) -> None:
 
 @pytest.mark.parametrize(
     "enum",
-    [*ateapi_v1_pb2.DESCRIPTOR.enum_types_by_name.values(), ateapi_june_pb2.Actor.Status.DESCRIPTOR],
+    ateapi_v1_pb2.DESCRIPTOR.enum_types_by_name.values(),
     ids=lambda enum: enum.name,
 )
 def test_enum_numbers(enum: Any) -> None:
     prefix = re.sub("(?<=.)(?=[A-Z])", "_", enum.name).upper()
     expected = [f"{prefix}_{name}" for name in ["UNSPECIFIED", *ENUMS[enum.name].split()]]
     assert [(value.number, value.name) for value in enum.values] == list(enumerate(expected))
-
-
-def test_call_path() -> None:
-    assert call_path("GetActor", ateapi_v1_pb2.GetActorRequest()) == "/substrate.ateapi.v1.Control/GetActor"
-    assert call_path("GetActor", ateapi_june_pb2.GetActorRequest()) == "/ateapi.Control/GetActor"
 
 
 @pytest.mark.parametrize("group", ALL)

@@ -50,18 +50,11 @@ def repeated(item: Field) -> Field:
 
 
 V1: dict[str, Sample] = {}
-JUNE: dict[str, Sample] = {}
 
 
 def v1(names: str, /, **fields: Field) -> Sample:
     """Register a sample for each of the space-separated Substrate 1.0 message names."""
     V1.update(dict.fromkeys(names.split(), fields))
-    return fields
-
-
-def june(names: str, /, **fields: Field) -> Sample:
-    """Register a sample for each of the space-separated `ate.dev/v1alpha1` message names."""
-    JUNE.update(dict.fromkeys(names.split(), fields))
     return fields
 
 
@@ -199,28 +192,3 @@ v1("CreateTagRequest", tag=nested(1, TAG))
 v1("GetTagRequest", tag=nested(1, REF))
 v1("DeleteTagRequest", tag=nested(1, REF), options=nested(2, DELETE))
 v1("ListTagsResponse", tags=repeated(nested(1, TAG)), next_page_token=text(2, "next"))
-
-# Substrate of June 2026
-JUNE_ACTOR = june(
-    "Actor",
-    actor_id=text(1, "triage"),
-    actor_template_namespace=text(3, "payments"),
-    actor_template_name=text(4, "template"),
-    status=enum(5, 4, "STATUS_SUSPENDED"),
-    atespace=text(15, "payments"),
-)
-JUNE_ATESPACE = june("Atespace CreateAtespaceRequest GetAtespaceRequest", name=text(1, "payments"))
-june("ActorRef", **REF)
-june("GetActorRequest SuspendActorRequest ResumeActorRequest DeleteActorRequest", actor_ref=nested(1, REF))
-june(
-    "CreateActorRequest",
-    actor_ref=nested(1, REF),
-    actor_template_namespace=text(2, "payments"),
-    actor_template_name=text(3, "template"),
-)
-june(
-    "GetActorResponse CreateActorResponse SuspendActorResponse ResumeActorResponse",
-    actor=nested(1, JUNE_ACTOR),
-)
-june("DeleteActorResponse")
-june("CreateAtespaceResponse GetAtespaceResponse", atespace=nested(1, JUNE_ATESPACE))
