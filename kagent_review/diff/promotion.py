@@ -2,6 +2,9 @@
 
 The edits are those of any review. This module pairs the agents, and sets aside the edits of *placement*,
 which are meant to differ between environments. Every other edit is one of *behaviour*.
+
+A review looks for what the head gains, so its comparisons may skip what only the base has. Here "the same"
+must hold in both directions, so each pair of agents is compared both ways.
 """
 
 from __future__ import annotations
@@ -28,7 +31,7 @@ from kagent_render.pipeline.projects import OpenedProject, open_existing_project
 from kagent_render.sources.git.repository import find_work_tree_root
 from kagent_review.access.profiles import Profile
 from kagent_review.diff.abilities import compare_roles
-from kagent_review.diff.changes import Change, ChangeKind
+from kagent_review.diff.changes import Change, ChangeKind, Effect
 from kagent_review.diff.compiled import COMPILED, compare_compiled, compare_pins
 from kagent_review.diff.deployed import DeployedFiles
 from kagent_review.diff.diff import open_branch
@@ -37,6 +40,7 @@ from kagent_review.diff.model import Review, ReviewKind, SideRef, Subject, Subje
 from kagent_review.diff.objects import NEWLY_USED, UNUSED, Copy, ObjectComparer, list_reached
 from kagent_review.diff.sides import AgentVersion, Side, name_agent
 from kagent_review.diff.snapshot import ProjectSnapshot, load_snapshot
+from kagent_review.diff.textdiff import reverse_diff
 from kagent_review.inventory.view import open_view
 
 # A pattern matches `KIND/KEY/KEY...` and all that is below it, as in `edits.py`.
@@ -70,6 +74,12 @@ _PLACEMENT: Final = (
 _PLACEMENT_FIELD: Final = re.compile(f"({'|'.join(_PLACEMENT)})(/.*)?")
 _PLACEMENT_KINDS: Final = re.compile(r"Namespace|\w*Secret|\w*SecretStore|Certificate|OnePasswordItem")
 """The kinds that each environment has for itself. The references to them are compared instead."""
+
+_OPPOSITE_KINDS: Final = {
+    ChangeKind.ADDED: ChangeKind.REMOVED,
+    ChangeKind.REMOVED: ChangeKind.ADDED,
+    ChangeKind.CHANGED: ChangeKind.CHANGED,
+}
 
 _PAIRING_KEYS: Final[Sequence[Callable[[AgentVersion], Hashable]]] = (
     lambda agent: agent.ref,
@@ -209,6 +219,37 @@ def _describe_agent(before: AgentVersion | None, after: AgentVersion | None, nam
 
 
 def _compare_agents(before: AgentVersion, after: AgentVersion, comparer: ObjectComparer) -> list[Change]:
+    """Return the changes from `before` to `after`, with any behaviour that only the other direction finds."""
+    changes = _compare_one_way(before, after, comparer)
+    reported = [change for change in changes if not _is_placement(change)]
+    for change in _compare_one_way(after, before, comparer):
+        if not _is_placement(change) and not any(_covers(other, change) for other in reported):
+            changes.append(_reverse(change))
+    for old, new in zip(before.profiles[:1], after.profiles[:1], strict=False):
+        changes += compare_roles(old, new)
+    return _without_repeats(changes)
+
+
+def _covers(change: Change, other: Change) -> bool:
+    """Return whether a change is about the field of another, or a block around it. Names may differ."""
+    is_same_kind = change.name.partition(" ")[0] == other.name.partition(" ")[0]
+    return is_same_kind and other.field[: len(change.field)] == change.field
+
+
+def _reverse(change: Change) -> Change:
+    """Return the change that undoes one."""
+    patches = []
+    for patch in change.patches:
+        patches.append(replace(patch, kind=_OPPOSITE_KINDS[patch.kind], lines=reverse_diff(patch.lines)))
+    kind = _OPPOSITE_KINDS[change.kind]
+    undone = replace(change, kind=kind, before=change.after, after=change.before, patches=tuple(patches))
+    if kind is ChangeKind.REMOVED:
+        # Without a note, a review would take the loss for the result of another edit, and not show it.
+        return replace(undone, effect=Effect.NARROWS, note=change.note or "only in this project")
+    return undone
+
+
+def _compare_one_way(before: AgentVersion, after: AgentVersion, comparer: ObjectComparer) -> list[Change]:
     old, new = next(iter(before.profiles), None), next(iter(after.profiles), None)
     changes = list(compare_values(COMPILED, before.ref.namespace, after.ref.namespace, ("namespace",)))
     old_texts, new_texts = _read_texts(before), _read_texts(after)
@@ -223,12 +264,10 @@ def _compare_agents(before: AgentVersion, after: AgentVersion, comparer: ObjectC
     changes += compare_pins(old, new)
     # The hosts follow from the addresses in the manifests.
     changes += [change for change in compare_compiled(before, after) if change.field != ("hosts",)]
-    if old and new:
-        changes += compare_roles(old, new)
     # A prompt's template can test the namespace, and a header can select another key of a ConfigMap.
     if all(map(_is_placement, changes)):
         changes += compare_values(COMPILED, old_texts, new_texts)
-    return _without_repeats(changes)
+    return changes
 
 
 def _without_repeats(changes: Sequence[Change]) -> list[Change]:

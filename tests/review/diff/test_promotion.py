@@ -2,6 +2,7 @@
 
 import shutil
 from pathlib import Path
+from typing import Any
 
 import jsonschema
 import pytest
@@ -205,3 +206,52 @@ def test_bad_arguments(fleet: Fleet, arguments: str, problem: str) -> None:
     result = fleet.print("diff", "--projects", *arguments.split())
     assert (result.status, result.out) == (2, "")
     assert problem in result.err
+
+
+def pin(*tools: str) -> object:
+    definitions = [
+        {"name": name, "description": "A tool.", "inputSchema": {"type": "object"}} for name in tools
+    ]
+    return {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "ToolPin", "spec": {"tools": definitions}}
+
+
+def compare_both_ways(fleet: Fleet) -> tuple[str, str]:
+    """Check that the projects differ whichever comes first. Return both reports."""
+    fleet.render_all()
+    forward, backward = (
+        fleet.print("diff", "--projects", *names, "--exit-code")
+        for names in (("staging", "prod"), ("prod", "staging"))
+    )
+    assert (forward.status, backward.status) == (1, 1)
+    return " ".join(forward.out.split()), " ".join(backward.out.split())
+
+
+@pytest.mark.parametrize("in_staging", [["search"], None], ids=["smaller pin", "no pin"])
+def test_tool_that_only_production_has_is_behaviour(fleet: Fleet, in_staging: list[str] | None) -> None:
+    for name in ("staging", "prod"):
+        fleet.patch(name, "Agent/billing", "/spec/template/inline/tools/0/mcp/tools", [])
+    fleet.write({"prod/.kagent/tools/shop-prod/orders.yaml": pin("search", "delete_all")})
+    if in_staging:
+        fleet.write({"staging/.kagent/tools/shop-staging/orders.yaml": pin(*in_staging)})
+    # Another difference must not hide it.
+    fleet.patch("prod", "ModelConfig/model", "/spec/model", "large")
+    for report in compare_both_ways(fleet):
+        assert "delete_all" in report
+
+
+@pytest.mark.parametrize(
+    ("in_production", "expected"),
+    [
+        (binding("ops/admin", "cluster-admin", "shop-prod/tools"), "do everything"),
+        (binding("ops/custom", "defined-elsewhere", "shop-prod/tools"), "defined-elsewhere"),
+        (manifest("ServiceAccount", "tools"), "not in Git"),
+    ],
+    ids=["known role", "unknown role", "known account"],
+)
+def test_unknown_account_hides_no_difference(fleet: Fleet, in_production: Any, expected: str) -> None:
+    fleet.add("base", *workload("tools"))
+    for name in ("staging", "prod"):
+        fleet.patch(name, "RemoteMCPServer/orders", "/spec/url", f"https://tools.shop-{name}.svc/mcp")
+    assert compare(fleet).status == 0
+    fleet.add("prod", in_production)
+    assert all(expected in report for report in compare_both_ways(fleet))
