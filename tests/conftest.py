@@ -48,6 +48,7 @@ _SLOW = (
 
 _ONE_WORKER = (
     "tests/cluster/",
+    "tests/gitops/",
     "tests/apply/controller/",
     "tests/local/conformance/",
     "tests/upstream_runtime/",

@@ -45,13 +45,13 @@ class ControlPlane:
         etcd, self._program = find_program("etcd"), find_program("kube-apiserver")
         self._cleanup = contextlib.ExitStack()
         self.directory = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="apiserver-")))
-        self._port, self._etcd_url = free_port(), f"http://127.0.0.1:{free_port()}"
+        self.port, self._etcd_url = free_port(), f"http://127.0.0.1:{free_port()}"
         token = secrets.token_hex(16)
         self._write_credentials(token)
         self.kubeconfig = self.write_kubeconfig("admin", token)
         self.pool = urllib3.HTTPSConnectionPool(
             "127.0.0.1",
-            self._port,
+            self.port,
             ca_certs=str(self.directory / "ca.pem"),
             headers={"Authorization": f"Bearer {token}", "Content-Type": "application/json"},
         )
@@ -75,7 +75,7 @@ class ControlPlane:
             self._program,
             f"--etcd-servers={self._etcd_url}",
             "--bind-address=127.0.0.1",
-            f"--secure-port={self._port}",
+            f"--secure-port={self.port}",
             "--advertise-address=192.0.2.1",
             "--endpoint-reconciler-type=none",
             "--cert-dir=.",
@@ -117,7 +117,7 @@ class ControlPlane:
     def write_kubeconfig(self, name: str, token: str) -> Path:
         """Write a kubeconfig that authenticates with a bearer token, and return its path."""
         authority = base64.b64encode((self.directory / "ca.pem").read_bytes()).decode()
-        cluster = {"server": f"https://127.0.0.1:{self._port}", "certificate-authority-data": authority}
+        cluster = {"server": f"https://127.0.0.1:{self.port}", "certificate-authority-data": authority}
         config = {
             "apiVersion": "v1",
             "kind": "Config",

@@ -9,12 +9,13 @@ from typing import Any
 import pytest
 import yaml
 
+from tests.gitops import argocd
 from tests.oracle_crd import CrdOracle
 from tests.support import REPOSITORY, go_module
 
 pytestmark = pytest.mark.oracle
 
-ARGO_CD = ("github.com/argoproj/argo-cd/v3", "v3.2.1", "manifests/crds")
+ARGO_CD = (*argocd.MODULE, "manifests/crds")
 KUSTOMIZE_CONTROLLER = ("github.com/fluxcd/kustomize-controller", "v1.7.3", "config/crd/bases")
 SOURCE_CONTROLLER = ("github.com/fluxcd/source-controller", "v1.8.0", "config/crd/bases")
 

@@ -49,7 +49,6 @@ def test_sidecar_runs_the_plugin_commands(tmp_path: Path) -> None:
         return shell(f"{execute} env --chdir /tmp/agents {shlex.join(command)}", status=status)
 
     plugin = yaml.safe_load(run("cat", "/home/argocd/cmp-server/config/plugin.yaml"))["spec"]
-    assert run(*plugin["discover"]["find"]["command"])
     assert json.loads(run(*plugin["parameters"]["dynamic"]["command"]))
     generated = yaml.safe_load_all(run(*plugin["generate"]["command"]))
     expected = yaml.safe_load_all(run("kustomize", "build", "rendered"))

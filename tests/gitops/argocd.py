@@ -1,0 +1,136 @@
+"""Run Argo CD's own controller, repo server and plugin server, with the shipped plugin and health checks.
+
+conda-forge's `argocd` contains all of them, and `ARGOCD_BINARY_NAME` selects one. To try another version,
+put it first on PATH.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from tests.git_repositories import git
+from tests.gitops.cluster import Cluster, Object
+from tests.gitops.isolation import isolate
+from tests.ports import free_port
+from tests.support import REPOSITORY, find_program, go_module, skip_or_fail
+
+MODULE = ("github.com/argoproj/argo-cd/v3", "v3.2.1")
+"""The Go module that has Argo CD's CRDs."""
+
+_APPLICATIONS = "/apis/argoproj.io/v1alpha1/namespaces/argocd/applications"
+_REFRESH = "argocd.argoproj.io/refresh"
+
+
+class ArgoCD:
+    """Argo CD, installed in `cluster` and running until that stops. It manages one Application at a time."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self._path = ""
+        self._repository = Path()
+        self._install()
+        self._start()
+
+    def deploy(self, repository: Path, project: Object, application: Object) -> None:
+        """Create an AppProject and an Application, pointed at the branch `main` of a local repository."""
+        project["spec"]["sourceRepos"] = [repository.as_uri()]
+        application["spec"]["source"]["repoURL"] = repository.as_uri()
+        self._repository = repository
+        self._path = f"{_APPLICATIONS}/{application['metadata']['name']}"
+        self.cluster.apply([project, application], "--namespace=argocd")
+
+    def remove(self) -> None:
+        """Delete the Application and its AppProject. What they applied stays."""
+        self.cluster.run_kubectl("delete", "applications,appprojects", "--all", "--namespace=argocd")
+
+    def read(self) -> Any:
+        """Return the Application."""
+        return self.cluster.request("GET", self._path).value
+
+    def refresh(self) -> None:
+        """Make Argo CD look at the repository now, as a webhook does, and wait until it has."""
+        patch = {"metadata": {"annotations": {_REFRESH: "normal"}}}
+        assert not self.cluster.request("PATCH", self._path, patch, "application/merge-patch+json").refused
+        self.cluster.wait_for(
+            self.read, lambda found: _REFRESH not in found["metadata"].get("annotations", {})
+        )
+
+    def sync(self, health: str = "Healthy") -> None:
+        """Wait until Argo CD reports the repository's last commit as Synced, with the given health."""
+        commit = git(self._repository, "rev-parse", "main")
+        self.refresh()
+        self.cluster.wait_for(self.read, lambda found: _is_synced(found, commit, health))
+
+    def await_refusal(self) -> str:
+        """Wait until Argo CD cannot generate the manifests of the last commit, and return its message."""
+        self.refresh()
+        return _comparison_error(self.cluster.wait_for(self.read, _comparison_error))
+
+    def _install(self) -> None:
+        for name in ("application", "appproject"):
+            text = (go_module(*MODULE) / f"manifests/crds/{name}-crd.yaml").read_text()
+            self.cluster.define(yaml.load(text, yaml.CSafeLoader))
+        settings = yaml.safe_load((REPOSITORY / "kustomize/argocd-health/health.yaml").read_text())
+        secret: Object = {
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": {"name": "argocd-secret"},
+            "stringData": {"server.secretkey": "unused"},
+        }
+        for manifest in (settings, secret):
+            manifest["metadata"]["labels"] = {"app.kubernetes.io/part-of": "argocd"}
+        self.cluster.apply([settings, secret], "--namespace=argocd")
+
+    def _start(self) -> None:
+        cache_port, repo_port = free_port(), free_port()
+        if subprocess.run(isolate([find_program("true")], cache_port), capture_output=True).returncode:
+            skip_or_fail("requires network namespaces")
+        argocd, cache = find_program("argocd"), f"--redis=127.0.0.1:{cache_port}"
+        controller = [argocd, cache, "--namespace=argocd", f"--repo-server=127.0.0.1:{repo_port}"]
+        commands = {
+            "redis-server": [find_program("redis-server"), "--bind", "127.0.0.1", "--port", str(cache_port)],
+            "argocd-cmp-server": [argocd, f"--config-dir-path={REPOSITORY}/kustomize/argocd-cmp"],
+            "argocd-repo-server": [
+                *(argocd, cache, "--address=127.0.0.1", f"--port={repo_port}"),
+                *("--metrics-address=127.0.0.1", f"--metrics-port={free_port()}"),
+            ],
+            "argocd-application-controller": isolate(controller, self.cluster.port, cache_port, repo_port),
+        }
+        directory = str(self.cluster.directory)
+        environment = {
+            **os.environ,
+            "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+            "KUBECONFIG": str(self.cluster.kubeconfig),
+            "HOME": directory,
+            "TMPDIR": directory,
+            "ARGOCD_PLUGINSOCKFILEPATH": directory,
+            # This makes `https://kubernetes.default.svc` mean the cluster of KUBECONFIG.
+            "ARGOCD_FAKE_IN_CLUSTER": "true",
+            "ARGOCD_GPG_ENABLED": "false",
+        }
+        for name, command in commands.items():
+            self.cluster.start_program(name, command, {**environment, "ARGOCD_BINARY_NAME": name})
+            if name == "argocd-cmp-server":
+                # Argo CD caches the error of a plugin that it has not found.
+                self.cluster.wait_for((self.cluster.directory / "kagent-render.sock").exists, bool)
+
+
+def _is_synced(application: Object, commit: str, health: str) -> bool:
+    status = application.get("status", {})
+    sync = status.get("sync", {})
+    if "operation" in application or (sync.get("status"), sync.get("revision")) != ("Synced", commit):
+        return False
+    return bool(status["health"]["status"] == health)
+
+
+def _comparison_error(application: Object) -> str:
+    for condition in application.get("status", {}).get("conditions", ()):
+        if condition["type"] == "ComparisonError":
+            return str(condition["message"])
+    return ""
