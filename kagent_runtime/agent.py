@@ -163,19 +163,18 @@ class _Conversation:
                 return reply
             else:
                 # Some refusals look like this. Codex, for one, drops a response's `refusal` part.
-                history.withdraw_input()
-                history.write(self._path)
                 raise self._error("MODEL_RESPONSE_INVALID", "it has no text or tool calls")
 
     async def _respond(self) -> ModelResponse:
         """Get and save the model's next response. If it is cut off, save its text and raise TurnError."""
-        history = self._history
+        history, turn = self._history, self._progress.turn
         try:
             response = await self._ladder.send()
             if response.finish_reason == "length":
                 raise self._error("MODEL_OUTPUT_LIMIT")
         except (TurnError, asyncio.CancelledError):
-            if self._caller.text:  # The next message often refers to it: "Shorter, please."
+            if self._caller.text.strip():  # The next message often refers to it: "Shorter, please."
+                turn.has_response = True
                 history.add_response(ModelResponse([TextPart(self._caller.text)]))
             raise
         else:
@@ -184,11 +183,12 @@ class _Conversation:
             if extra := response.tool_calls[MAX_CALLS_PER_RESPONSE:]:
                 dropped = set(map(id, extra[1:]))
                 response.parts = [part for part in response.parts if id(part) not in dropped]
-                self._progress.turn.notify(
+                turn.notify(
                     f"the model exceeded the limit of {MAX_CALLS_PER_RESPONSE} tool calls in one response;"
                     " the rest did not run"
                 )
             history.add_response(response)
+            turn.has_response |= history.messages[-1] is response  # An empty response is not added.
             if extra:
                 history.add_result(extra[0], _TOO_MANY_CALLS, "failed")
             return response

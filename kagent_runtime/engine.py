@@ -66,6 +66,7 @@ class Turn:
         drifted: The names of the MCP servers whose tools differ from the definitions pinned in Git.
         notices: The messages that `notify` has sent during this task.
         files: The images and PDFs, from the user or a tool, that no agent has added to its history yet.
+        has_response: Whether the model has responded, even with text that the user was not shown.
     """
 
     text: str
@@ -80,6 +81,7 @@ class Turn:
     notices: list[str] = field(default_factory=list)
     drifted: set[str] = field(default_factory=set)
     files: Files = field(default_factory=dict, repr=False)
+    has_response: bool = False
 
     def notify(self, message: str) -> None:
         """Tell the user, once per task, about a problem that does not stop the turn."""

@@ -104,23 +104,52 @@ class History(BaseModel):
         return self.model_copy(update={"messages": self.messages.copy()})
 
     def add_prompt(self, text: str) -> None:
-        """Start a turn, abandoning any calls that wait for approval."""
+        """Start a turn, abandoning any calls that wait for approval, and what the model never answered."""
+        self._forget_unanswered()
         for call in self.open_calls():
             if call.tool_call_id in self.paused:
                 self.add_result(call, "This call lacks the user's approval and was not completed.", "denied")
         self.paused = []
         self.messages.append(ModelRequest([UserPromptPart(text)]))
 
+    def _forget_unanswered(self) -> None:
+        """Drop the message or the files that an earlier turn added after the model's last response.
+
+        That turn failed or was canceled, perhaps because of them. The user sends the message again, and a
+        second copy could exceed a quota that one fits. An actor that is rebuilt from events lacks them too.
+        The results of tool calls stay, so that the model does not repeat the calls.
+        """
+        while self.messages and is_prompt(self.messages[-1]):
+            self.messages.pop()
+        # The last message is now a response, or results that the model has not answered.
+        self.files = self.files_in(self.messages[:-1])
+
     def take_files(self, text: str, offered: Files) -> None:
-        """Move the files that `text` refers to out of `offered`, and forget the oldest above the limits."""
+        """Move the files that `text` refers to out of `offered`."""
         files = dict(self.files)
         for label in find_labels(text):
             if label in offered:
                 files.pop(label, None)
                 files[label] = offered.pop(label)
-        while len(files) > MAX_FILES or sum(map(len, files.values())) > _MAX_VISIBLE_BYTES:
-            del files[next(iter(files))]
         self.files = files
+
+    def trim_files(self) -> list[str]:
+        """Forget the oldest files if there are too many for one request, and return their labels.
+
+        Each removal changes an early message, which voids the provider's cache. To make that rare, go down to
+        half of the limits, unless that would cost a file of the latest message.
+        """
+        self.files = self.files_in(self.messages)
+        if _fits(self.files, share=1):
+            return []
+        kept, latest, removed = dict(self.files), self.files_in(self.messages[-1:]), []
+        for label in self.files:
+            if _fits(kept, share=1 if label in latest else 0.5):
+                break
+            del kept[label]
+            removed.append(label)
+        self.files = kept
+        return removed
 
     def files_in(self, messages: Sequence[ModelMessage]) -> Files:
         """Return the files that the prompts and results among `messages` refer to."""
@@ -158,6 +187,7 @@ class History(BaseModel):
                 self.add_result(waiting, "This call was paused. Its outcome follows.", "success")
         self.add_prompt(past.prompt)
         self.take_files(past.prompt, past.files)
+        self.trim_files()
         parts = [ToolCallPart(legal_name(call.name), call.arguments, call.id) for call in past.calls]
         self.add_response(ModelResponse(parts))
         for call, part in zip(past.calls, parts, strict=True):
@@ -318,6 +348,10 @@ def part_files(part: Any) -> list[BinaryContent]:
 def is_prompt(message: ModelMessage) -> bool:
     """Return whether a message is from the user."""
     return isinstance(message.parts[0], UserPromptPart)
+
+
+def _fits(files: Files, share: float) -> bool:
+    return len(files) <= MAX_FILES * share and sum(map(len, files.values())) <= _MAX_VISIBLE_BYTES * share
 
 
 def _withdraw(request: ModelMessage) -> ModelRequest:

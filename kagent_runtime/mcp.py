@@ -41,7 +41,7 @@ from kagent_runtime.engine import (
 from kagent_runtime.model_errors import explain_gateway_status, sanitize_error
 from kagent_runtime.pins import Definition, describe_drift, find_invalid, find_undeclared, read_pin
 from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY, usage
-from kagent_runtime.protocol.attachments import MAX_FILE_BYTES, label, media_type
+from kagent_runtime.protocol.attachments import MAX_FILE_BYTES, classify, label
 from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
 from kagent_runtime.transport import CheckedTransport
 
@@ -569,17 +569,20 @@ async def _read_limited(response: httpx2.Response) -> AsyncIterator[bytes]:
 def _result_text(result: types.CallToolResult, turn: Turn) -> str:
     """Return a tool result as text, including any structured content. Raise ToolError if the call failed.
 
-    The text has a label for each image, whose bytes are added to `turn.files`.
+    The text has a label for each image or PDF, whose bytes are added to `turn.files`.
     """
     texts = []
     for content in result.content:
-        if (text := _content_text(content)) is not None:
+        file, name = _read_file(content)
+        kind, text = ("", _content_text(content)) if file is None else classify(file)
+        if text is not None:
             texts.append(text)
-        elif not result.is_error and (image := _read_image(content)):  # Anthropic allows only text in errors.
-            texts.append(label(image, "tool result"))
-            turn.files[texts[-1]] = image
+        # Anthropic allows only text in errors.
+        elif file and kind and len(file) <= MAX_FILE_BYTES and not result.is_error:
+            texts.append(label(file, name))
+            turn.files[texts[-1]] = file
         else:
-            limit = f"it can hold text, and images of up to {MAX_FILE_BYTES >> 20} MiB unless a call fails"
+            limit = f"it can hold text, and images or PDFs of {MAX_FILE_BYTES >> 20} MiB unless a call fails"
             texts.append(f"[{content.type} content omitted: {limit}]")
             turn.notify(f"{content.type} content was left out of a tool's result: {limit}")
     if (data := _unrepeated_data(result, texts)) is not None:
@@ -621,17 +624,17 @@ def _content_text(content: types.ContentBlock) -> str | None:
     return None
 
 
-def _read_image(content: types.ContentBlock) -> bytes | None:
-    match content:
-        case (
-            types.ImageContent(data=encoded)
-            | types.EmbeddedResource(resource=types.BlobResourceContents(blob=encoded))
-        ):
-            with contextlib.suppress(ValueError):
-                data = base64.b64decode(encoded)
-                if media_type(data).startswith("image/") and len(data) <= MAX_FILE_BYTES:
-                    return data
-    return None
+def _read_file(content: types.ContentBlock) -> tuple[bytes | None, str]:
+    """Return the bytes in a block of content, or None if it has none, and a name for them."""
+    with contextlib.suppress(ValueError):
+        match content:
+            case types.ImageContent(data=encoded):
+                return base64.b64decode(encoded), "tool result"
+            case types.EmbeddedResource(resource=types.BlobResourceContents(blob=encoded, uri=uri)):
+                # The query of a URL may hold a credential.
+                name = str(uri).partition("?")[0].rpartition("/")[2]
+                return base64.b64decode(encoded), name or "tool result"
+    return None, ""
 
 
 class _DedicatedAgent:

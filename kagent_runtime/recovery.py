@@ -4,7 +4,7 @@ Providers and gateways report the same problem with any status and in any words.
 finds the cause by experiment:
 
 1. Send a trivial conversation. If that fails too, try the model's other APIs, and otherwise give up.
-2. Send fewer images and PDFs, and then none.
+2. Send only the newer images and PDFs, then only the older ones, and then none.
 3. Send the history as plain text: first the earlier turns, then the current one too.
 4. Halve the conversation, and repeat from step 3.
 
@@ -25,12 +25,14 @@ from kagent_runtime.engine import TurnError
 from kagent_runtime.history import History
 from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, REJECTED, TOO_LARGE, UNAUTHORIZED, ModelError
 from kagent_runtime.protocol import Activity
-from kagent_runtime.protocol.attachments import Files
+from kagent_runtime.protocol.attachments import Files, label_name
 from kagent_runtime.replay import WITHDRAWN
 from kagent_runtime.requests import Caller, Context, build_request
 
 PROBE: Final = "Reply with OK."
 """The message that tests whether a provider answers at all."""
+
+_MAX_NAMES_LENGTH: Final = 200
 
 
 @dataclass(slots=True)
@@ -58,7 +60,17 @@ class Ladder:
     async def send(self) -> ModelResponse:
         """Return the model's next response. Raise TurnError if no form of the conversation is accepted."""
         await self.compactor.compact_if_due(self.history, self.contexts[0].model)
-        self.history.files = self.history.files_in(self.history.messages)
+        files = self.history.files
+        trimmed = self.history.trim_files()
+        try:
+            response = await self._search()
+        except BaseException:
+            self.history.files = files  # A message that is not kept must not displace older files.
+            raise
+        self._report_missing(trimmed, "the conversation has too many images and PDFs")
+        return response
+
+    async def _search(self) -> ModelResponse:
         outcome = await self._attempt(self.history, retry=True)
         if isinstance(outcome, ModelResponse):
             return outcome
@@ -70,7 +82,7 @@ class Ladder:
             return await self._send_reduced(outcome)
         # A busy provider is no reason to change the API.
         if outcome.failure.reason == REJECTED and await self._change_api():
-            return await self.send()
+            return await self._search()
         raise outcome
 
     async def _accepts_earlier_input(self) -> bool:
@@ -109,21 +121,38 @@ class Ladder:
 
     def _choose_files(self, error: TurnError) -> list[Files]:
         """Return the sets of files to try after an error, ending with the empty one."""
-        history = self.history
-        if not history.files:
+        history, files = self.history, self.history.files
+        if not files:
             return []
-        if error.failure.reason == TOO_LARGE:  # The files of the current turn matter most.
-            choices, fewer = [], history.files_in(history.messages[history.turns[-1] :])
-        else:  # The error may have passed. If not, the model has accepted all files but the newest.
-            choices, fewer = [history.files], history.files_in(history.messages[:-1])
-        if 0 < len(fewer) < len(history.files):
-            choices.append(fewer)
+        oldest_first = list(files.items())
+        # The provider may limit their number or size. Halving leaves room for the files of later turns.
+        counts = {len(files) >> halvings for halvings in range(1, len(files).bit_length())}
+        latest = history.files_in(history.messages[-1:])
+        counts |= {len(history.files_in(history.messages[history.turns[-1] :])), len(latest)}
+        candidates = [dict(oldest_first[-count:]) for count in sorted(counts, reverse=True) if count]
+        # Or it may reject a new one.
+        candidates.append(dict(oldest_first[:-1]))
+        candidates.append({label: data for label, data in oldest_first if label not in latest})
+
+        choices = [] if error.failure.reason == TOO_LARGE else [files]  # The error may have passed.
+        for candidate in candidates:
+            if 0 < len(candidate) < len(files) and candidate not in choices:
+                choices.append(candidate)
         return [*choices, {}]
 
     def _keep_files(self, accepted: Files, error: TurnError) -> None:
-        if lost := len(self.history.files) - len(accepted):
-            self.history.files = accepted
-            self.caller.turn.notify(f"the model does not see {lost} of the images and PDFs: {error.message}")
+        self._report_missing([label for label in self.history.files if label not in accepted], error.message)
+        self.history.files = accepted
+
+    def _report_missing(self, labels: Sequence[str], cause: str) -> None:
+        # A notice is short, so a long list of names takes several.
+        notices: list[list[str]] = []
+        for name in map(label_name, labels):
+            if not notices or len(", ".join([*notices[-1], name])) > _MAX_NAMES_LENGTH:
+                notices.append([])
+            notices[-1].append(name)
+        for names in notices:
+            self.caller.turn.notify(f"the model does not see {', '.join(names)}: {cause}")
 
     async def _send_simplified(self, candidate: History | None, first_error: TurnError) -> ModelResponse:
         """Try `candidate` in each form, and then ever smaller copies of it."""

@@ -79,12 +79,13 @@ def read_turns(events: Sequence[StreamResponse], known: int) -> list[PastTurn]:
             call.is_waiting = True
         for request, call in replay.asked:
             call.id = request.call_id  # The user's answer refers to this ID.
-    elif not (main.calls or main.reply):
-        return []  # The provider may have rejected this message, so it must not be sent again.
-    for turn in replay.turns:
+    elif not (main.calls or main.reply.strip()):
+        return []  # The model never responded. A live actor does not keep such a message either.
+    turns = [turn for turn in replay.turns if turn is main or turn.calls or turn.reply.strip()]
+    for turn in turns:
         if not turn.reply.strip() and not any(call.is_waiting for call in turn.calls):
             turn.reply = NO_REPLY
-    return replay.turns
+    return turns
 
 
 class _Replay:
@@ -140,8 +141,6 @@ class _Replay:
         turn.reply = ""  # A guardrail's own message arrives as a reply.
         for call in turn.calls:  # Events do not show which results were in the refused request.
             call.result = withdrawn_result(failed=call.failed)
-        if turn.agent and not turn.calls:
-            self.turns.remove(turn)
 
     def _decide(self, answer: StreamResponse) -> None:
         calls = {request.id: call for request, call in self.asked}

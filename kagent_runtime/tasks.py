@@ -128,6 +128,12 @@ class EventLog:
         After a restart, the actor marks every task without a final event on disk as FAILED. Reporting FAILED
         now means that clients see the same result before and after a restart.
         """
+        if failure and not (turn and turn.has_response) and not read_turns(self.events, 0):
+            failure = Failure(
+                failure.reason,
+                f"{failure.message} (the agent has not seen this message)",
+                f"{failure.hint}; to retry, send the whole message again",
+            )
         try:
             self.append(_add_totals(protocol.status_event(*self.ids, state, failure), turn))
         except OSError as error:

@@ -6,7 +6,6 @@ part again with every later message.
 
 from __future__ import annotations
 
-import codecs
 import json
 import re
 from collections.abc import Container
@@ -23,8 +22,8 @@ from kagent_runtime.protocol.attachments import (
     MAX_FILES,
     MAX_INPUT_BYTES,
     OMITTED_KEY,
+    classify,
     list_omissions,
-    media_type,
     safe_name,
     text_size,
 )
@@ -33,9 +32,6 @@ _MAX_TEXT_BYTES: Final = MAX_INPUT_BYTES - 1024
 """Leaves room for a task's IDs, so that text and files together fit an actor's gRPC limit of 4 MiB."""
 _NOTE_BYTES: Final = 1024
 """The room that each attachment takes for its name and for the note that may replace it."""
-_SAMPLE_LENGTH: Final = 8192
-_NOT_TEXT: Final = re.compile("[\x00-\x06\x0e-\x1a\x1c-\x1f\ufffd]")
-"""Undecodable bytes, and the control characters that a terminal's log does not have."""
 _TOO_MUCH_TEXT: Final = f"a message holds at most {MAX_INPUT_BYTES >> 20} MiB of text"
 
 
@@ -115,7 +111,8 @@ def _too_large() -> ConversationError:
 
 
 def _convert(part: Part, file_types: Container[str], room: _Room) -> None:
-    if kind := media_type(part.raw):
+    kind, file_text = classify(part.raw)
+    if kind:
         if kind not in file_types:
             raise _UnusableError(f"this agent cannot read {kind}")
         if len(part.raw) > room.file_bytes or not room.files:
@@ -127,19 +124,21 @@ def _convert(part: Part, file_types: Container[str], room: _Room) -> None:
         room.files -= 1
         return
     # A file must not close its own element and go on as if it were the user.
-    text = re.sub(r"(?i)</(?=attachment)", r"<\\/", _read_text(part, room))
+    text = re.sub(r"(?i)</(?=attachment)", r"<\\/", _read_text(part, file_text, room))
     if (size := len(text.encode())) > room.text_bytes:
         raise _UnusableError(_TOO_MUCH_TEXT)
     part.text = f'<attachment name="{part.filename}">\n{text}\n</attachment>'
     room.text_bytes -= size
 
 
-def _read_text(part: Part, room: _Room) -> str:
+def _read_text(part: Part, file_text: str | None, room: _Room) -> str:
     match part.WhichOneof("content"):
         case "text":
             return part.text
         case "raw":
-            return _decode(part.raw)
+            if file_text is None:
+                raise _UnusableError("it is not a text file, image or PDF")
+            return file_text
         case "data" if part.data.ByteSize() > room.text_bytes:  # Converting it would take seconds.
             raise _UnusableError(_TOO_MUCH_TEXT)
         case "data":
@@ -158,13 +157,3 @@ def _format_json(part: Part) -> str:
 
     value = json.loads(json_format.MessageToJson(part.data, indent=None), parse_float=restore_integer)
     return json.dumps(value, ensure_ascii=False, sort_keys=True)
-
-
-def _decode(data: bytes) -> str:
-    """Return the text of a file. A log may have a few stray bytes, and PowerShell writes UTF-16."""
-    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = data.decode("utf-16" if is_wide else "utf-8-sig", "replace")
-    sample = text[:_SAMPLE_LENGTH]
-    if "\0" in sample or len(_NOT_TEXT.findall(sample)) > len(sample) / 4:
-        raise _UnusableError("it is not a text file, image or PDF")
-    return text.replace("\0", "\ufffd")

@@ -1,20 +1,21 @@
-"""Recognize and label the images and PDFs in a message. Nothing here fetches a URL or decodes a file.
+"""Recognize and label the files from users and tools. Nothing here fetches a URL or decodes an image.
 
 A conversation stays text. An image or PDF is a label in that text, and its bytes are kept beside it.
 """
 
 from __future__ import annotations
 
+import codecs
 import hashlib
 import re
-from typing import Final
+from typing import Final, NamedTuple
 
 from a2a.types.a2a_pb2 import Message, Part, Task
 
 MAX_INPUT_BYTES: Final = 1 << 20
 """The size limit for a message, without its images and PDFs."""
 MAX_FILE_BYTES: Final = 3 << 20
-"""The size limit for all images and PDFs of a message, and for one image from a tool."""
+"""The size limit for all images and PDFs of a message, and for one from a tool."""
 MAX_FILES: Final = 20
 
 OMITTED_KEY: Final = "kagent.dev/omitted"
@@ -31,6 +32,29 @@ _SIGNATURES: Final = {
     "image/webp": rb"(?s)RIFF....WEBP",
     "application/pdf": rb"%PDF-",
 }
+_SAMPLE_LENGTH: Final = 8192
+_NOT_TEXT: Final = re.compile("[\x00-\x06\x0e-\x1a\x1c-\x1f\ufffd]")
+"""Undecodable bytes, and the control characters that a terminal's log does not have."""
+
+
+class Content(NamedTuple):
+    """What bytes are. An image or PDF has a `media_type`, a text file has `text`, and others have neither."""
+
+    media_type: str = ""
+    text: str | None = None
+
+
+def classify(data: bytes) -> Content:
+    """Decide what a file from a user or a tool is, by its bytes alone. Declared types are often wrong."""
+    if kind := media_type(data):
+        return Content(media_type=kind)
+    # A log may have a few stray bytes, and PowerShell writes UTF-16.
+    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    text = data.decode("utf-16" if is_wide else "utf-8-sig", "replace")
+    sample = text[:_SAMPLE_LENGTH]
+    if "\0" in sample or len(_NOT_TEXT.findall(sample)) > len(sample) / 4:
+        return Content()
+    return Content(text=text.replace("\0", "\ufffd"))
 
 
 def media_type(data: bytes) -> str:
@@ -47,6 +71,11 @@ def label(data: bytes, filename: str) -> str:
     """Return the text that stands for an image or PDF in conversations and transcripts."""
     digest = hashlib.sha256(data).hexdigest()[:12]
     return f"[file {digest}: {safe_name(filename)}, {media_type(data)}, {len(data)} bytes]"
+
+
+def label_name(text: str) -> str:
+    """Return the file name in a label."""
+    return text.partition(": ")[2].partition(",")[0]
 
 
 def find_labels(text: str) -> list[str]:

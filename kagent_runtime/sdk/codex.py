@@ -156,6 +156,8 @@ class CodexSession(Session):
     async def converse(self, request: Request, home: Path) -> Exchange:
         """Run Codex until the generator is closed."""
         context = request.context
+        if any(not file.is_image for part in request.messages[-1].parts for file in part_files(part)):
+            self.turn.notify("the model does not see a PDF, because Codex cannot read one")
         relay = Relay(context.model.base_url or "https://api.openai.com/v1")
         async with contextlib.AsyncExitStack() as resources:
             # Codex signs its requests to Bedrock for that host, so they cannot be relayed.
@@ -241,7 +243,7 @@ def _encode_files(part: object) -> list[dict[str, str]]:
     for file in part_files(part):
         if file.is_image:
             blocks.append({"type": "input_image", "image_url": file.data_uri})
-        else:  # The conversation began on another engine. Codex would fail this and every later turn.
+        else:  # It came from a tool or through another engine. Codex would fail this and every later turn.
             blocks.append({"type": "input_text", "text": "(You cannot see this PDF.)"})
     return blocks
 

@@ -3,7 +3,7 @@
 Codex reports neither the body of an HTTP 429, nor the cause that a gateway wraps, nor a `refusal` part.
 Without them, a request that can never fit a quota looks like a busy minute, and a refusal like success.
 
-The relay listens on loopback while Codex runs. It calls only the model's URL, and holds no API key.
+The relay listens on loopback while Codex runs. It calls only the model's origin, and holds no API key.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ import httpx2
 HOST: Final = "127.0.0.1"
 
 _READ_BYTES: Final = 1 << 16
+_MAX_REDIRECTS: Final = 5
 _TIMEOUT: Final = httpx2.Timeout(300, connect=10)  # Codex, too, gives up on a silent stream after 300 s.
 _PER_CONNECTION: Final = frozenset({b"connection", b"keep-alive", b"content-length", b"transfer-encoding"})
 
@@ -32,7 +33,7 @@ class Outcome:
     """What became of one request.
 
     Attributes:
-        failure: The provider's whole response, if it has an error status.
+        failure: The provider's response, if it is an error or a redirect that was not followed.
         network_error: Why the connection to the provider failed, or empty.
         refusal: The model's explanation, if it refused to answer.
     """
@@ -57,7 +58,7 @@ class Relay:
         # For Codex, SSL_CERT_FILE adds to the system's certificates. For httpx2, it would replace them.
         trust = httpx2.create_ssl_context(trust_env=False)
         trust.set_default_verify_paths()
-        async with httpx2.AsyncClient(verify=trust, timeout=_TIMEOUT, follow_redirects=True) as provider:
+        async with httpx2.AsyncClient(verify=trust, timeout=_TIMEOUT) as provider:
 
             def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
                 self._connections.add(asyncio.create_task(self._serve(provider, _Connection(reader, writer))))
@@ -80,26 +81,58 @@ class Relay:
             if headers.get("host", "").startswith(HOST):  # Any other value is from the ModelConfig.
                 del headers["host"]
             try:
-                async with provider.stream(
-                    "POST", self._url.geturl(), headers=headers, content=body
-                ) as response:
-                    await _pass_back(response, codex, outcome)
+                forwarded = provider.build_request("POST", self._url.geturl(), headers=headers, content=body)
+                async with contextlib.aclosing(await _send(provider, forwarded)) as response:
+                    if response.is_success:
+                        await _pass_back(response, codex, outcome)
+                    else:
+                        await _pass_back_failure(response, codex, outcome)
             except (httpx2.HTTPError, httpx2.InvalidURL) as error:
                 # Codex sees its own connection break, and retries as it would without the relay.
                 outcome.network_error = str(error) or type(error).__name__
 
 
-async def _pass_back(response: httpx2.Response, codex: _Connection, outcome: Outcome) -> None:
-    """Stream a response to Codex. Each fact is in `outcome` before Codex can react to it."""
-    if response.status_code >= HTTPStatus.BAD_REQUEST:
-        await response.aread()
-        outcome.failure = response
+async def _send(provider: httpx2.AsyncClient, request: httpx2.Request) -> httpx2.Response:
+    """Send a request, and follow redirects within its origin. No other may get the conversation."""
+    response = await provider.send(request, stream=True)
+    for _ in range(_MAX_REDIRECTS):
+        redirected = response.next_request
+        if redirected is None or _origin(redirected.url) != _origin(request.url):
+            break
+        await response.aclose()
+        response = await provider.send(redirected, stream=True)
+    return response
 
+
+def _origin(url: httpx2.URL) -> str:
+    return f"{url.scheme}://{url.netloc.decode()}"
+
+
+async def _pass_back_failure(response: httpx2.Response, codex: _Connection, outcome: Outcome) -> None:
+    """Record an error or a redirect in `outcome`, and then send it to Codex."""
+    status, body = response.status_code, b""
+    with contextlib.suppress(httpx2.HTTPError):  # The status counts, even if the body is cut short.
+        async for chunk in response.aiter_bytes():
+            body += chunk
+    if response.next_request:
+        body = f"it redirects to {_origin(response.next_request.url)}, which was not contacted".encode()
+    outcome.failure = httpx2.Response(status, headers=_headers_for_codex(response), content=body)
+    # Codex itself would follow a redirect to any host.
+    status = max(status, HTTPStatus.BAD_REQUEST)
+    await codex.send(h11.Response(status_code=status, headers=_headers_for_codex(response)))
+    await codex.send(h11.Data(body))
+    await codex.send(h11.EndOfMessage())
+
+
+def _headers_for_codex(response: httpx2.Response) -> list[tuple[bytes, bytes]]:
     headers = response.headers.copy()
     headers.pop("content-encoding", None)  # `aiter_bytes` decompresses the body.
-    passed = [*_end_to_end(headers.raw), (b"connection", b"close")]
-    await codex.send(h11.Response(status_code=response.status_code, headers=passed))
+    return [*_end_to_end(headers.raw), (b"connection", b"close")]
 
+
+async def _pass_back(response: httpx2.Response, codex: _Connection, outcome: Outcome) -> None:
+    """Stream a response to Codex. Each fact is in `outcome` before Codex can react to it."""
+    await codex.send(h11.Response(status_code=response.status_code, headers=_headers_for_codex(response)))
     unfinished = b""
     async for chunk in response.aiter_bytes():
         *lines, unfinished = (unfinished + chunk).split(b"\n")

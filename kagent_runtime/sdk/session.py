@@ -20,6 +20,7 @@ from typing import ClassVar, Final, cast
 from pydantic_ai.messages import ModelResponse, ToolReturnPart
 
 from kagent_runtime.engine import TurnError
+from kagent_runtime.history import part_files
 from kagent_runtime.requests import Caller, Context, Request
 
 Exchange = AsyncGenerator[ModelResponse, Sequence[ToolReturnPart]]
@@ -52,8 +53,10 @@ class Session(Caller):
     async def _send(self, request: Request, *, retry: bool) -> ModelResponse:  # noqa: ARG002
         """Return the model's response. The CLI always retries temporary failures by itself."""
         self.text = ""
+        # A running CLI takes only text and images as a tool's result.
+        has_pdf = any(not file.is_image for part in request.messages[-1].parts for file in part_files(part))
         try:
-            if request.prefixes[-2] == self._prefix:
+            if request.prefixes[-2] == self._prefix and not has_pdf:
                 response = await self._exchange.asend(cast(list[ToolReturnPart], request.messages[-1].parts))
             else:
                 await self.close()

@@ -11,7 +11,7 @@ import pytest
 
 from kagent_local.conformance.model import Call
 from kagent_runtime.protocol.attachments import MAX_FILES
-from tests.images import PDF, has_file, png
+from tests.images import PDF, ZIP, has_file, png
 from tests.runtime.actors import Caller, Outcome, message
 from tests.runtime.replies import answering
 from tests.runtime.strict import APIS, CLIS, Answer, Prompt, World, error, open_world
@@ -25,11 +25,15 @@ def world() -> Iterator[World]:
         yield world
 
 
-def show(actor: Caller, *files: bytes) -> Outcome:
+def show(actor: Caller, *files: bytes, name: str = "panel") -> Outcome:
     sent = message("Look.")
     for data in files:
-        sent.parts.add(raw=data, filename="panel")
+        sent.parts.add(raw=data, filename=name)
     return Outcome(actor.send(sent))
+
+
+def list_seen(world: World, images: list[bytes]) -> list[bytes]:
+    return [image for image in images if has_file(world.last.body, image)]
 
 
 def return_image(world: World, image: bytes) -> None:
@@ -44,7 +48,7 @@ def test_files_reach_the_model_and_outlive_the_process(world: World, tmp_path: P
     world.provider.script = answering(Call("read"), "Seen.", "Still.")
     with world.run(tmp_path, api) as actor:
         outcome = show(actor, own, PDF)
-    assert (outcome.text, outcome.notices) == ("Seen.", [])
+    assert (outcome.text, bool(outcome.notices)) == ("Seen.", api == "codex")
     assert not any(own in event.SerializeToString() for event in outcome.events)
     with world.run(tmp_path, api) as actor:
         actor.reply()
@@ -89,17 +93,84 @@ def test_passing_error_loses_no_file(world: World, tmp_path: Path, failure: Answ
     assert has_file(world.last.body, image)
 
 
-def test_oldest_files_go_first(world: World, tmp_path: Path) -> None:
-    images = [png(16) for _ in range(MAX_FILES + 2)]
+def test_oldest_files_go_first_and_rarely(world: World, tmp_path: Path) -> None:
+    images = [png(16) for _ in range(MAX_FILES + 3)]
     world.provider.script = lambda _: "Hi"
     with world.run(tmp_path) as actor:
         show(actor, *images[:MAX_FILES])
-        show(actor, images[-2])
-        assert [image for image in images if has_file(world.last.body, image)] == images[1:-1]
+        assert "panel" in str(show(actor, images[-3]).notices)
+        trimmed = world.last.body["messages"]
+        assert not show(actor, images[-2]).notices
+        assert world.last.body["messages"][: len(trimmed)] == trimmed  # The provider's cache stays valid.
+        assert list_seen(world, images) == images[MAX_FILES // 2 + 1 : -1]
         world.provider.window, world.provider.overflow = len(json.dumps(world.last.body)), error(413)
         assert show(actor, images[-1]).notices
-    assert [image for image in images if has_file(world.last.body, image)] == images[-1:]
-    assert len(world.last.texts("user")) == 3
+    assert list_seen(world, images) == images[-6:]
+    assert len(world.last.texts("user")) == 4
+
+
+def test_trimming_spares_the_files_of_the_new_message(world: World, tmp_path: Path) -> None:
+    images = [png(16) for _ in range(MAX_FILES + 2)]
+    world.provider.script = lambda _: "Hi"
+    with world.run(tmp_path) as actor:
+        show(actor, *images[:2])
+        show(actor, *images[2:])
+    assert list_seen(world, images) == images[2:]
+
+
+@pytest.mark.parametrize("limit", [1, 4])
+def test_model_with_a_limit_on_images_sees_the_newest(world: World, tmp_path: Path, limit: int) -> None:
+    images = [png(16) for _ in range(limit + 2)]
+
+    def script(prompt: Prompt) -> Answer:
+        count = sum(has_file(prompt.body, image) for image in images)
+        return error(400, f"At most {limit} image(s) may be provided") if count > limit else "Hi"
+
+    world.provider.script, notices = script, []
+    with world.run(tmp_path) as actor:
+        for number, image in enumerate(images):
+            notices += show(actor, image, name=f"shot-{number}.png").notices
+            assert has_file(world.last.body, image)
+    for number, image in enumerate(images):
+        assert (f"shot-{number}.png" in str(notices)) != has_file(world.last.body, image)
+
+
+@pytest.mark.parametrize("source", ["user", "tool"])
+def test_file_above_the_quota_ends_nothing_and_displaces_nothing(
+    world: World, tmp_path: Path, source: str
+) -> None:
+    images, large = [png(16) for _ in range(MAX_FILES)], png()
+    return_image(world, large)
+
+    def script(prompt: Prompt) -> Answer:
+        if has_file(prompt.body, large):
+            return error(429)
+        return Call("read") if prompt.text == "Read." and not prompt.results else "Hi"
+
+    world.provider.script = script
+    with world.run(tmp_path) as actor:
+        show(actor, *images)
+        failed = show(actor, large) if source == "user" else actor.ask("Read.")
+        assert failed.failure.reason == "MODEL_RATE_LIMITED"
+        actor.reply()
+    assert list_seen(world, images) == images
+
+
+@pytest.mark.parametrize("api", [*APIS, *ON_CLIS])
+def test_text_and_pdf_from_a_tool_reach_the_model(world: World, tmp_path: Path, api: str) -> None:
+    files = {"a.json": b'{"alert": "quince"}', "b.log": "gooseberry".encode("utf-16"), "c.pdf": PDF}
+    blocks = [
+        {"type": "resource", "resource": {"uri": f"file:///{name}", "blob": base64.b64encode(data).decode()}}
+        for name, data in files.items()
+    ]
+    world.server.run = lambda *_: {"content": blocks}
+    world.provider.script = answering(Call("read"), "Seen.")
+    with world.run(tmp_path, api) as actor:
+        outcome = actor.ask()
+    assert (outcome.text, len(world.server.calls)) == ("Seen.", 1)
+    assert all(text in json.dumps(world.last.body) for text in ("quince", "gooseberry", "c.pdf"))
+    assert has_file(world.last.body, PDF) == (api != "codex")
+    assert bool(outcome.notices) == (api == "codex")
 
 
 def test_sub_agent_gets_only_text(world: World, tmp_path: Path) -> None:
@@ -112,7 +183,7 @@ def test_sub_agent_gets_only_text(world: World, tmp_path: Path) -> None:
 
 
 def test_unusable_image_of_a_tool_becomes_a_note(world: World, tmp_path: Path) -> None:
-    return_image(world, b"<svg/>")
+    return_image(world, ZIP)
     with world.run(tmp_path) as actor:
         outcome = actor.ask("read:a")
     assert ("omitted" in outcome.text, len(outcome.notices)) == (True, 1)

@@ -63,6 +63,38 @@ def test_rate_limit_makes_a_turn_wait_or_fail_but_not_forget(world: World, tmp_p
 
 
 @each_engine
+def test_message_that_fails_before_a_response_is_not_kept(world: World, tmp_path: Path, api: str) -> None:
+    def script(prompt: Prompt) -> Answer:
+        is_limited = "limited" in prompt.text and (prompt.results or "read:" not in prompt.text)
+        return error(429) if is_limited else obey(prompt)
+
+    world.provider.script = script
+    with world.run(tmp_path / "live", api) as actor:
+        turns = [actor.ask(text) for text in ("Rule.", "limited", "read:limited", "limited again")]
+        actor.reply("Last.")
+    live = world.last.texts("user")
+    with world.run(tmp_path / "rebuilt", api) as actor:
+        for turn in turns:
+            run_on_loop(actor.restore([event.SerializeToString() for event in turn.events]))
+        actor.reply("Last.")
+    assert ["has not seen" in turn.failure.message for turn in turns] == [False, True, False, True]
+    assert live == world.last.texts("user") == ["Rule.", "read:limited", "Last."]
+    assert "did limited" in json.dumps(world.last.body)
+
+
+def test_task_that_a_shared_agent_never_answered_is_not_kept(world: World, tmp_path: Path) -> None:
+    world.provider.script = lambda prompt: error(429) if prompt.text == "limited" else obey(prompt)
+    with world.run(tmp_path / "live") as actor:
+        failed = actor.ask("helper:limited")
+        actor.reply("helper:next")
+    live = world.provider.prompts[-2].texts("user")
+    with world.run(tmp_path / "rebuilt") as actor:
+        run_on_loop(actor.restore([event.SerializeToString() for event in failed.events]))
+        actor.reply("helper:next")
+    assert live == world.provider.prompts[-2].texts("user") == ["next"]
+
+
+@each_engine
 def test_user_is_told_while_waiting_and_can_cancel(world: World, tmp_path: Path, api: str) -> None:
     world.provider.script = lambda _: error(429)
     with world.run(tmp_path, api) as actor, mock.patch("kagent_runtime.rate_limits.QUOTA_DELAYS", [3600]):

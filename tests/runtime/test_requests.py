@@ -102,7 +102,8 @@ def test_error_that_is_not_about_size_loses_nothing(world: World, tmp_path: Path
             assert bool(actor.ask().failure.reason) == (cause != "filter")
         world.provider.script = obey
         actor.reply()
-    assert world.last.texts("user") == ["I am Ada. " * 50, *["Hello"] * 4]
+    answered = 4 if cause == "filter" else 1  # A message that failed is not kept.
+    assert world.last.texts("user") == ["I am Ada. " * 50, *["Hello"] * answered]
 
 
 def test_rejected_input_is_withdrawn(world: World, tmp_path: Path) -> None:

@@ -40,10 +40,10 @@ from kagent_runtime.protocol.approvals import pending_calls
 from kagent_runtime.sdk import claude
 from kagent_runtime.tools import MAX_RESULT_LENGTH
 from tests.cached import cache_package
-from tests.runtime.actors import TOKEN, Caller, running
+from tests.runtime.actors import TOKEN, Caller, Outcome, running
 from tests.runtime.strict import Ends, encode_answer
 from tests.runtime.tool_calls import DIGEST, SKILL, archive, call, obey
-from tests.servers import serving
+from tests.servers import Request, serving
 from tests.upstream_runtime.environments import actor_environments
 from tests.upstream_runtime.loopback import tunnel_proxy
 from tests.upstream_runtime.python_manifests import SECRETS, agent, manifest, mcp, render, server, template
@@ -369,6 +369,37 @@ def test_relay_of_codex_uses_the_proxy_and_verifies_the_provider(tmp_path: Path)
             assert actor.reply() == "Hi"
     [request] = provider.requests
     assert (request.headers["Host"], request.path) == ("api.openai.com", "/v1/responses?v=1")
+
+
+def ask_codex(origin: str, directory: Path) -> Outcome:
+    model = {"type": "openai", "model": "m", "api_format": "responses", "base_url": f"{origin}/v1"}
+    config = {"name": "main", "engine": "codex", "instruction": "Help.", "model": model}
+    with running({"KAGENT_CONFIG_JSON": json.dumps(config), "OPENAI_API_KEY": KEY}, directory) as actor:
+        return actor.ask()
+
+
+def test_relay_of_codex_follows_redirects_only_within_the_origin(tmp_path: Path) -> None:
+    body = str(encode_answer("responses", "Hi").body).encode()
+
+    def move(request: Request) -> None:
+        if request.path == "/moved":
+            request.reply(body)
+        else:
+            request.reply(status=307, Location="/moved")
+
+    with (
+        serving(move) as other,
+        serving(lambda request: request.reply(status=307, Location=f"{other.url}/moved")) as provider,
+    ):
+        assert other.url in ask_codex(provider.url, tmp_path / "other").failure.message
+        assert not other.requests
+        assert ask_codex(other.url, tmp_path / "same").text == "Hi"
+
+
+def test_relay_of_codex_keeps_the_status_of_an_error_that_is_cut_short(tmp_path: Path) -> None:
+    with serving(lambda request: request.reply(b'{"error": "slow d', status=429, length=1000)) as provider:
+        failure = ask_codex(provider.url, tmp_path).failure
+    assert (failure.reason, "slow d" in failure.message) == ("MODEL_RATE_LIMITED", True)
 
 
 @pytest.mark.parametrize(
