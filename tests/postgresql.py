@@ -60,6 +60,29 @@ class PostgreSQL:
                 self.process = self._spawn()
             time.sleep(0.02)
 
+    def set(self, name: str, value: str) -> None:
+        """Change a setting, also for the open sessions."""
+        self.execute(f"ALTER SYSTEM SET {name} = '{value}'")
+        self.execute("SELECT pg_reload_conf()")
+
+    def follow(self, primary: PostgreSQL) -> None:
+        """Replace this server's data with a copy of `primary`, and start it as a synchronous standby."""
+        self.stop()
+        shutil.rmtree(data := self.directory / "data", ignore_errors=True)
+        options = ["--write-recovery-conf", "--checkpoint=fast", "--no-sync", f"--dbname={primary.url()}"]
+        subprocess.run(
+            [*_not_as_root(), self.binaries / "pg_basebackup", *options, "-D", data], check=True, cwd="/"
+        )
+        self.start()
+        primary.set("synchronous_standby_names", "*")
+        while primary.execute("SELECT sync_state FROM pg_stat_replication") != [("sync",)]:
+            time.sleep(0.02)
+
+    def promote(self) -> None:
+        """Make this standby a primary, which has no standby yet."""
+        self.set("synchronous_standby_names", "")
+        assert self.execute("SELECT pg_promote()") == [(True,)]
+
     def kill(self) -> None:
         """Kill the server to simulate a crash."""
         assert self.process is not None
@@ -131,6 +154,20 @@ def running(*, fsync: bool = False) -> Iterator[PostgreSQL]:
             server.stop()
     finally:
         shutil.rmtree(directory)
+
+
+@contextlib.contextmanager
+def standby_of(primary: PostgreSQL) -> Iterator[PostgreSQL]:
+    """Run a synchronous standby."""
+    with tempfile.TemporaryDirectory(prefix="kagent-standby-", dir=memory_directory()) as directory:
+        if _not_as_root():
+            shutil.chown(directory, "postgres")
+        standby = PostgreSQL(primary.binaries, Path(directory), primary.fsync, free_port())
+        try:
+            standby.follow(primary)
+            yield standby
+        finally:
+            standby.stop()
 
 
 @contextlib.contextmanager

@@ -11,9 +11,10 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from sqlalchemy import Connection
-from sqlalchemy.exc import DBAPIError, InterfaceError, OperationalError, SQLAlchemyError
+from sqlalchemy.exc import DBAPIError, InterfaceError, OperationalError, SQLAlchemyError, StatementError
 from sqlalchemy.exc import TimeoutError as PoolTimeoutError
 
+from kagent_apply.causes import report_cause
 from kagent_apply.store.interface import StoreError, StoreFullError, StoreUnavailableError
 
 T = TypeVar("T")
@@ -30,8 +31,14 @@ _DISK_PROBLEMS: Final = {
 }
 """The messages for disk errors, by SQLite error name or PostgreSQL SQLSTATE code."""
 
-_READ_ONLY: Final = "25006"
-"""The SQLSTATE code with which a standby server refuses writes during a failover."""
+_REFUSALS: Final = {
+    "08001": "cannot connect to the store",
+    "25006": "the store is read-only, as during a failover",
+}
+"""The messages for the SQLSTATE codes of temporary failures after which nothing was written."""
+
+_DATA_EXCEPTION: Final = "22"
+"""The class of SQLSTATE codes whose messages can quote a value."""
 
 Work = Callable[["Connection"], T]
 """A function that runs statements on a connection. It must not commit or roll back."""
@@ -67,21 +74,35 @@ def convert_database_errors(*, writing: bool) -> Iterator[None]:
 
 
 def to_store_error(error: Exception, *, writing: bool) -> StoreError:
-    """Convert a database exception to a StoreError with a generic message.
-
-    The original message is left out, because it may quote stored data.
-    """
+    """Log the cause of a database exception, and convert it to a StoreError that callers may see."""
     cause = error.orig if isinstance(error, DBAPIError) else error.__cause__
     if isinstance(cause, StoreError):
         return cause
-    code = getattr(cause or error, "sqlite_errorname", None) or getattr(cause, "sqlstate", None)
+    code = _error_code(cause or error)
+    report_cause("the database reported an error", describe_cause(error), code=code)
     if code in _DISK_PROBLEMS:
         return StoreFullError(_DISK_PROBLEMS[code], "free up space on the database's volume, then retry")
+    if code in _REFUSALS:
+        return StoreUnavailableError(_REFUSALS[code])
     if isinstance(error, PoolTimeoutError):
         return StoreUnavailableError("timed out waiting for a free database connection")
-    if isinstance(error, (OperationalError, InterfaceError, sqlite3.Error)) or code == _READ_ONLY:
+    # PostgreSQL also ends a session with other classes of error, as after a timeout in a transaction.
+    is_disconnected = isinstance(error, DBAPIError) and error.connection_invalidated
+    if is_disconnected or isinstance(error, (OperationalError, InterfaceError, sqlite3.Error)):
         return StoreUnavailableError(WRITE_UNCONFIRMED if writing else "the store is unavailable")
     return StoreError("the store rejected the write" if writing else "the store rejected the query")
+
+
+def describe_cause(error: Exception) -> str:
+    """Return the database's own description of an error, without the parts that can quote stored data."""
+    cause = (error.orig if isinstance(error, StatementError) else None) or error
+    if _error_code(cause).startswith(_DATA_EXCEPTION):
+        return type(cause).__name__
+    return " ".join(str(cause).partition("\n")[0].split())  # The other lines show rows and statements.
+
+
+def _error_code(error: BaseException) -> str:
+    return getattr(error, "sqlite_errorname", None) or getattr(error, "sqlstate", None) or ""
 
 
 WorkT = TypeVar("WorkT")

@@ -2,20 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
+import logging
+import re
+from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, TypeVar
 
 import psycopg
-from sqlalchemy import URL, Connection, Engine, create_engine, event, make_url, text
-from sqlalchemy.exc import ArgumentError, DBAPIError, SQLAlchemyError
+from psycopg.conninfo import conninfo_to_dict
+from sqlalchemy import Connection, Engine, ExceptionContext, create_engine, event, text
+from sqlalchemy.exc import SQLAlchemyError
 
-from kagent_apply.store.database import Work, convert_database_errors
+from kagent_apply.store.database import Work, convert_database_errors, describe_cause
 from kagent_apply.store.interface import StoreOpenError
 from kagent_apply.store.migrations import migrate
 
 T = TypeVar("T")
+
+Parameters = Mapping[str, Any]
+"""libpq's connection parameters, such as `host` and `password`."""
+
+_LOGGER: Final = logging.getLogger(__name__)
 
 _POOL_SIZE: Final = 16
 """Maximum number of connections per process."""
@@ -27,14 +35,19 @@ _CONNECT_DEFAULTS: Final = {
     "keepalives_interval": "5",
     "keepalives_count": "3",
     "tcp_user_timeout": "20000",
+    "target_session_attrs": "read-write",
     "application_name": "kagent-apply",
 }
-"""Default libpq parameters, which the URL can override. They detect a dead host within 30 seconds."""
+"""Default libpq parameters, which the URL can override.
+
+They detect a dead host within 30 seconds, and pass over a standby.
+"""
 
 _SESSION_SETTINGS: Final = {
     "statement_timeout": "10s",
     "lock_timeout": "10s",
-    "idle_in_transaction_session_timeout": "30s",
+    # A frozen replica must lose its row locks before its leases expire, or nobody could take them over.
+    "idle_in_transaction_session_timeout": "10s",
     "timezone": "UTC",
 }
 
@@ -47,6 +60,22 @@ _MIGRATION_LOCK: Final = 0x6B61_6765_6E74
 
 
 _URL_HINT: Final = "use `postgresql://USER:PASSWORD@HOST:PORT/DATABASE` and percent-encode special characters"
+_OPEN_HINT: Final = (
+    "check the URL in `--store`, that it leads to the primary, that the user may create tables, and that any"
+    " pooler is in session or transaction mode"
+)
+
+_CONNECTION_LIMITS: Final = text("""
+    SELECT 'the server''s `max_connections`',
+           current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+    UNION ALL
+    SELECT 'the role''s `CONNECTION LIMIT`', rolconnlimit FROM pg_roles
+    WHERE rolname = session_user AND rolconnlimit >= 0 AND NOT rolsuper
+    UNION ALL
+    SELECT 'the database''s `CONNECTION LIMIT`', datconnlimit FROM pg_database
+    WHERE datname = current_database() AND datconnlimit >= 0 AND current_setting('is_superuser') = 'off'
+    ORDER BY 2 LIMIT 1
+""")
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,65 +106,118 @@ class PostgreSQLDatabase:
         self.engine.dispose()
 
 
-def parse_url(url: str) -> URL:
-    """Parse a `postgresql://` URL. Raise StoreOpenError if it is malformed or ambiguous."""
+def parse_url(url: str) -> Parameters:
+    """Parse a `postgresql://` URL as psql does. Raise StoreOpenError if it is malformed or ambiguous.
+
+    Connection errors quote the host, port and database. An unescaped `@` or `/` in a password would move a
+    part of the password there, so such a URL is refused first.
+    """
+    if not url.isprintable():
+        raise StoreOpenError("the store URL contains a control character, such as a newline", _URL_HINT)
+    after_credentials = re.sub(r"^\w+://([^@/]*@)?", "", url)
+    if "@" in after_credentials.partition("?")[0]:
+        raise StoreOpenError("the store URL contains an unescaped `@` or `/` in its credentials", _URL_HINT)
     try:
-        parsed = make_url(url)
-    except (ArgumentError, ValueError):
-        raise StoreOpenError("the store URL is invalid", _URL_HINT) from None
-    if url.count("@") > 1:  # Part of the password would become the host name, which errors show.
-        raise StoreOpenError("the store URL contains an unescaped `@`", _URL_HINT)
-    return parsed
+        parameters = conninfo_to_dict(url)
+    except (psycopg.Error, UnicodeError) as error:
+        # libpq puts the pieces of the URL, which may be pieces of the password, after its description.
+        problem = re.split("[\"']", str(error))[0].rstrip(": \n")
+        raise StoreOpenError(f"the store URL is invalid: {problem}", _URL_HINT) from None
+    if not re.fullmatch("[0-9,]*", str(parameters.get("port", ""))):
+        raise StoreOpenError("the store URL has a port that is not a number", _URL_HINT)
+    return parameters
 
 
-def open_postgresql(url: URL) -> PostgreSQLDatabase:
+def open_postgresql(parameters: Parameters) -> PostgreSQLDatabase:
     """Connect to the database and run pending migrations. Raise StoreOpenError on failure."""
-    is_pooled = run_migrations(url, commit=True)
-    engine = _engine(url, _RESPONSE_TIMEOUT, is_pooled=is_pooled)
-    autocommit = engine if is_pooled else engine.execution_options(isolation_level="AUTOCOMMIT")
+    server = _run_migrations(parameters, commit=True)
+    if shortage := server.shortage:
+        _LOGGER.warning(
+            "requests may fail under load", extra={"error": shortage.message, "hint": shortage.hint}
+        )
+    engine = _engine(parameters, _RESPONSE_TIMEOUT, is_pooled=server.is_pooled)
+    autocommit = engine if server.is_pooled else engine.execution_options(isolation_level="AUTOCOMMIT")
     return PostgreSQLDatabase(engine, autocommit)
 
 
-def run_migrations(url: URL, *, commit: bool) -> bool:
-    """Run pending migrations, and roll them back unless `commit` is set. Raise StoreOpenError on failure.
+def check_postgresql(parameters: Parameters) -> None:
+    """Raise StoreOpenError unless the database suits a server. Nothing is changed."""
+    if shortage := _run_migrations(parameters, commit=False).shortage:
+        raise shortage
 
-    Return whether the connection leads through a pooler, such as PgBouncer.
+
+@dataclass(frozen=True, slots=True)
+class _Server:
+    """What the first connection revealed.
+
+    Attributes:
+        is_pooled: Whether the connection leads through a pooler, such as PgBouncer.
+        shortage: The problem, if one replica may not open as many connections as it needs.
     """
-    migrating = _engine(url, _MIGRATION_RESPONSE_TIMEOUT, is_pooled=True)
+
+    is_pooled: bool
+    shortage: StoreOpenError | None
+
+
+def _run_migrations(parameters: Parameters, *, commit: bool) -> _Server:
+    """Run pending migrations, and roll them back unless `commit` is set. Raise StoreOpenError on failure."""
+    migrating = _engine(parameters, _MIGRATION_RESPONSE_TIMEOUT, is_pooled=True)
     try:
         with migrating.connect() as connection:
+            _require_usable(connection)
             _migrate_under_lock(connection)
             # At login, a pooler announces a process ID of its own making.
             announced = connection.connection.pgconn.backend_pid
             is_pooled: bool = connection.scalar(text("SELECT pg_backend_pid()")) != announced
+            server = _Server(is_pooled, None if is_pooled else _find_shortage(connection))
             if commit:
                 connection.commit()
-            return is_pooled
+            return server
     except SQLAlchemyError as error:
         raise StoreOpenError(
-            f"cannot open the PostgreSQL store: {_describe_error(error, url)}",
-            "check the URL in `--store`, that the user may create tables, and that any pooler is in session"
-            " or transaction mode",
+            f"cannot open the PostgreSQL store: {describe_cause(error)}", _OPEN_HINT
         ) from None
     finally:
         migrating.dispose()
 
 
-def _engine(url: URL, response_timeout: float, *, is_pooled: bool) -> Engine:
+def _require_usable(connection: Connection) -> None:
+    # A pooler, or the URL's own `target_session_attrs`, can let a connection to a standby through.
+    if connection.scalar(text("SHOW transaction_read_only")) == "on":
+        raise StoreOpenError(
+            "cannot open the PostgreSQL store: the server is read-only, as a standby is",
+            "point `--store` at the primary, or list all hosts",
+        )
+    if (encoding := connection.scalar(text("SHOW server_encoding"))) != "UTF8":
+        raise StoreOpenError(
+            f"cannot open the PostgreSQL store: the database's encoding is `{encoding}`, not UTF8",
+            "create it with `CREATE DATABASE NAME ENCODING 'UTF8' TEMPLATE template0`",
+        )
+
+
+def _find_shortage(connection: Connection) -> StoreOpenError | None:
+    setting, limit = connection.execute(_CONNECTION_LIMITS).one()
+    if limit >= _POOL_SIZE:
+        return None
+    return StoreOpenError(
+        f"{setting} allows {limit} connections, but each replica opens up to {_POOL_SIZE}",
+        "raise that limit, or connect through a pooler such as PgBouncer",
+    )
+
+
+def _engine(parameters: Parameters, response_timeout: float, *, is_pooled: bool) -> Engine:
     """Create a connection pool. With `is_pooled`, nothing outlasts a transaction.
 
     A pooler refuses startup options, and may run each transaction in another session.
     """
-    arguments: dict[str, Any] = {
-        name: value for name, value in _CONNECT_DEFAULTS.items() if name not in url.query
-    }
+    arguments: dict[str, Any] = {**_CONNECT_DEFAULTS, **parameters, "client_encoding": "UTF8"}
     if is_pooled:
         arguments["prepare_threshold"] = None
     else:
         options = " ".join(f"-c {name}={value}" for name, value in _SESSION_SETTINGS.items())
-        arguments["options"] = f"{options} {url.query.get('options', '')}".strip()
+        arguments["options"] = f"{options} {parameters.get('options', '')}".strip()
     engine = create_engine(
-        url.set(drivername="postgresql+psycopg"),
+        "postgresql+psycopg://",
         connect_args=arguments,
         hide_parameters=True,
         isolation_level="READ COMMITTED",  # Statements after a lock must see the latest commits.
@@ -145,28 +227,26 @@ def _engine(url: URL, response_timeout: float, *, is_pooled: bool) -> Engine:
         pool_timeout=10,
     )
     event.listen(engine, "do_connect", partial(_connect, response_timeout))
+    event.listen(engine, "handle_error", _leave_read_only_server)
     if is_pooled:
         settings = "; ".join(f"SET LOCAL {name} = '{value}'" for name, value in _SESSION_SETTINGS.items())
         event.listen(engine, "begin", lambda connection: connection.exec_driver_sql(settings))
     return engine
 
 
+def _leave_read_only_server(context: ExceptionContext) -> None:
+    """Drop all connections of the pool if one cannot write. After a failover, new ones find the primary."""
+    if isinstance(context.original_exception, psycopg.errors.ReadOnlySqlTransaction):
+        context.is_disconnect = True
+
+
 def _migrate_under_lock(connection: Connection) -> None:
     """Run migrations under an advisory lock that is released when the transaction ends."""
     connection.execute(text("SET LOCAL statement_timeout = '60s'"))
     connection.execute(text("SET LOCAL lock_timeout = '60s'"))
+    connection.execute(text("SET LOCAL idle_in_transaction_session_timeout = '30s'"))
     connection.execute(text("SELECT pg_advisory_xact_lock(:number)"), {"number": _MIGRATION_LOCK})
     migrate(connection)
-
-
-def _describe_error(error: SQLAlchemyError, url: URL) -> str:
-    """Return the reason that PostgreSQL or libpq gave, without passwords or the lines that may quote data."""
-    reason = str(error.orig if isinstance(error, DBAPIError) else error)
-    for password in filter(None, (url.password, *url.normalized_query.get("password", ()))):
-        reason = reason.replace(password, "[redacted]")
-    # In a mistyped URL, the host that cannot be resolved may be the password.
-    reason = reason.replace(f" {url.host!r}", "")
-    return " ".join(reason.partition("\n")[0].split())
 
 
 class TimeoutConnection(psycopg.Connection[Any]):
@@ -190,6 +270,23 @@ class TimeoutConnection(psycopg.Connection[Any]):
 
 
 def _connect(seconds: float, _dialect: Any, _record: Any, args: Any, kwargs: Any) -> TimeoutConnection:
-    connection = TimeoutConnection.connect(*args, **kwargs)
+    try:
+        connection = TimeoutConnection.connect(*args, **kwargs)
+    except (psycopg.Error, UnicodeError) as error:
+        # libpq gives these errors no SQLSTATE, but callers must know that nothing was written.
+        reason = _describe_connect_error(error, kwargs)
+        raise psycopg.errors.SqlclientUnableToEstablishSqlconnection(reason) from None
     connection.response_timeout = seconds
     return connection
+
+
+def _describe_connect_error(error: Exception, parameters: Parameters) -> str:
+    """Return why each host failed, on one line and without passwords."""
+    # psycopg gives the last host's error, and then lists those of all hosts.
+    reason = str(error).rpartition("All failures were:")[2]
+    reason = re.sub("\n\t.*", "", reason)  # libpq's hints
+    for password in filter(None, (parameters.get("password"), parameters.get("sslpassword"))):
+        reason = re.sub(rf"(?<!\w){re.escape(password)}(?!\w)", "[redacted]", reason)
+    # In a mistyped URL, the host that cannot be resolved may be the password.
+    reason = re.sub("(?<=resolve host) '.*'", "", reason)
+    return " ".join(reason.split()).removeprefix("- ")

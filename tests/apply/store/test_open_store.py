@@ -32,6 +32,12 @@ INVALID_URLS = [
     f"postgresql://ann:x@{SECRET}@db/kagent",
     f"postgresql://ann:x@db:{SECRET}/kagent",
     f"postgresql://[{SECRET}",
+    f"postgresql://ann:1/{SECRET}@127.0.0.1/kagent",
+    f"postgresql://ann:1/x?{SECRET}@127.0.0.1/kagent",
+    f"postgresql://ann:%zz{SECRET}@db/kagent",
+    f"postgresql://ann:%ff{SECRET}@db/kagent",
+    f"postgresql://db/kagent?password=a&{SECRET}=b",
+    f"postgresql://ann:{SECRET}@db..invalid/kagent",
     f"postgresql://ann:{SECRET}@\0/kagent",
     f"postgresql://ann:{SECRET}@db/kagent?no_such_option=1",
     f"postgresql://ann:{SECRET}@db.invalid/kagent?connect_timeout={SECRET}",
@@ -164,7 +170,8 @@ def test_reports_rejected_login(postgresql_server: PostgreSQL) -> None:
         postgresql_server.url("nothing").replace("postgresql:", "postgres:"): '"nothing" does not exist',
         postgresql_server.url(password=SECRET) + "?sslmode=require": "does not support SSL",
         postgresql_server.url(password=SECRET) + f"?sslmode={SECRET}": "invalid sslmode",
-        postgresql_server.url(password=f"a@{SECRET}?b"): "unescaped",
+        postgresql_server.url(password=f"a@{SECRET}"): "unescaped",
+        postgresql_server.url(password=f"a@{SECRET}?b"): "missing key.value separator",
     }
     for url, reason in reasons.items():
         with pytest.raises(StoreOpenError, match=reason) as raised:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import select
-import socket
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing
+from pathlib import Path
 from unittest.mock import patch
+from urllib.parse import quote
 
 import psycopg
 import pytest
@@ -18,7 +18,7 @@ from sqlalchemy import text
 from kagent_apply.model.instance import Instance, State
 from kagent_apply.store.interface import StoreError, StoreOpenError, StoreUnavailableError
 from kagent_apply.store.postgresql import TimeoutConnection
-from kagent_apply.store.sql import SqlStore, open_store
+from kagent_apply.store.sql import SqlStore, check_store, open_store
 from tests import postgresql
 from tests.apply.store.builders import (
     LEASE,
@@ -29,68 +29,99 @@ from tests.apply.store.builders import (
     revision,
     with_state,
 )
+from tests.links import Link, lose_commit_reply
 from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.server
 
 
-@contextmanager
-def losing_replies(port: int, armed: threading.Event) -> Iterator[int]:
-    """Run a TCP proxy that, while `armed` is set, forwards COMMIT but drops its response."""
-    listener = socket.create_server(("127.0.0.1", 0))
-    connections: list[threading.Thread] = []
-
-    def accept() -> None:
-        while True:
-            try:
-                client, _ = listener.accept()
-            except OSError:
-                return
-            server = socket.create_connection(("127.0.0.1", port))
-            connections.append(threading.Thread(target=_forward, args=(client, server, armed)))
-            connections[-1].start()
-
-    accepting = threading.Thread(target=accept)
-    accepting.start()
-    try:
-        yield listener.getsockname()[1]
-    finally:
-        listener.shutdown(socket.SHUT_RDWR)
-        listener.close()
-        for thread in (accepting, *connections):
-            thread.join()
-
-
-def _forward(client: socket.socket, server: socket.socket, armed: threading.Event) -> None:
-    with client, server:
-        while True:
-            for source in select.select([client, server], [], [])[0]:
-                data = source.recv(1 << 16)
-                if not data:
-                    return
-                (server if source is client else client).sendall(data)
-                if source is client and armed.is_set() and b"\x0bCOMMIT\0" in data:
-                    server.recv(1 << 16)
-                    return
-
-
-def test_lost_commit_response_is_reported_as_unconfirmed(
-    postgresql_server: PostgreSQL,
-) -> None:
-    url, armed = postgresql_server.fresh_database(), threading.Event()
-    own = postgresql_server.port
-    with (
-        losing_replies(own, armed) as port,
-        closing(open_store(url.replace(f":{own}/", f":{port}/"))) as store,
-    ):
+def test_lost_commit_response_is_reported_as_unconfirmed(postgresql_server: PostgreSQL) -> None:
+    url, own = postgresql_server.fresh_database(), postgresql_server.port
+    with Link(own) as link, closing(open_store(url.replace(f":{own}/", f":{link.port}/"))) as store:
         insert_ready(store)
         new = instance()
-        armed.set()
-        with pytest.raises(StoreError, match="did not confirm"):
+        with (
+            patch.object(link, "watch", lose_commit_reply),
+            pytest.raises(StoreError, match="did not confirm"),
+        ):
             store.reserve(new, revision(), LEASE)
-        armed.clear()
         assert store.instance(name(new)) is not None
         assert not store.reserve(new, revision(), LEASE)
+
+
+@pytest.mark.parametrize("address", ["one name", "list of hosts"])
+def test_follows_a_failover(address: str, caplog: pytest.LogCaptureFixture) -> None:
+    """The old primary keeps its connections, and for a while also its name."""
+    with postgresql.running() as old, postgresql.standby_of(old) as new, Link(old.port) as service:
+        hosts = f"{service.port}" if address == "one name" else f"{new.port},127.0.0.1:{old.port}"
+        with closing(open_store(old.url().replace(f":{old.port}/", f":{hosts}/"))) as store:
+            before = insert_ready(store)
+            old.set("default_transaction_read_only", "on")
+            until(lambda: not _is_reachable(store))  # This makes the replica unready.
+            with pytest.raises(StoreUnavailableError, match="cannot connect"):
+                insert_ready(store)
+            assert "read-only" in str([vars(record).get("cause") for record in caplog.records])
+
+            new.promote()
+            service.target = new.port
+            insert_ready(store)
+            assert store.instance(name(before)) == before
+            assert new.execute("SELECT count(*) FROM instance") == [(2,)]
+        for query in "", "?target_session_attrs=any":
+            with pytest.raises(StoreOpenError, match="read-only"):
+                check_store(old.url() + query, Path())
+
+
+@pytest.mark.parametrize("encoding", ["SQL_ASCII", "LATIN1"])
+def test_other_encodings_are_refused(postgresql_server: PostgreSQL, encoding: str) -> None:
+    database = f"in_{encoding.lower()}"
+    postgresql_server.execute(
+        f"CREATE DATABASE {database} ENCODING '{encoding}' LOCALE 'C' TEMPLATE template0"
+    )
+    with pytest.raises(StoreOpenError, match=f"encoding is `{encoding}`"):
+        open_store(postgresql_server.url(database))
+
+
+def test_too_few_connections_are_named(
+    postgresql_server: PostgreSQL, caplog: pytest.LogCaptureFixture
+) -> None:
+    postgresql_server.execute(f"CREATE ROLE frugal LOGIN PASSWORD '{postgresql.PASSWORD}' CONNECTION LIMIT 2")
+    postgresql_server.execute("CREATE DATABASE frugal OWNER frugal")
+    url = postgresql_server.url("frugal").replace(f"{postgresql.USER}:", "frugal:")
+    with pytest.raises(StoreOpenError, match="the role's `CONNECTION LIMIT` allows 2 connections"):
+        check_store(url, Path())
+    with closing(open_store(url)) as store, pytest.raises(StoreUnavailableError, match="cannot connect"):
+        store.database.read(lambda _: store.database.read(lambda _: store.ping()))
+    logged = str([vars(record) for record in caplog.records])
+    assert "allows 2 connections" in logged
+    assert "too many connections for role" in logged
+    assert postgresql.PASSWORD not in logged
+
+
+def test_logged_cause_quotes_no_data(postgresql_server: PostgreSQL, caplog: pytest.LogCaptureFixture) -> None:
+    with closing(open_store(postgresql_server.fresh_database())) as store, pytest.raises(StoreError):
+        store.database.read(lambda connection: connection.execute(text("SELECT 'private'::int")))
+    (record,) = (vars(record) for record in caplog.records if "cause" in vars(record))
+    assert (record["code"], record["cause"]) == ("22P02", "InvalidTextRepresentation")
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        "postgresql://{user}:{password}@127.0.0.1:1,127.0.0.1:{port}/postgres",
+        "postgres:///postgres?host=127.0.0.1,127.0.0.1&port=1,{port}&user={user}&password={password}",
+        "postgresql://{user}:{password}@{socket}:{port}/postgres",
+        "postgresql://{user}:{password}@[::1]:1,localhost:{port}/postgres?application_name=a@b",
+        "postgresql://{user}:{password}@127.0.0.1:{port}?dbname=postgres&client_encoding=LATIN1",
+    ],
+)
+def test_accepts_the_urls_of_psql(postgresql_server: PostgreSQL, form: str) -> None:
+    socket = quote(str(postgresql_server.directory), safe="")
+    url = form.format(
+        user=postgresql.USER, password=postgresql.PASSWORD, port=postgresql_server.port, socket=socket
+    )
+    postgresql.run_client("psql", "--command=SELECT", url)
+    check_store(url, Path())
 
 
 def test_reconnects_after_connections_are_terminated(postgresql_server: PostgreSQL) -> None:

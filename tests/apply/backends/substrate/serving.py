@@ -1,9 +1,8 @@
-"""Serve fake Control services over gRPC, and interrupt their connections."""
+"""Serve fake Control services over gRPC."""
 
 from __future__ import annotations
 
 import contextlib
-import socket
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -78,72 +77,3 @@ def serve(
         finally:
             served.release.set()
             server.stop(None).wait()
-
-
-class Wire:
-    """A TCP proxy whose connections can be cut."""
-
-    def __init__(self, target: int) -> None:
-        self._target = target
-        self._ends: list[socket.socket] = []
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.port: int = self._listener.getsockname()[1]
-        self.opened = 0
-        self._open = 0
-        self._changed = threading.Condition()
-        threading.Thread(target=self._accept, daemon=True).start()
-
-    def cut(self) -> None:
-        """Close all current connections while still accepting new ones."""
-        ends, self._ends = self._ends, []
-        for end in ends:
-            with contextlib.suppress(OSError):
-                end.shutdown(socket.SHUT_RDWR)
-            end.close()
-
-    def wait_for_open(self, connections: int, seconds: float) -> bool:
-        """Wait until exactly this many connections are open."""
-        with self._changed:
-            return self._changed.wait_for(lambda: self._open == connections, seconds)
-
-    def close(self) -> None:
-        self._listener.close()
-        self.cut()
-
-    def _accept(self) -> None:
-        while True:
-            try:
-                near, _ = self._listener.accept()
-                far = socket.create_connection(("127.0.0.1", self._target))
-            except OSError:
-                return
-            self.opened += 1
-            self._count(1)
-            self._ends += [near, far]
-            threading.Thread(target=self._from_client, args=(near, far), daemon=True).start()
-            threading.Thread(target=_forward, args=(far, near), daemon=True).start()
-
-    def _from_client(self, near: socket.socket, far: socket.socket) -> None:
-        _forward(near, far)
-        self._count(-1)
-
-    def _count(self, more: int) -> None:
-        with self._changed:
-            self._open += more
-            self._changed.notify_all()
-
-
-def _forward(one: socket.socket, other: socket.socket) -> None:
-    with contextlib.suppress(OSError):
-        while content := one.recv(65536):
-            other.sendall(content)
-        other.shutdown(socket.SHUT_WR)
-
-
-@contextlib.contextmanager
-def wire(target: int) -> Iterator[Wire]:
-    created = Wire(target)
-    try:
-        yield created
-    finally:
-        created.close()

@@ -18,7 +18,8 @@ from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 from tests.apply.backends.substrate.fake_control import HANG, FakeClock, FakeControl, Fault
 from tests.apply.backends.substrate.fake_v1 import PreReleaseControl, V1Control
 from tests.apply.backends.substrate.harness import KEY, NAME, member, revision
-from tests.apply.backends.substrate.serving import Served, serve, wire
+from tests.apply.backends.substrate.serving import Served, serve
+from tests.links import Link
 from tests.ports import free_port
 
 pytestmark = pytest.mark.server
@@ -120,7 +121,7 @@ def test_connects_to_server_that_starts_later() -> None:
 @pytest.mark.parametrize("late", [False, True], ids=["before the effect", "after the effect"])
 def test_disconnect_during_create_makes_one_actor(late: bool) -> None:
     control = V1Control()
-    with serve(control) as (served, port), wire(port) as line, _driver(line.port) as driver:
+    with serve(control) as (served, port), Link(port) as line, _driver(line.port) as driver:
         driver.prepare(revision(), TIMEOUT)
         control.fail("CreateActor", Fault("HANG", late=late))
         created: list[object] = []
@@ -136,7 +137,7 @@ def test_disconnect_during_create_makes_one_actor(late: bool) -> None:
 
 def test_reconnects_during_resume() -> None:
     control = V1Control()
-    with serve(control) as (served, port), wire(port) as line, _driver(line.port) as driver:
+    with serve(control) as (served, port), Link(port) as line, _driver(line.port) as driver:
         driver.prepare(revision(), TIMEOUT)
         actor = driver.create(NAME, member(), TIMEOUT)
         control.fail("ResumeActor", HANG)
@@ -190,7 +191,7 @@ def test_ignores_proxy_variables(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_threads_share_one_connection() -> None:
     control = V1Control()
-    with serve(control) as (_, port), wire(port) as line, _driver(line.port) as driver:
+    with serve(control) as (_, port), Link(port) as line, _driver(line.port) as driver:
         driver.prepare(revision(), TIMEOUT)
         threads = [threading.Thread(target=driver.create, args=(NAME, member(), TIMEOUT)) for _ in range(8)]
         for thread in threads:

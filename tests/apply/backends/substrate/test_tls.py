@@ -18,7 +18,8 @@ from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableErro
 from tests.apply.backends.substrate.fake_control import HANG, FakeClock
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.harness import NAME
-from tests.apply.backends.substrate.serving import serve, wire
+from tests.apply.backends.substrate.serving import serve
+from tests.links import Link
 
 pytestmark = pytest.mark.server
 
@@ -130,7 +131,7 @@ def test_rotated_certificate_is_used_on_next_call(authority: Authority) -> None:
 
 def test_in_flight_call_survives_rotation(authority: Authority) -> None:
     control = V1Control()
-    with serve(control, authority.server("localhost")) as (served, port), wire(port) as line:
+    with serve(control, authority.server("localhost")) as (served, port), Link(port) as line:
         driver = V1Driver(GrpcTransport(f"localhost:{line.port}", authority.tls()))
         driver.ping(TIMEOUT)
         control.fail("GetActor", HANG)
