@@ -336,6 +336,7 @@ _LOCK_REVISION_SHARED: Final = (
 _LOCK_REVISION: Final = select(PREPARED_REVISION.c.key).where(_REVISION_BY_KEY).with_for_update()
 _DELETE_UNUSED_REVISION: Final = delete(PREPARED_REVISION).where(
     _REVISION_BY_KEY,
+    ~PREPARED_REVISION.c.is_served,
     ~exists().where(INSTANCE.c.revision_key == bindparam("target_key")),
     ~exists().where(CHECKPOINT.c.revision_key == bindparam("target_key")),
 )
@@ -367,6 +368,26 @@ def ensure_skills(connection: Connection, revision: PreparedRevision) -> None:
         _INSERT_SKILL.execute(connection, row)
 
 
+def hold_served(connection: Connection, revision: PreparedRevision) -> None:
+    """Store a revision with its skills, and keep it even while no instance uses it."""
+    ensure_revision(connection, revision)
+    ensure_skills(connection, revision)
+    _set_served(connection, revision.agent, revision.revision, is_served=True)
+
+
+def release_served(connection: Connection, agent: AgentName, revision: str) -> None:
+    """Undo `hold_served`."""
+    # Take the strongest lock first. Raising it later could deadlock with another replica's release.
+    connection.execute(_LOCK_REVISION, {"target_key": revision_key(agent, revision)})
+    _set_served(connection, agent, revision, is_served=False)
+    delete_revision_if_unused(connection, agent, revision)
+
+
+def _set_served(connection: Connection, agent: AgentName, revision: str, *, is_served: bool) -> None:
+    statement = update(PREPARED_REVISION).where(_REVISION_BY_KEY).values(is_served=is_served)
+    connection.execute(statement, {"target_key": revision_key(agent, revision)})
+
+
 def lock_between_turns(connection: Connection, instance: Instance) -> bool:
     """Lock an instance so that no task can start. Return False if it was modified since it was read.
 
@@ -396,7 +417,7 @@ def switch_revision(
 
 
 def delete_revision_if_unused(connection: Connection, agent: AgentName, revision: str) -> None:
-    """Delete a stored revision if no instance or checkpoint uses it.
+    """Delete a stored revision if it is not served, and no instance or checkpoint uses it.
 
     The revision's row is locked first, which waits for any transaction that is creating an instance of it.
     The DELETE is a separate statement, so that it sees such a new instance and keeps the revision.

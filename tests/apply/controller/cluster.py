@@ -132,12 +132,12 @@ class Replica:
         self.events: list[ControllerEvent] = []
         given = {"substrate": "dns:///substrate:443", "cluster_grace": 0, **settings}
         merged = Settings().model_copy(update={"cluster": True, "kubeconfig": cluster.kubeconfig, **given})
+        store = SimpleNamespace(actor_templates=lambda: self.in_use(), list_served=lambda *_: [])
+        store.hold_served = lambda _revision: None
         self.controller = Controller(
             merged,
             RevisionCache(state),
-            cast(
-                "Any", SimpleNamespace(actor_templates=lambda: self.in_use(), revision=lambda *_, **__: None)
-            ),
+            cast("Any", store),
             cast("Any", self.substrate),
             self.outages,
             self.events.append,

@@ -7,6 +7,7 @@ import dataclasses
 import json
 import shutil
 from collections.abc import Callable, Mapping
+from itertools import permutations
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -72,6 +73,22 @@ def test_lock_of_version_1_is_served_until_it_is_replaced(cluster: Cluster, tmp_
     assert replica.run().serving("reviewer") == lock["spec"]["revision"]
     table = cluster.server.kubectl("get", "preparedrevisions", "--namespace", NAMESPACE, "-o", "wide").out
     assert lock["spec"]["agents"][0]["models"][0]["model"] in table.split()
+
+
+@pytest.mark.parametrize("order", list(permutations(["prune", "templates", "lock"])), ids="-".join)
+def test_agent_is_served_at_every_step_of_a_sync(cluster: Cluster, tmp_path: Path, order: list[str]) -> None:
+    old, new = (objects(edition(number), "reviewer") for number in (1, 2))
+    steps = {
+        "prune": lambda: cluster.delete(old[:-1]),
+        "templates": lambda: cluster.apply(new[:-1]),
+        "lock": lambda: cluster.apply(new[-1:]),
+    }
+    cluster.apply(old)
+    replica = Replica(cluster, tmp_path).run()
+    for step in order:
+        steps[step]()
+        assert replica.run().serving("reviewer")
+    assert replica.serving("reviewer") == revision("reviewer", edition(2))
 
 
 def test_placeholder_image_stalls_the_sync(cluster: Cluster, tmp_path: Path) -> None:

@@ -15,6 +15,7 @@ from tests.apply.cli.real_server import AGENT, commit, running, startup_error, w
 from tests.apply.cli.substrates import certificates, is_serving, run_lifecycle
 from tests.apply.controller.cluster import Cluster, objects, template_names
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
+from tests.postgresql import PostgreSQL
 from tests.render.artifacts.git.backend import git_backend
 from tests.servers import serving
 from tests.support import REPOSITORY, find_program
@@ -103,6 +104,47 @@ def test_new_replica_serves_the_previous_revision_while_the_new_one_is_stalled(
         assert "hello" in server.call("send", instance["id"], "hello").out
         assert server.end(signal.SIGTERM) == 0
     assert cluster.revision("coordinator")["status"]["servingRevision"] == old
+
+
+@pytest.mark.parametrize("step", ["prune the old templates", "apply the new lock"])
+def test_replica_that_starts_during_a_sync_creates_instances(
+    cluster: Cluster, tmp_path: Path, step: str
+) -> None:
+    """No instance exists, and the second replica has never seen the old revision."""
+    flags = ["--cluster", "--kubeconfig", str(cluster.kubeconfig), "--poll", "1", "--echo"]
+    flags += ["--store", f"sqlite:///{tmp_path}/store.sqlite"]
+    old, new = (objects(edition(number), "coordinator") for number in (1, 2))
+    cluster.apply(old)
+    with running(tmp_path / "first", *flags) as server:
+        wait_for(lambda: cluster.reason("coordinator") == "Ready")
+        assert server.end(signal.SIGTERM) == 0
+    if step == "prune the old templates":
+        cluster.delete(old[:-1])
+    else:
+        cluster.apply(new[-1:])
+    with running(tmp_path / "second", *flags) as server:
+        server.until("loaded the applied revisions")
+        instance = server.reply("create", *AGENT)["agentInstance"]
+        assert instance["preparedRevision"] == revision("coordinator", edition(1))
+        assert "hello" in server.call("send", instance["id"], "hello").out
+
+
+def test_replica_that_has_not_seen_a_ready_agent_creates_it(
+    cluster: Cluster, tmp_path: Path, postgresql_server: PostgreSQL
+) -> None:
+    flags = ("--cluster", "--poll", "1", "--echo", "--store", postgresql_server.fresh_database())
+    cut_off = cluster.server.write_kubeconfig("cut-off", "wrong")
+    cluster.apply(objects(edition(1), "coordinator"))
+    with running(tmp_path / "ahead", *flags, "--kubeconfig", str(cluster.kubeconfig)) as ahead:
+        wait_for(lambda: cluster.reason("coordinator") == "Ready")
+        with running(tmp_path / "behind", *flags, "--kubeconfig", str(cut_off)) as behind:
+            instance = behind.reply("create", *AGENT)["agentInstance"]
+            assert "hello" in behind.call("send", instance["id"], "hello").out
+
+            cluster.delete(objects(edition(1), "coordinator"))
+            wait_for(lambda: not ahead.pairs())
+            assert "the cluster has no revision" in ahead.call("create", *AGENT).err
+            assert behind.call("create", *AGENT, "--timeout", "3").status != 0  # The client keeps retrying.
 
 
 def test_remote_repository_and_substrate(cluster: Cluster, tmp_path: Path) -> None:

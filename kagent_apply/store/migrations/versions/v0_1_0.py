@@ -39,6 +39,7 @@ def _prepared_revisions() -> None:
         sa.Column("revision", _TEXT, nullable=False),
         sa.Column("target", _TEXT, nullable=False),
         sa.Column("labels", _JSON, nullable=False),
+        sa.Column("is_served", sa.Boolean(), nullable=False),
         sa.PrimaryKeyConstraint("key", name="pk_prepared_revision"),
     )
     op.create_table(

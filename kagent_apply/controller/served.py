@@ -1,0 +1,52 @@
+"""Share through the store which revision of each agent new instances use.
+
+A sync replaces an agent's objects one at a time, so for a while the cluster has no complete revision of it. A
+replica that was running remembers the previous one. One that starts meanwhile finds it in the store.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+
+from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.store.interface import StoreError
+from kagent_apply.store.sql import SqlStore
+
+
+class ServedRevisions:
+    """The served revisions in `namespaces`, or in all namespaces if that is empty."""
+
+    def __init__(self, store: SqlStore, namespaces: Collection[str]) -> None:
+        self._store = store
+        self._namespaces = namespaces
+        self._recorded: dict[AgentName, str] = {}
+
+    def find(self, agent: AgentName) -> PreparedRevision | None:
+        """Return the revision that another replica serves, with its skills. Raises StoreError."""
+        served = self._store.list_served(agent) if self._is_watched(agent) else []
+        return self._store.revision(*served[0], with_skills=True) if served else None
+
+    def record(self, ready: Sequence[PreparedRevision]) -> None:
+        """Keep the `ready` revisions in place of their agents' earlier ones. Raises StoreError."""
+        for revision in ready:
+            # Repeating it would undo the work of a replica that has already seen a later sync.
+            if self._recorded.get(revision.agent) == revision.revision:
+                continue
+            digests = {digest for _, digest in self._store.list_served(revision.agent)}
+            if revision.revision not in digests:
+                self._store.hold_served(revision)
+            for earlier in digests - {revision.revision}:
+                self._store.release_served(revision.agent, earlier)
+        self._recorded = {revision.agent: revision.revision for revision in ready}
+
+    def keep_only(self, agents: Collection[AgentName]) -> None:
+        """Release the revisions of the agents that were removed from the cluster."""
+        # The next poll tries again. Until the store is back, nobody can create an instance anyway.
+        with suppress(StoreError):
+            for agent, digest in self._store.list_served():
+                if agent not in agents and self._is_watched(agent):
+                    self._store.release_served(agent, digest)
+
+    def _is_watched(self, agent: AgentName) -> bool:
+        return not self._namespaces or agent.namespace in self._namespaces
