@@ -58,6 +58,7 @@ nav:
   - guides/checkpoints.md
   - guides/trial.md
   - guides/operating.md
+  - guides/availability.md
   - guides/substrate.md
   - guides/retiring.md
   - guides/access-control.md

@@ -78,7 +78,7 @@ def run_in_thread(work: Callable[[], T], name: str) -> Future[T]:
 class PeriodicJob:
     """Calls `job` every `seconds` in a thread. A long job should return early once `stopped` is set."""
 
-    def __init__(self, job: Callable[[], None], seconds: float, failures: FailureLog) -> None:
+    def __init__(self, job: Callable[[], object], seconds: float, failures: FailureLog) -> None:
         self.stopped = threading.Event()
         self._thread = threading.Thread(target=self._repeat, args=(job, seconds, failures), daemon=True)
 
@@ -92,7 +92,7 @@ class PeriodicJob:
         if self._thread.is_alive():
             self._thread.join(timeout)
 
-    def _repeat(self, job: Callable[[], None], seconds: float, failures: FailureLog) -> None:
+    def _repeat(self, job: Callable[[], object], seconds: float, failures: FailureLog) -> None:
         while not self.stopped.wait(seconds):
             with failures:
                 job()

@@ -19,7 +19,7 @@ from kagent_runtime import protocol
 from kagent_runtime.engine import TurnError
 from kagent_runtime.protocol.approvals import InvalidAnswerError
 from kagent_runtime.skills import MAX_SKILL_BYTES, read_skill, save_skill
-from kagent_runtime.tasks import Actor, EventLog
+from kagent_runtime.tasks import Actor, EventLog, StalePermitError
 
 CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
 
@@ -131,8 +131,10 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         return b""
 
     async def count_events(self, task_id: bytes, context: ServicerContext) -> bytes:
-        log = (await self._resolve(context)).attach(task_id.decode())
-        return str(len(log.events) if log else 0).encode()
+        actor = await self._resolve(context)
+        permit = await actor.issue_permit()
+        log = actor.attach(task_id.decode())
+        return f"{len(log.events) if log else 0} {permit}".encode()
 
     async def restore(self, stream: AsyncIterator[a2a_pb2.StreamResponse], context: ServicerContext) -> bytes:
         actor = await self._resolve(context)
@@ -160,8 +162,13 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         trace_context.attach(propagate.extract(headers))
         try:
             log = await actor.start(
-                message, headers.get(protocol.TOKEN_HEADER, ""), headers.get(protocol.PREVIOUS_HEADER)
+                message,
+                headers.get(protocol.TOKEN_HEADER, ""),
+                headers.get(protocol.PREVIOUS_HEADER),
+                headers.get(protocol.PERMIT_HEADER, ""),
             )
+        except StalePermitError:
+            await abort(context, "ABORTED", "the message is late: its permit was used or revoked")
         except InvalidAnswerError as error:
             await abort(context, "INVALID_ARGUMENT", error.message)
         except OSError as error:

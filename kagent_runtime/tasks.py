@@ -9,6 +9,7 @@ import hashlib
 import logging
 import os
 import random
+import secrets
 import ssl
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
@@ -63,6 +64,10 @@ _RESTORED: Final = (
 )
 
 _logger = logging.getLogger(__name__)
+
+
+class StalePermitError(Exception):
+    """A message has another permit than the one that the actor issued last."""
 
 
 class EventLog:
@@ -282,8 +287,21 @@ class Actor:
         self.card = card
         self._run: _Run | None = None
         self._starting = asyncio.Lock()
+        self._permit = ""
 
-    async def start(self, message: a2a_pb2.Message, token: str, previous: str | None = None) -> EventLog:
+    async def issue_permit(self) -> str:
+        """Return a permit for one message, and revoke the previous one.
+
+        A frozen replica of kagent-apply can deliver a message long after another has ended its task. The
+        other replica has asked for a permit by then. Permits are not saved, so a restart revokes them too.
+        """
+        async with self._starting:
+            self._permit = secrets.token_hex(16)
+            return self._permit
+
+    async def start(
+        self, message: a2a_pb2.Message, token: str, previous: str | None = None, permit: str = ""
+    ) -> EventLog:
         """Start the task `message.task_id`, or continue it if it is waiting. Ignore a repeated message.
 
         Any other running task is canceled. kagent-apply sends one task at a time, so a new task means that it
@@ -294,8 +312,12 @@ class Actor:
 
         Raises:
             InvalidAnswerError: The task is waiting, and the message does not answer it.
+            StalePermitError: The message has a `permit` that was used or revoked.
         """
         async with self._starting:
+            if permit and permit != self._permit:
+                raise StalePermitError
+            self._permit = ""
             if log := self.attach(message.task_id, token):
                 if log.waiting and log.position(message.message_id) is None:
                     self._continue(log, message, token)

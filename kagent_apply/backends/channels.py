@@ -32,6 +32,16 @@ Headers = Callable[[], Sequence[tuple[str, str]]]
 MAX_MESSAGE_BYTES: Final = 4 << 20
 """Maximum size of a request or response. The largest valid ActorTemplate fits."""
 
+PROBE_INTERVAL_SECONDS: Final = 2.0
+PROBE_SECONDS: Final = 4.0
+"""How often a connection with open calls is probed, and how long the answer may take.
+
+gRPC's keepalives cannot be sent often enough, and TCP does not notice a frozen proxy.
+"""
+
+PROBE_METHOD: Final = "/grpc.health.v1.Health/Check"
+"""Any answer to this call shows that a connection is alive, even UNIMPLEMENTED."""
+
 _CHANNEL_OPTIONS: Final[Sequence[tuple[str, int]]] = (
     ("grpc.max_send_message_length", MAX_MESSAGE_BYTES),
     ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
@@ -80,6 +90,14 @@ class StatusError(ApplyError):
         self.args = (code, text)
         self.code = code
         self.text = text
+
+
+class AbandonedCallError(StatusError):
+    """A call's connection went silent, and was replaced. The request may still arrive, at any time."""
+
+
+class CutOffError(StatusError):
+    """A call failed while no connection to Substrate works, so retrying it at once is pointless."""
 
 
 class Transport(Protocol):

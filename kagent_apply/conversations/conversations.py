@@ -29,6 +29,7 @@ from kagent_apply.conversations.parts import check_size, convert_parts, has_atta
 from kagent_apply.conversations.reader import OpenTask, TaskLimits
 from kagent_apply.conversations.scheduler import Scheduler
 from kagent_apply.conversations.transcript import describe_turn
+from kagent_apply.instances.lease import lease_time
 from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.model.errors import Reason
 from kagent_apply.model.instance import (
@@ -339,9 +340,10 @@ class Conversations:
     async def _admit(self, instance: Instance, new: NewTask) -> StoredTask | Conflict | LifecycleStatus:
         if self._log.closed:
             raise errors.server_stopping()
+        leased_at = lease_time()
         outcome = await asyncio.to_thread(self._tasks.admit, new, self._log.lease)
         if isinstance(outcome, StoredTask) and outcome.id == new.id:
-            self._scheduler.run(OpenTask(instance, outcome, [new.first_event]))
+            self._scheduler.run(OpenTask(instance, outcome, [new.first_event], leased_at))
         return outcome
 
     async def _answer(
@@ -363,6 +365,7 @@ class Conversations:
                 raise refusal
             new = Event(stored.key, event_number(event), event.SerializeToString())
             events = await asyncio.to_thread(self._tasks.events, stored.key)
+            leased_at = lease_time()
             outcome = await asyncio.to_thread(
                 self._tasks.answer, instance.id, new, status_of(event), self._log.lease
             )
@@ -370,7 +373,7 @@ class Conversations:
                 raise errors.wrong_state(outcome)
             if outcome:
                 self._scheduler.run(
-                    OpenTask(instance, stored._replace(dispatched=False), [*events, new.data])
+                    OpenTask(instance, stored._replace(dispatched=False), [*events, new.data], leased_at)
                 )
                 await self._log.catch_up(stored.key)
                 return event.task

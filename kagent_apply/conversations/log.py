@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import AsyncGenerator, Callable, Container, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import groupby
@@ -18,8 +19,9 @@ from a2a.types.a2a_pb2 import StreamResponse, Task
 
 from kagent_apply.conversations import errors
 from kagent_apply.model.instance import Instance
-from kagent_apply.store.interface import LeaseRequest, StoreFullError
+from kagent_apply.store.interface import LeaseRequest, StoreFullError, StoreUnavailableError
 from kagent_apply.store.tasks import Event, Status, StoredTask, TaskStore
+from kagent_render.common.net import Backoff
 from kagent_runtime.protocol import NUMBER_KEY, is_final, replay_events
 from kagent_runtime.protocol.attachments import remove_bytes
 
@@ -140,14 +142,16 @@ class EventLog:
 
     async def finish(
         self, appender: Appender, event: StreamResponse, instance: Instance, path: str, *, retryable: bool
-    ) -> None:
+    ) -> bool:
         """Store the event that ends or pauses a task, and pass it to streaming clients.
 
-        Nothing is stored if this replica no longer holds the task's lease. For `retryable`, see
+        Return False if this replica no longer holds the task's lease. For `retryable` and TaskOpenError, see
         `TaskStore.finish`.
         """
+        task: Task | None = None
 
         def write() -> bool:
+            nonlocal task
             last = Event(appender.key, appender.last + 1, event.SerializeToString())
             if not is_final(event):
                 return self.tasks.pause(self.lease.holder, last, status_of(event))
@@ -161,19 +165,37 @@ class EventLog:
             return stored
 
         await appender.flush()
-        if await self._write([appender.key], write) and (feed := self._feeds.get(appender.key)):
+        try:
+            stored = await self._write([appender.key], write)
+        except StoreUnavailableError:
+            # If only the reply was lost, no other replica will ever report the task's end to the audit log.
+            if task is None or not await self._was_finished(appender.key):
+                raise
+            stored = True
+            if self._on_end:
+                await asyncio.to_thread(self._on_end, instance, path, task)
+        if stored and (feed := self._feeds.get(appender.key)):
             feed.publish(appender.last, [event], ended=is_final(event))
+        return stored
 
-    async def acquire(self) -> Sequence[int]:
+    async def _was_finished(self, key: int) -> bool:
+        """Wait until the store answers, and return whether it has this replica's end of a task."""
+        backoff = Backoff(0.05, 2.0)
+        while True:
+            with suppress(StoreUnavailableError):
+                return await asyncio.to_thread(self.tasks.was_finished_by, key, self.lease.holder)
+            await asyncio.sleep(backoff.next_delay())
+
+    async def acquire(self, due: Sequence[int]) -> Sequence[int]:
         """Renew this replica's task leases, take over expired ones, and return those tasks' database keys.
 
-        Wait for any write of events to finish first. The lease query skips locked rows, so it would fail to
-        renew the lease of a task whose events are being written.
+        For `due`, see `TaskStore.acquire`. This waits for any write of events, because the lease query skips
+        locked rows, and would fail to renew the lease of a task whose events are being written.
         """
 
         def write() -> Sequence[int]:
             with self._leasing:
-                return () if self.closed else self.tasks.acquire(self.lease)
+                return () if self.closed else self.tasks.acquire(self.lease, due[:_MAX_BATCH_TASKS])
 
         async with self._writing:
             return await asyncio.to_thread(write)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import copy
 import logging
+import math
 import secrets
 import time
 from collections.abc import AsyncGenerator
@@ -26,15 +27,23 @@ from kagent_apply.background import FailureLog
 from kagent_apply.causes import report_cause
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.catchup import mark_lost_turns, restore_turns
+from kagent_apply.conversations.channels import ConnectionLostError
 from kagent_apply.conversations.delivery import Observation, initial_delivery, observe
+from kagent_apply.conversations.endings import stop_actor, stop_sub_agents, warn_of_running_tools
 from kagent_apply.conversations.log import Appender, EventLog, build_task
-from kagent_apply.instances.lease import LeaseLostError
+from kagent_apply.instances.lease import HeldLease, LeaseLostError
 from kagent_apply.instances.queue import Purpose, Ticket
 from kagent_apply.instances.workers import WorkerPool
-from kagent_apply.model.errors import DriverError, DriverUnavailableError, PoolFullError, Reason
+from kagent_apply.model.errors import (
+    DriverError,
+    DriverUnavailableError,
+    PoolFullError,
+    Reason,
+    SubstrateUnreachableError,
+)
 from kagent_apply.model.instance import Instance, new_member_token
 from kagent_apply.revisions.outages import SERVER_FAULTS
-from kagent_apply.store.interface import StoreError
+from kagent_apply.store.interface import StoreError, TaskOpenError
 from kagent_apply.store.tasks import Stop, StoredTask
 from kagent_render.common.net import Backoff
 from kagent_runtime import protocol
@@ -111,6 +120,7 @@ class TaskLimits:
         lease_seconds: How long a replica may be unresponsive before another one takes over its tasks.
         poll_interval: How often to check the store for changes made by other replicas.
         reconnect_timeout: How long an actor may be unreachable before its task fails.
+        hand_over_after: How long this replica may be cut off from Substrate before another gets the task.
         restart_after: How long an actor may be unreachable before it is restarted to receive a message.
         restart_busy_after: The same, during a turn. It is longer, because a restart can end a healthy turn.
         stop_timeout: How long to wait for an actor to confirm a cancellation.
@@ -122,6 +132,7 @@ class TaskLimits:
     lease_seconds: float = 15.0
     poll_interval: float = 0.1
     reconnect_timeout: float = 60.0
+    hand_over_after: float = 3.0
     restart_after: float = 3.0
     restart_busy_after: float = 30.0
     stop_timeout: float = 10.0
@@ -130,11 +141,15 @@ class TaskLimits:
 
 @dataclass(frozen=True, slots=True)
 class OpenTask:
-    """An unfinished task and the events already stored for it when this replica started or took it over."""
+    """An unfinished task and the events already stored for it when this replica started or took it over.
+
+    `leased_at` is the `lease_time` just before this replica asked for the task's lease.
+    """
 
     instance: Instance
     stored: StoredTask
     events: list[bytes]
+    leased_at: float
 
 
 class _InvalidOutputError(Exception):
@@ -158,8 +173,13 @@ class TaskReader:
         current = build_task(task.events)
         self._history = [copy.deepcopy(message) for message in current.history]
         self.finishing = False
+        self.lease = HeldLease(limits.lease_seconds, task.leased_at)
+        self._is_actor_done = False  # Whether the actor is known to start no more tools for this message.
+        self._has_unanswered_calls = False
+        self._cut_off_since = math.inf
         self._output_bytes = sum(map(len, task.events[1:]))
-        self._token = ""
+        self._member_token = new_member_token(secrets.token_bytes)
+        self._token = ""  # The text of `_member_token`, once the store accepts it.
         self._previous: StoredTask | None = None
         # A waiting task gets a reader only to be canceled, which does not require waking the actor.
         is_waiting = current.status.state in protocol.WAITING_STATES
@@ -204,6 +224,7 @@ class TaskReader:
         return time.time() if self._delivery.is_dispatched else self._accepted_at
 
     async def _run(self) -> None:
+        is_stored = False
         try:
             try:
                 final = self._stopped() if self._stop is Stop.RESTORED else await self._read_with_retries()
@@ -212,25 +233,43 @@ class TaskReader:
             except Exception:
                 _LOGGER.exception("cannot run a task", extra={"instance": self._instance.id})
                 final = self._failed(_INTERNAL)
-            self.finishing = True
-            self._add_notices(final)
-            protocol.set_event_number(final, self._appender.last + 1)
-            retryable = self._is_retryable(final)
-            await self._log.finish(
-                self._appender, final, self._instance, self._task.path, retryable=retryable
-            )
+            is_stored = await self._finish(final)
         except LeaseLostError:
             pass  # Another replica has taken over the task.
         except StoreError as error:  # The task stays open, and gets a new reader when its lease is renewed.
             _STORE_FAILURES.report(error)
         finally:
+            self.lease.end()
             self._appender.closed = True
             if self._ticket:
                 self._workers.leave(self._ticket)
+            if self._has_unanswered_calls or not is_stored:
+                self._workers.watch(self._instance)
 
-    def _add_notices(self, final: StreamResponse) -> None:
+    async def _finish(self, outcome: StreamResponse) -> bool:
+        """Store the event that ends or pauses the task. Return False if the lease was lost."""
+        while True:
+            final, warnings = copy.deepcopy(outcome), []
+            if protocol.is_final(final):
+                tasks, interval = self._log.tasks, self._limits.poll_interval
+                is_tree_done = await stop_sub_agents(tasks, self._instance, self._task, interval)
+                if not is_tree_done or (self._delivery.is_dispatched and not self._is_actor_done):
+                    warnings = warn_of_running_tools(final)
+            self._add_notices(final, warnings)
+            protocol.set_event_number(final, self._appender.last + 1)
+            retryable = self._is_retryable(final)
+            self.finishing = True
+            try:
+                return await self._log.finish(
+                    self._appender, final, self._instance, self._task.path, retryable=retryable
+                )
+            except TaskOpenError:  # A call to a sub-agent has just arrived.
+                self.finishing = False
+
+    def _add_notices(self, final: StreamResponse, warnings: list[str]) -> None:
         """Put the server's notices before the actor's, in the event that ends or pauses the task."""
         notices = [notice for message in self._history for notice in list_omissions(message)]
+        notices += warnings
         if self._lost_turns:
             notices.append(f"the agent forgot {self._lost_turns} turn(s) in a crash, and cannot restore them")
         if notices:
@@ -261,6 +300,7 @@ class TaskReader:
         backoff = Backoff(0.05, 2.0)
         while not self._stop or (self._delivery.is_dispatched and time.monotonic() < self._stop_by):
             failure, received_before = _OUT_OF_ORDER, self._received_events
+            started = time.monotonic()
             try:
                 if final := await self._attach_when_worker_is_free():
                     return final
@@ -271,13 +311,16 @@ class TaskReader:
                 if not isinstance(error, DriverUnavailableError):
                     return self._failed(failure)
                 self._note_revert()  # The failed call may have reverted the actor.
+                await self._hand_over_if_cut_off(error, started)
             except AioRpcError as error:
                 failure = self._report_call_error(error)
                 if error.code() in _PERMANENT_CODES:
                     return self._failed(failure)
                 if self._received_events > received_before:  # Routers limit the duration of healthy streams.
                     self._give_up_at = self._silent_since = None
+                    self._cut_off_since = started = time.monotonic()
                     backoff.reset()
+                await self._hand_over_if_cut_off(error, started)
                 if await self._restart_if_silent():
                     self._give_up_at = None
             self._give_up_at = self._give_up_at or time.monotonic() + self._limits.reconnect_timeout
@@ -285,6 +328,25 @@ class TaskReader:
                 return self._give_up(failure)
             await asyncio.sleep(backoff.next_delay())
         return self._stopped()
+
+    async def _hand_over_if_cut_off(self, error: Exception, started: float) -> None:
+        """Give the task to the other replicas, if this one cannot reach Substrate's API or its router.
+
+        `error` ended an attempt that began at the monotonic time `started`. Raises LeaseLostError.
+        """
+        if isinstance(error, DriverError | ConnectionLostError):
+            self._has_unanswered_calls = True
+        if not isinstance(error, SubstrateUnreachableError | ConnectionLostError):
+            self._cut_off_since = math.inf
+            return
+        self._cut_off_since = min(self._cut_off_since, started)
+        if time.monotonic() - self._cut_off_since < self._limits.hand_over_after:
+            return
+        if await asyncio.to_thread(self._log.tasks.hand_over, self._task.key, self._log.lease.holder):
+            _LOGGER.warning(
+                "cannot reach Substrate; handing over a task", extra={"instance": self._instance.id}
+            )
+            raise LeaseLostError
 
     def _report_call_error(self, error: AioRpcError) -> Failure:
         # The router serves all tenants, and its text may name their identities or addresses.
@@ -335,7 +397,7 @@ class TaskReader:
         self._silent_since = float("inf")
         _LOGGER.warning("restarting an agent that does not respond", extra={"instance": self._instance.id})
         with suppress(DriverError):
-            await self._actors.suspend(self._instance, self._task.path)
+            await self._actors.suspend(self._instance, self._task.path, self.lease)
         return True
 
     async def _attach(self) -> StreamResponse | None:
@@ -345,25 +407,39 @@ class TaskReader:
         not confirm a cancellation in time.
         """
         # A stop does not interrupt `connect`, or the actor could wake after its instance was suspended.
-        async with self._actors.connect(self._instance, self._task.path, self._ticket) as connection:
+        async with self._actors.connect(
+            self._instance, self._task.path, self.lease, self._ticket
+        ) as connection:
             if connection.reverted:
                 self._note_revert()
             async with asyncio.timeout(None) as timeout:
                 forwarding = asyncio.create_task(self._forward_stop(connection.client, timeout))
                 try:
                     # Without its own asyncio task, each event would resume all the calling coroutines too.
-                    return await asyncio.create_task(self._resume_or_send(connection.client))
-                except _InvalidOutputError as error:
-                    with suppress(AioRpcError):
-                        await connection.client.cancel(self._task.id)
-                    return self._failed(error.failure)
+                    return await asyncio.create_task(self._deliver(connection.client))
                 finally:
                     forwarding.cancel()
+
+    async def _deliver(self, client: ActorClient) -> StreamResponse | None:
+        """Call `_resume_or_send`. If the server and not the actor ends the task, stop the actor first."""
+        try:
+            final = await self._resume_or_send(client)
+        except _InvalidOutputError as error:
+            final = self._failed(error.failure)
+        except AioRpcError as error:
+            if error.code() not in _PERMANENT_CODES:
+                raise
+            final = self._failed(self._report_call_error(error))
+        if final and not self._is_actor_done:
+            self.lease.check()
+            self._is_actor_done = await stop_actor(client, self._task.id)
+        return final
 
     async def _resume_or_send(self, client: ActorClient) -> StreamResponse | None:
         if self._delivery.is_dispatched:
             # Requesting the last event again shows that the actor is alive, even if it has nothing new.
-            stream = client.subscribe(self._task.id, self._appender.last - 1, await self._issue_token())
+            token = self._token or await self._dispatch()
+            stream = client.subscribe(self._task.id, self._appender.last - 1, token)
             try:
                 return await self._copy(stream, resumed=True)
             except AioRpcError as error:
@@ -375,9 +451,9 @@ class TaskReader:
         if self._stop:
             return self._stopped()
         previous = self._previous.id if self._previous else ""
-        stream = client.send(
-            self._build_message(), await self._issue_token(), self._appender.last - 1, previous
-        )
+        # The store confirms the lease after `_catch_up` got the actor's permit. Whoever takes over the task
+        # therefore gets a later permit, and the actor refuses this message if it arrives after that.
+        stream = client.send(self._build_message(), await self._dispatch(), self._appender.last - 1, previous)
         try:
             return await self._copy(stream, resumed=False)
         except AioRpcError as error:
@@ -412,17 +488,17 @@ class TaskReader:
             if self._may_have_lost_turns:
                 self._lost_turns += await mark_lost_turns(client, tasks, self._instance.id, self._previous)
 
-    async def _issue_token(self) -> str:
-        """Return the actor's token for calling Dedicated sub-agents, creating it on first use.
+    async def _dispatch(self) -> str:
+        """Record that the message may reach the actor, and return its token for calling Dedicated sub-agents.
 
-        A task has one valid token, so a new token revokes any that a previous replica issued.
+        A task has one valid token, so this revokes any that a previous reader issued.
         """
-        if not self._token:
-            token = new_member_token(secrets.token_bytes)
-            arguments = self._task.key, self._log.lease, token.digest, self._limits.turn_timeout
-            if not await asyncio.to_thread(self._log.tasks.dispatch, *arguments):
-                raise LeaseLostError
-            self._token, self._delivery = token.text, observe(self._delivery, Observation.DISPATCHED)
+        token = self._member_token
+        arguments = self._task.key, self._log.lease, token.digest, self._limits.turn_timeout
+        if not await asyncio.to_thread(self._log.tasks.dispatch, *arguments):
+            raise LeaseLostError
+        self._token, self._delivery = token.text, observe(self._delivery, Observation.DISPATCHED)
+        self.lease.check()
         return self._token
 
     async def _copy(
@@ -448,8 +524,10 @@ class TaskReader:
                         continue  # Some runtimes first repeat the task as it was before the answer.
                     if self._task.path:
                         raise _InvalidOutputError(_CHILD_NEEDS_INPUT)
+                    self._is_actor_done = True
                     return self._stopped(event) if self._stop else event
                 if state in protocol.TERMINAL_STATES:
+                    self._is_actor_done = True
                     is_stopped = self._stop and state == a2a_pb2.TASK_STATE_CANCELED
                     return self._stopped(event) if is_stopped else event
                 if not number:

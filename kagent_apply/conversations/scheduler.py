@@ -15,6 +15,7 @@ from kagent_apply.background import FailureLog
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.log import EventLog
 from kagent_apply.conversations.reader import OpenTask, TaskLimits, TaskReader
+from kagent_apply.instances.lease import lease_time
 from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.store.interface import StoreError
 from kagent_runtime.protocol import is_waiting
@@ -41,6 +42,7 @@ class Scheduler:
             (self._log.commit_batch, _COMMIT_PAUSE_SECONDS),
             (self._poll, limits.poll_interval),
             (self._acquire, limits.lease_seconds / _CHECKS_PER_TIMEOUT),
+            (self._stop_expired, limits.lease_seconds / _CHECKS_PER_TIMEOUT),
         ]
         self._loops = [asyncio.create_task(self._repeat(*job)) for job in jobs]
 
@@ -94,15 +96,29 @@ class Scheduler:
                 if reader := self._readers.get(key):
                     reader.stop(reason)
 
+    async def _stop_expired(self) -> None:
+        """Stop the readers whose leases have expired. This needs no database, so it works in an outage."""
+        expired = [reader for reader in self._readers.values() if reader.lease.remaining() <= 0]
+        # One that is storing its final event no longer acts on its actor, and the store checks its lease.
+        stopped = [reader.running for reader in expired if not reader.finishing and reader.running.cancel()]
+        if stopped:
+            await asyncio.wait(stopped)
+
     async def _acquire(self) -> None:
-        for key in [key for key in await self._log.acquire() if key not in self._readers]:
-            if task := await asyncio.to_thread(self._load, key):
+        started = lease_time()
+        due = [key for key, reader in self._readers.items() if reader.lease.is_renewal_due()]
+        held = await self._log.acquire(due)
+        for key in self._readers.keys() & held:
+            self._readers[key].lease.extend(started)
+        await self._stop_expired()
+        for key in [key for key in held if key not in self._readers]:
+            if task := await asyncio.to_thread(self._load, key, started):
                 await self._log.catch_up(key)
                 if key not in self._readers:
                     self.run(task)
 
-    def _load(self, key: int) -> OpenTask | None:
-        member = self._tasks.find_open(key)
+    def _load(self, key: int, leased_at: float) -> OpenTask | None:
+        member = self._tasks.find_held(key, self._log.lease.holder)
         if member is None:
             return None
         events = self._tasks.events(key)
@@ -111,4 +127,4 @@ class Scheduler:
             return None
         if not stored.stop and is_waiting(StreamResponse.FromString(events[-1])):
             return None  # The task paused after its lease was renewed.
-        return OpenTask(member.instance, stored, events)
+        return OpenTask(member.instance, stored, events, leased_at)

@@ -6,6 +6,7 @@ A paused instance stays READY. Only its actors are suspended, and the next messa
 from __future__ import annotations
 
 import logging
+import secrets
 import threading
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import suppress
@@ -14,8 +15,11 @@ from typing import Final
 
 from kagent_apply.background import FailureLog, PeriodicJob
 from kagent_apply.instances.actors import InstanceActors
-from kagent_apply.model.errors import ActorGoneError, DriverError
+from kagent_apply.instances.lease import HeldLease, LeaseLostError, lease_time
+from kagent_apply.instances.strays import StrayActors
+from kagent_apply.model.errors import ActorGoneError, DriverError, SubstrateUnreachableError
 from kagent_apply.model.instance import Instance
+from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.tasks import IdleInstance, TaskStore
 
 _LOGGER: Final = logging.getLogger(__name__)
@@ -24,6 +28,7 @@ _FAILURES: Final = FailureLog("cannot suspend an idle instance; will retry")
 _CHECKS_PER_TIMEOUT: Final = 15
 _MIN_CHECK_SECONDS: Final = 0.1
 _THREADS: Final = 16
+_PING_SECONDS: Final = 10.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,13 +51,15 @@ class IdleSuspender:
 
     Attributes:
         evictions: How many instances `make_room` has paused.
+        strays: Finds the instances that hold workers without the store's knowledge.
     """
 
     def __init__(self, tasks: TaskStore, actors: InstanceActors, limits: IdleLimits) -> None:
         self.actors, self.evictions = actors, 0
         self._tasks, self._limits = tasks, limits
         self._lock = threading.Lock()
-        self._leased: set[str] = set()
+        self.strays = StrayActors(tasks, actors)
+        self._leases: dict[HeldLease, tuple[str, LeaseRequest]] = {}
         self._timed_out: dict[Future[bool], IdleInstance] = {}
         self._threads = ThreadPoolExecutor(_THREADS, "suspend")
         interval = max(_MIN_CHECK_SECONDS, limits.idle_timeout / _CHECKS_PER_TIMEOUT)
@@ -62,12 +69,14 @@ class IdleSuspender:
     def start(self) -> None:
         """Start the threads that look for idle instances and renew leases."""
         self._renewals.start()
+        self.strays.job.start()
         if self._limits.idle_timeout:
             self._checks.start()
 
     def close(self, timeout: float) -> None:
         """Stop pausing instances, and wait up to `timeout` seconds for those that have begun."""
         self._checks.close(0)
+        self.strays.job.close(0)
         wait(self._timed_out.copy(), timeout)
         self._renewals.close(0)
         self._threads.shutdown(wait=False)
@@ -116,16 +125,22 @@ class IdleSuspender:
     def _pause(self, idle: IdleInstance) -> bool:
         """Suspend an instance's actors, and return whether all of them were suspended."""
         suspended = False
-        with _FAILURES:  # After an error, the lease expires, and the instance is claimed again.
-            instance = self._tasks.claim_idle(idle, self._limits.lease_seconds)
+        # After an error, the lease expires, and the instance is claimed again.
+        with _FAILURES, suppress(LeaseLostError):
+            # The claim makes messages wait on every replica, so one that is cut off must not get that far.
+            self.actors.driver.ping(_PING_SECONDS)
+            request = LeaseRequest(secrets.token_hex(16), self._limits.lease_seconds)
+            lease = HeldLease(request.seconds, lease_time())
+            instance = self._tasks.claim_idle(idle, request)
             if instance is None:
                 return False
-            self._leased.add(idle.id)
+            self._leases[lease] = idle.id, request
             try:
-                suspended = self._suspend_actors(instance)
+                with lease.guard():
+                    suspended = self._suspend_actors(instance)
             finally:
-                self._leased.discard(idle.id)
-            self._tasks.release_idle(idle, suspended=suspended)
+                del self._leases[lease]
+            self._tasks.release_idle(idle, request.holder, suspended=suspended)
         return suspended
 
     def _suspend_actors(self, instance: Instance) -> bool:
@@ -138,8 +153,14 @@ class IdleSuspender:
                 _LOGGER.warning(
                     "cannot suspend an idle agent", extra={"instance": instance.id, "error": error.message}
                 )
+                if isinstance(error, SubstrateUnreachableError):
+                    break
         return succeeded
 
     def _renew_leases(self) -> None:
-        for instance_id in self._leased.copy():
-            self._tasks.renew_idle(instance_id, self._limits.lease_seconds)
+        for lease, (instance_id, request) in self._leases.copy().items():
+            started = lease_time()
+            if self._tasks.renew_idle(instance_id, request):
+                lease.extend(started)
+            else:
+                lease.end()

@@ -43,7 +43,7 @@ class CheckpointGoneError(ApplyError):
 
 
 class TaskOpenError(ApplyError):
-    """An update or checkpoint cannot begin, because a task is running or waiting for input."""
+    """An unfinished task prevents an update, a checkpoint, or the end of the task that delegated it."""
 
 
 @dataclass(frozen=True, slots=True)

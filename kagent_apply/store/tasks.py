@@ -35,7 +35,7 @@ from kagent_apply.model.instance import (
 )
 from kagent_apply.store.database import Database
 from kagent_apply.store.history import IN_HISTORY, PREVIOUS_TASK
-from kagent_apply.store.interface import LeaseRequest
+from kagent_apply.store.interface import LeaseRequest, TaskOpenError
 from kagent_apply.store.queries import SELECT_INSTANCE, mark_used
 from kagent_apply.store.schema import (
     INSTANCE,
@@ -56,6 +56,9 @@ from kagent_apply.store.schema import (
 
 _RENEW_FRACTION: Final = 0.7
 """A lease is renewed when less than this fraction of it remains."""
+
+_HAND_OVER_FRACTION: Final = 0.2
+"""For this fraction of a lease, a task that a replica has handed over is left to the other replicas."""
 
 
 _WORKING: Final = 2
@@ -225,7 +228,13 @@ _LOCK_RUNNING: Final = (
     .order_by(TASK.c.key)
     .with_for_update()
 )
-_LOCK_CHILDREN: Final = _LOCK_RUNNING.where(TASK.c.parent == bindparam("parent"))
+_OPEN_CHILD: Final = select(TASK.c.key).where(_OPEN, _OF_INSTANCE, TASK.c.parent == bindparam("parent"))
+_CHILDREN: Final = _SELECT.where(
+    _OF_INSTANCE,
+    TASK.c.path.in_(bindparam("members", expanding=True)),
+    TASK.c.key > bindparam("task_key"),
+    TASK.c.parent == bindparam("parent"),
+)
 _EVENTS: Final = (
     select(TASK_EVENT.c.data)
     .where(TASK_EVENT.c.task == bindparam("task_key"), TASK_EVENT.c.number > bindparam("after"))
@@ -239,10 +248,14 @@ _ACTIVE_HERE: Final = IS_ACTIVE & (TASK.c.holder == bindparam("owner"))
 _STOPPING: Final = select(TASK.c.key, TASK.c.stop).where(
     _ACTIVE_HERE, or_(TASK.c.stop.is_not(None), TASK.c.deadline <= Now())
 )
-_RENEWAL_DUE: Final = TASK.c.held_until <= Now() + bindparam("remaining", type_=SECONDS)
-_LEASE_DUE: Final = select(TASK.c.key).where(
-    IS_ACTIVE, or_(TASK.c.held_until <= Now(), (TASK.c.holder == bindparam("owner")) & _RENEWAL_DUE)
+_RENEWAL_DUE: Final = (TASK.c.holder == bindparam("owner")) & or_(
+    TASK.c.held_until <= Now() + bindparam("remaining", type_=SECONDS), _IN_KEYS
 )
+_IS_HANDED_OVER_HERE: Final = TASK.c.holder.is_(None) & (TASK.c.handed_over_by == bindparam("owner"))
+_AVAILABLE_AT: Final = TASK.c.held_until + case(
+    (_IS_HANDED_OVER_HERE, bindparam("wait", type_=SECONDS)), else_=0
+)
+_LEASE_DUE: Final = select(TASK.c.key).where(IS_ACTIVE, or_(Now() >= _AVAILABLE_AT, _RENEWAL_DUE))
 _IS_TURN: Final = IS_ACTIVE & (TASK.c.parent == "")
 _BUSY: Final = select(TASK.c.instance).where(_IS_TURN, TASK.c.caller == bindparam("caller"))
 _TURNS_ELSEWHERE: Final = (
@@ -277,7 +290,10 @@ _IDLE: Final = select(
     _OWN_OPEN_TASK.where(~_WAITING).scalar_subquery().is_(None),
 )
 _UPDATE_INSTANCE: Final = update(INSTANCE).where(_THE_INSTANCE)
-_LEASE_IDLE: Final = _UPDATE_INSTANCE.values(suspending_until=_LEASE_END)
+_LEASE_IDLE: Final = _UPDATE_INSTANCE.values(
+    suspending_holder=bindparam("owner"), suspending_until=_LEASE_END
+)
+_OWN_IDLE_LEASE: Final = INSTANCE.c.suspending_holder == bindparam("owner")
 
 
 @dataclass(frozen=True, slots=True)
@@ -320,9 +336,9 @@ class TaskStore:
         rows = self._read(_TURNS_ELSEWHERE, owner=holder)
         return {caller: CallerLoad(running, micros and micros / 1e6) for caller, running, micros in rows}
 
-    def find_open(self, key: int) -> MemberTask | None:
-        """Look up an open task by key."""
-        return self._find_open(TASK.c.key == key)
+    def find_held(self, key: int, holder: str) -> MemberTask | None:
+        """Look up an open task by key, if the replica `holder` has its lease."""
+        return self._find_open((TASK.c.key == key) & (TASK.c.holder == holder))
 
     def find_by_token(self, digest: bytes) -> MemberTask | None:
         """Look up a running task by the digest of the bearer token that its actor uses to call sub-agents."""
@@ -382,6 +398,14 @@ class TaskStore:
         query = _SELECT.where(TASK.c.instance == owner, TASK.c.parent == task.id).order_by(TASK.c.key)
         return [StoredTask(*row) for row in self._read(query)]
 
+    def find_children(self, instance: Instance, task: StoredTask) -> list[StoredTask]:
+        """Do what `children` does for one of an instance's own tasks, but read none of the earlier tasks."""
+        members = [member.path for member in instance.members[1:]]
+        rows = self._read(
+            _CHILDREN, instance_id=instance.id, members=members, task_key=task.key, parent=task.id
+        )
+        return [StoredTask(*row) for row in rows]
+
     def last_numbers(self, keys: Sequence[int]) -> dict[int, int]:
         """Return the sequence number of each task's latest event, by task key. Omit deleted tasks."""
         return {row[0]: row[1] for row in self._read(_LAST_NUMBERS, keys=keys)}
@@ -419,10 +443,13 @@ class TaskStore:
     def finish(
         self, holder: str, event: Event, status: Status, result: bytes, *, retryable: bool = False
     ) -> bool:
-        """Store a task's last event and result, and request cancellation of its sub-agents' tasks.
+        """Store a task's last event and result.
 
         If the task is `retryable`, repeating its message starts a new task instead of returning this one.
         Return False if `holder` no longer has the task's lease.
+
+        Raises:
+            TaskOpenError: A task that this one delegated has not ended, so its tools may still start.
         """
 
         def write(connection: Connection) -> bool:
@@ -432,12 +459,18 @@ class TaskStore:
             row = connection.execute(_FINISH, values).first()
             if row is None:
                 return False
+            if connection.execute(_OPEN_CHILD, {"instance_id": row.instance, "parent": row.id}).first():
+                raise TaskOpenError
             _insert_events(connection, [event])
-            children = connection.scalars(_LOCK_CHILDREN, {"instance_id": row.instance, "parent": row.id})
-            _request_stop(connection, children.all(), Stop.CANCELED)
             return True
 
         return self.database.write(write)
+
+    def was_finished_by(self, key: int, holder: str) -> bool:
+        """Return whether a call to `finish` took effect. This waits for one that is still committing."""
+        query = select(TASK.c.holder, TASK.c.ended_at).where(TASK.c.key == key).with_for_update()
+        row = self.database.write(lambda connection: connection.execute(query).first())
+        return row is not None and row.holder == holder and row.ended_at is not None
 
     def pause(self, holder: str, event: Event, status: Status) -> bool:
         """Store the event that pauses a task for user input, and release the task's lease.
@@ -446,7 +479,9 @@ class TaskStore:
         """
 
         def write(connection: Connection) -> bool:
-            statement = _UPDATE_HELD.values(holder=None, held_until=Now(), **status._asdict())
+            statement = _UPDATE_HELD.values(
+                holder=None, held_until=Now(), handed_over_by=None, **status._asdict()
+            )
             if not connection.execute(statement, {"task_key": event.task, "owner": holder}).rowcount:
                 return False
             _insert_events(connection, [event])
@@ -523,9 +558,17 @@ class TaskStore:
         """Return the tasks leased by the replica `holder` that were asked to stop or have timed out."""
         return {key: Stop(stop or Stop.DEADLINE) for key, stop in self._read(_STOPPING, owner=holder)}
 
-    def acquire(self, lease: LeaseRequest) -> Sequence[int]:
-        """Renew this replica's expiring task leases and take over expired ones. Return the tasks' keys."""
-        values = {"owner": lease.holder, "remaining": lease.seconds * _RENEW_FRACTION}
+    def acquire(self, lease: LeaseRequest, due: Sequence[int] = ()) -> Sequence[int]:
+        """Renew this replica's expiring task leases and take over expired ones. Return the tasks' keys.
+
+        The tasks in `due` are expiring by the replica's own clock, which may differ from the database's.
+        """
+        values = {
+            "owner": lease.holder,
+            "keys": due,
+            "remaining": lease.seconds * _RENEW_FRACTION,
+            "wait": lease.seconds * _HAND_OVER_FRACTION,
+        }
         if not self._read(_LEASE_DUE, **values):
             return []
         statement = (
@@ -535,6 +578,15 @@ class TaskStore:
             .returning(TASK.c.key)
         )
         return self.database.write_one(lambda connection: connection.scalars(statement, values).all())
+
+    def hand_over(self, key: int, holder: str) -> bool:
+        """Release a task's lease, and let the other replicas take it first. Return whether it was released.
+
+        This works once per message. If no replica can reach Substrate, the next holder must fail the task.
+        """
+        statement = _UPDATE_HELD.where(TASK.c.handed_over_by.is_(None))
+        statement = statement.values(holder=None, held_until=Now(), handed_over_by=holder)
+        return self._write(statement, task_key=key, owner=holder)
 
     def release(self, holder: str) -> None:
         """Release all task leases of `holder`, so that other replicas can take over immediately."""
@@ -554,7 +606,7 @@ class TaskStore:
         rows = self.database.read(lambda connection: connection.execute(query).mappings().all())
         return [IdleInstance(row["id"], read_agent(row), row["revision"], row["used_at"]) for row in rows]
 
-    def claim_idle(self, idle: IdleInstance, lease_seconds: float) -> Instance | None:
+    def claim_idle(self, idle: IdleInstance, lease: LeaseRequest) -> Instance | None:
         """Lease an instance to suspend its actors. Return None if it was used or claimed since it was listed.
 
         `is_suspending` is true for the instance until `release_idle` is called or the lease expires.
@@ -562,31 +614,35 @@ class TaskStore:
 
         def write(connection: Connection) -> Instance | None:
             instance = _lock_if_unused(connection, idle)
-            values = {"instance_id": idle.id, "seconds": lease_seconds}
+            values = {"instance_id": idle.id, "owner": lease.holder, "seconds": lease.seconds}
             if instance and connection.execute(_LEASE_IDLE.where(~_SUSPENDING), values).rowcount:
                 return instance
             return None
 
         return self.database.write(write)
 
-    def renew_idle(self, instance_id: str, lease_seconds: float) -> None:
-        """Extend the lease that lets this replica suspend an instance's idle actors."""
-        self._write(
-            _LEASE_IDLE.where(INSTANCE.c.suspending_until.is_not(None)),
-            instance_id=instance_id,
-            seconds=lease_seconds,
-        )
+    def renew_idle(self, instance_id: str, lease: LeaseRequest) -> bool:
+        """Extend the lease of `claim_idle`. Return False if it has expired, so that a turn may have begun."""
+        statement = _LEASE_IDLE.where(_OWN_IDLE_LEASE, _SUSPENDING)
+        return self._write(statement, instance_id=instance_id, owner=lease.holder, seconds=lease.seconds)
 
-    def release_idle(self, idle: IdleInstance, *, suspended: bool) -> None:
+    def release_idle(self, idle: IdleInstance, holder: str, *, suspended: bool) -> None:
         """Release the lease of `claim_idle`. Unless all actors were `suspended`, the idle time restarts."""
 
         def write(connection: Connection) -> None:
             # A message that arrived meanwhile is about to wake the actors again.
             active_at = None if suspended and _lock_if_unused(connection, idle) else Now()
-            statement = _UPDATE_INSTANCE.values(suspending_until=None, active_at=active_at)
-            connection.execute(statement, {"instance_id": idle.id})
+            statement = _UPDATE_INSTANCE.where(_OWN_IDLE_LEASE).values(
+                suspending_until=None, active_at=active_at
+            )
+            connection.execute(statement, {"instance_id": idle.id, "owner": holder})
 
         self.database.write(write)
+
+    def mark_awake(self, instance_id: str) -> bool:
+        """Record that a paused or suspended instance holds workers. Return False if that was known."""
+        statement = _MARK_ACTIVE.where(INSTANCE.c.active_at.is_(None), INSTANCE.c.operation.is_(None))
+        return self._write(statement, instance_id=instance_id)
 
     def is_suspending(self, instance_id: str) -> bool:
         """Return whether a replica is suspending the instance's idle actors."""

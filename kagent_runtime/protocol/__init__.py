@@ -26,6 +26,7 @@ ACTOR_HEADER: Final = "ate-target-actor"
 TOKEN_HEADER: Final = "x-kagent-member-token"  # noqa: S105
 AFTER_HEADER: Final = "x-kagent-after-event"
 PREVIOUS_HEADER: Final = "x-kagent-previous-task"
+PERMIT_HEADER: Final = "x-kagent-permit"
 DIGEST_HEADER: Final = "x-kagent-skill-digest"
 
 NUMBER_KEY: Final = "kagent.dev/event"
@@ -36,6 +37,8 @@ NOTICES_KEY: Final = "kagent.dev/notices"
 """The task metadata key for the list of problems that did not stop the task."""
 DRIFT_KEY: Final = "kagent.dev/drifted-servers"
 """The task metadata key for the list of MCP servers whose tools differ from the definitions in Git."""
+MAY_RUN_KEY: Final = "kagent.dev/may-still-run"
+"""The task metadata key that is set if a task has ended, but its agent is not known to have stopped."""
 SENDER_KEY: Final = "kagent.dev/sender"
 """The metadata key under which kagent-apply records who sent the answer to a waiting task."""
 WHOLE_KEY: Final = "kagent.dev/whole"
@@ -59,6 +62,8 @@ WAITING_STATES: Final = frozenset({a2a_pb2.TASK_STATE_INPUT_REQUIRED, a2a_pb2.TA
 
 _ACTIVITY_KEY: Final = "kagent.dev/activity"
 _FAILURE_KEY: Final = "kagent.dev/failure"
+_TASK_KEYS: Final = frozenset({usage.EXTENSION, NOTICES_KEY, DRIFT_KEY, MAY_RUN_KEY})
+"""The metadata that a status update passes on to its task."""
 _CHUNK_BYTES: Final = 1 << 20
 _RPC_SECONDS: Final = 30.0
 _RESTORE_SECONDS: Final = 240.0
@@ -197,7 +202,7 @@ def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
         task.CopyFrom(event.task)
     elif event.HasField("status_update"):
         task.status.CopyFrom(event.status_update.status)
-        for key in event.status_update.metadata.fields.keys() & {usage.EXTENSION, NOTICES_KEY, DRIFT_KEY}:
+        for key in event.status_update.metadata.fields.keys() & _TASK_KEYS:
             task.metadata.fields[key].CopyFrom(event.status_update.metadata.fields[key])
     elif event.HasField("artifact_update"):
         new = event.artifact_update.artifact
@@ -253,12 +258,17 @@ def _read_record(status: a2a_pb2.TaskStatus, key: str, record: type[_Record]) ->
 
 
 class ActorClient:
-    """A gRPC client for one actor. Failed calls raise `grpc.aio.AioRpcError`. It never closes `channel`."""
+    """A gRPC client for one actor. Failed calls raise `grpc.aio.AioRpcError`. It never closes `channel`.
+
+    Attributes:
+        permit: The actor's permit for the next message, from the last `count_events`, or empty.
+    """
 
     def __init__(self, channel: grpc.aio.Channel, metadata: Sequence[tuple[str, str]] = ()) -> None:
         self._channel = channel
         self._stub = a2a_pb2_grpc.A2AServiceStub(channel)  # type: ignore[no-untyped-call]
         self._metadata = tuple(metadata)
+        self.permit = ""
 
     def send(
         self, message: a2a_pb2.Message, token: str = "", after: int = 0, previous: str | None = None
@@ -272,10 +282,14 @@ class ActorClient:
         NOT_FOUND if the actor has no record of that event.
 
         `previous` is the ID of the task before this one in the stored history, or empty if there is none.
+
+        If this client has a `permit` and the actor has issued another since, the call fails with ABORTED.
         """
         headers = {TOKEN_HEADER: token, AFTER_HEADER: str(after)}
         if previous is not None:
             headers[PREVIOUS_HEADER] = previous
+        if self.permit:
+            headers[PERMIT_HEADER] = self.permit
         return self._stream(
             self._stub.SendStreamingMessage, a2a_pb2.SendMessageRequest(message=message), headers
         )
@@ -322,9 +336,14 @@ class ActorClient:
         await method(chunks, metadata=(*self._metadata, (DIGEST_HEADER, digest)), timeout=_RPC_SECONDS)
 
     async def count_events(self, task_id: str) -> int:
-        """Return how many events of a task the actor has. Other runtimes fail with UNIMPLEMENTED."""
+        """Return how many events of a task the actor has. Other runtimes fail with UNIMPLEMENTED.
+
+        This also gets a new `permit`, so the actor will refuse any message that is still on its way.
+        """
         method = self._channel.unary_unary(f"/{HISTORY_SERVICE}/CountEvents")
-        return int(await method(task_id.encode(), metadata=self._metadata, timeout=_RPC_SECONDS))
+        reply: bytes = await method(task_id.encode(), metadata=self._metadata, timeout=_RPC_SECONDS)
+        count, _, self.permit = reply.decode().partition(" ")
+        return int(count)
 
     async def restore(self, events: Sequence[bytes]) -> None:
         """Upload all serialized events of a finished or waiting task that the actor lost. Idempotent."""

@@ -39,10 +39,10 @@ spec:
       annotations:
         summary: Database calls are failing.
     - alert: KagentApplySubstrateUnreachable
-      expr: rate(kagent_apply_compute_calls_total{code="UNAVAILABLE"}[5m]) > 0
+      expr: rate(kagent_apply_compute_calls_total{code=~"UNAVAILABLE|DEADLINE_EXCEEDED"}[5m]) > 0
       labels: {severity: warning}
       annotations:
-        summary: Substrate is unreachable.
+        summary: Calls to Substrate fail or time out.
     - alert: KagentApplySubstrateDenied
       expr: increase(kagent_apply_operations_total{outcome="denied"}[10m]) > 0
       labels: {severity: warning}

@@ -16,13 +16,14 @@ from typing import Any, Final, Generic, Protocol
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
 
-from kagent_apply.backends.channels import CALL_CHECK, ReplyT, StatusError, Transport
+from kagent_apply.backends.channels import CALL_CHECK, CutOffError, ReplyT, StatusError, Transport
 from kagent_apply.causes import report_cause
 from kagent_apply.model.errors import (
     DriverDeniedError,
     DriverError,
     DriverRejectedError,
     DriverUnavailableError,
+    SubstrateUnreachableError,
 )
 from kagent_render.common.net import Backoff, Deadline
 
@@ -175,15 +176,22 @@ def _invoke(transport: Transport, call: Call[ReplyT], timeout: float) -> ReplyT 
     """Send one RPC and return its response or its StatusError.
 
     Raising the error would put the server's text, which may contain secrets, into tracebacks.
+
+    Raises:
+        SubstrateUnreachableError: The caller must not retry, because it holds a lease meanwhile.
     """
     if check := CALL_CHECK.get():
         check()
     try:
         return transport.call(call.method, call.request, call.reply, timeout)
     except StatusError as error:
-        if error.code in AMBIGUOUS_CODES:  # A retry's outcome may replace this error.
-            _report(call.method, error.code, error.text, call.secrets)
-        return error.with_traceback(None)
+        failure = error.with_traceback(None)
+    if isinstance(failure, CutOffError):
+        cause = to_driver_error(call.method, call.subject, failure, call.secrets)
+        raise SubstrateUnreachableError(cause.summary, cause.hint, cause.detail)
+    if failure.code in AMBIGUOUS_CODES:  # A retry's outcome may replace this error.
+        _report(call.method, failure.code, failure.text, call.secrets)
+    return failure
 
 
 def _report(method: str, code: str, text: str, secrets: Iterable[str]) -> str:

@@ -51,6 +51,9 @@ class Router(grpc.GenericRpcHandler):  # type: ignore[misc]
         self.cuts = 0
 
     def service(self, details: grpc.HandlerCallDetails) -> Any:
+        if protocol.ACTOR_HEADER not in dict(details.invocation_metadata):
+            return None  # UNIMPLEMENTED
+
         def forward(requests: Iterator[bytes], context: grpc.ServicerContext) -> Iterator[bytes]:
             headers: dict[str, Any] = dict(context.invocation_metadata())
             method: Any = self._route(headers[protocol.ACTOR_HEADER]).stream_stream(details.method)

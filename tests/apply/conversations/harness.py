@@ -165,7 +165,7 @@ class Harness:
 
     @asynccontextmanager
     async def connect(
-        self, _instance: Instance, path: str, _ticket: object
+        self, _instance: Instance, path: str, _lease: object, _ticket: object
     ) -> AsyncIterator[ActorConnection]:
         await self.substrate_ready.wait()
         if self.error:
@@ -173,7 +173,7 @@ class Harness:
         reverted, self.reverted = self.reverted, False
         yield ActorConnection(protocol.ActorClient(self.channel, [(protocol.ACTOR_HEADER, path)]), reverted)
 
-    async def suspend(self, _instance: Instance, path: str) -> None:
+    async def suspend(self, _instance: Instance, path: str, _lease: object) -> None:
         self.suspended.append(path)
 
 

@@ -13,6 +13,7 @@ from unittest.mock import patch
 import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 from a2a.types.a2a_pb2 import ListTasksRequest, StreamResponse
+from grpc.aio import AioRpcError
 from sqlalchemy import select
 
 from kagent_apply.conversations.conversations import LOST_KEY
@@ -22,7 +23,16 @@ from kagent_apply.model.instance import Operation, State
 from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.schema import TASK
 from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskStore
-from kagent_runtime.protocol import NOTICES_KEY, Activity, event_number, reply_text, status_event
+from kagent_runtime.protocol import (
+    MAY_RUN_KEY,
+    NOTICES_KEY,
+    Activity,
+    ActorClient,
+    event_number,
+    replay_events,
+    reply_text,
+    status_event,
+)
 from kagent_runtime.server import create_server
 from kagent_runtime.tasks import Actor
 from tests.apply.conversations.harness import CHILD, Harness, message, outcome, rejection, until, with_harness
@@ -138,7 +148,7 @@ async def test_cancel_ends_the_task_of_an_unresponsive_actor(h: Harness) -> None
     await h.restart(stop_timeout=0.1)
     task = await h.begin("wait")
     with patch.object(Actor, "cancel", lambda *_: h.engine.gate.wait()):
-        assert outcome(await h.gateway.cancel(h.instance, task)) == "CANCELED"
+        assert outcome(await h.gateway.cancel(h.instance, task)) == "CANCELED STOP_UNCONFIRMED"
     assert reply_text(await h.ask("next")) == "next"
 
 
@@ -415,22 +425,76 @@ async def test_sub_agents_are_suspended_only_with_their_root(h: Harness) -> None
 async def test_instance_that_was_used_after_it_was_listed_is_not_suspended(h: Harness) -> None:
     (idle,) = h.tasks.list_idle()
     task = await h.begin("wait")
-    assert not h.tasks.claim_idle(idle, 60)
+    assert not h.tasks.claim_idle(idle, LeaseRequest("other", 60))
     h.engine.gate.set()
     await h.wait(task)
-    assert not h.tasks.claim_idle(idle, 60)
+    assert not h.tasks.claim_idle(idle, LeaseRequest("other", 60))
+
+
+@with_harness
+async def test_replica_whose_idle_lease_expired_cannot_touch_the_next_one(h: Harness) -> None:
+    await h.ask("hello")
+    (idle,) = h.tasks.list_idle()
+    assert h.tasks.claim_idle(idle, LeaseRequest("old", -1))
+    assert not h.tasks.renew_idle(idle.id, LeaseRequest("old", 60))
+    assert h.tasks.claim_idle(idle, LeaseRequest("new", 60))
+    assert not h.tasks.renew_idle(idle.id, LeaseRequest("old", 60))
+    h.tasks.release_idle(idle, "old", suspended=True)
+    assert h.tasks.is_suspending(idle.id)
+
+
+@with_harness
+async def test_actor_accepts_one_message_with_its_latest_permit(h: Harness) -> None:
+    async def send(client: ActorClient, text: str) -> str:
+        try:
+            return outcome(replay_events([event async for event in client.send(message(text))]))
+        except AioRpcError as error:
+            return str(error.code().name)
+
+    old, new = ActorClient(h.channel), ActorClient(h.channel)
+    await old.count_events("")
+    await new.count_events("")
+    assert [await send(old, "late"), await send(new, "first"), await send(new, "second")] == [
+        "ABORTED",
+        "COMPLETED",
+        "ABORTED",
+    ]
+    await new.count_events("")
+    h.actors[""] = h.snapshot()
+    assert await send(new, "after a restart") == "ABORTED"
+    assert h.engine.started == ["first"]
+
+
+@with_harness
+async def test_parent_warns_of_a_sub_agent_that_did_not_stop(h: Harness) -> None:
+    await h.restart(stop_timeout=0.1)
+    parent = await h.begin("wait")
+    await h.begin("wait longer", path=CHILD, parent=parent)
+    with patch.object(h.actors[CHILD], "cancel", lambda *_: h.engine.gate.wait()):
+        assert MAY_RUN_KEY in (await h.gateway.cancel(h.instance, parent)).metadata
+
+
+@with_harness
+async def test_task_is_handed_over_only_once(h: Harness) -> None:
+    await h.gateway.close()
+    first, second = LeaseRequest("first", 600), LeaseRequest("second", 600)
+    task = h.tasks.admit(NewTask("id", h.instance.id, "", "m", b"", b"first", Status(0, 0)), first)
+    assert isinstance(task, StoredTask)
+    assert h.tasks.hand_over(task.key, first.holder)
+    assert (h.tasks.acquire(first), h.tasks.acquire(second)) == ([], [task.key])
+    assert not h.tasks.hand_over(task.key, second.holder)
 
 
 @with_harness
 async def test_message_waits_for_an_idle_suspension(h: Harness) -> None:
     (idle,) = h.tasks.list_idle()
-    assert h.tasks.claim_idle(idle, 60)
-    assert not h.tasks.claim_idle(idle, 60)
+    assert h.tasks.claim_idle(idle, LeaseRequest("other", 60))
+    assert not h.tasks.claim_idle(idle, LeaseRequest("other", 60))
     with patch.object(TaskStore, "is_suspending", side_effect=h.tasks.is_suspending) as checks:
         task = await h.gateway.send(h.instance, message("hello"))
         await until(lambda: checks.call_count > 3)
     assert h.engine.started == []
-    h.tasks.release_idle(idle, suspended=True)
+    h.tasks.release_idle(idle, "other", suspended=True)
     assert outcome(await h.wait(task.id)) == "COMPLETED"
     assert h.tasks.list_idle(), "the woken actors would never be suspended"
 

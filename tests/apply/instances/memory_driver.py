@@ -105,7 +105,7 @@ class MemoryDriver:
         raise NotImplementedError
 
     def ping(self, timeout: float) -> None:
-        raise NotImplementedError
+        pass
 
     def close(self) -> None:
         raise NotImplementedError

@@ -13,7 +13,7 @@ import pytest
 from kagent_apply.instances.errors import OperationError, abandoned_error
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.instances.executor import Run
-from kagent_apply.instances.lease import HeldLease
+from kagent_apply.instances.lease import OperationLease
 from kagent_apply.instances.service import new_instance_id
 from kagent_apply.instances.waiting import _result_or_raise, await_operation, start_waiter
 from kagent_apply.model.errors import DriverRejectedError, StatusCode
@@ -253,7 +253,7 @@ def test_error_of_later_operation_is_not_returned() -> None:
     executor = scenario.process().executor
     later = cast("Run", executor.runs.begin(scenario.instance_name()))
     later.lease = cast(
-        "HeldLease", SimpleNamespace(claimed=LifecycleStatus(State.READY, Operation.DELETE, 3))
+        "OperationLease", SimpleNamespace(claimed=LifecycleStatus(State.READY, Operation.DELETE, 3))
     )
     later.error = abandoned_error()
     later.done.set()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
@@ -19,7 +20,7 @@ from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.instances.actors import InstanceActors
 from kagent_apply.instances.errors import OperationError
-from kagent_apply.instances.lease import HeldLease, OperationLimits
+from kagent_apply.instances.lease import HeldLease, LeaseLostError, OperationLease, OperationLimits
 from kagent_apply.instances.queue import Purpose
 from kagent_apply.instances.service import Operations
 from kagent_apply.instances.steps import instance_name
@@ -38,6 +39,7 @@ from tests.apply.instances.scenario import AGENT, CREATOR, MemoryRevisions, Scen
 from tests.apply.store.builders import with_state
 
 TIMEOUT = 60
+_LEASE = HeldLease(60, 0, now=lambda: 0)
 
 
 def _scenario(driver: Any, children: tuple[str, ...] = ("child",), **limits: Any) -> Scenario:
@@ -93,13 +95,13 @@ def test_timed_out_suspend_names_the_flag_and_is_not_repeated() -> None:
 
 @pytest.mark.parametrize("cause", ["takeover", "shutdown", "deletion"])
 def test_long_call_renews_its_lease_until_it_is_canceled(cause: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    renewing, rpc_timeout = threading.Lock(), HeldLease.rpc_timeout
+    renewing, rpc_timeout = threading.Lock(), OperationLease.rpc_timeout
 
-    def locked_rpc_timeout(lease: HeldLease, requested: float) -> float:
+    def locked_rpc_timeout(lease: OperationLease, requested: float) -> float:
         with renewing:
             return rpc_timeout(lease, requested)
 
-    monkeypatch.setattr(HeldLease, "rpc_timeout", locked_rpc_timeout)
+    monkeypatch.setattr(OperationLease, "rpc_timeout", locked_rpc_timeout)
     control = V1Control()
     with ThreadPoolExecutor(1) as thread, _over_grpc(control) as scenario:
         operations = scenario.process()
@@ -175,6 +177,33 @@ def test_members_of_a_tree_start_together() -> None:
     assert not both_started.broken
 
 
+def test_turn_that_waits_for_a_pool_without_workers_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    control = V1Control()
+    control.workers = 0
+    with _over_grpc(control) as scenario:
+        instance, workers = _create(scenario.process()), WorkerPool()
+        actors = Actors(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
+        ticket = workers.enter(instance, Purpose.NEW_TURN, lambda: None, since=time.time() - 10)
+        with pytest.raises(PoolFullError):
+            run_on_loop(actors.connect(instance, "", _LEASE, ticket).__aenter__())
+        workers.leave(ticket)
+    assert "a turn is waiting for a worker" in caplog.messages
+
+
+def test_turn_without_its_lease_calls_nothing() -> None:
+    control = V1Control()
+    with _over_grpc(control) as scenario:
+        instance, expired = _create(scenario.process()), HeldLease(15, 0, now=lambda: 14.5)
+        expired.extend(14.5)  # Another replica may have acted since.
+        actors = Actors(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), WorkerPool())
+        control.take_calls()
+        with pytest.raises(LeaseLostError):
+            run_on_loop(actors.connect(instance, "", expired, None).__aenter__())
+        with pytest.raises(LeaseLostError):
+            run_on_loop(actors.suspend(instance, "", expired))
+    assert not control.calls
+
+
 def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
     control = V1Control()
     with _over_grpc(control) as scenario, ThreadPoolExecutor(4) as threads:
@@ -183,15 +212,18 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
 
         async def suspend(selected: list[Instance]) -> None:
             for instance in selected:
-                await actors.suspend(instance, "")
-                await actors.suspend(instance, "child")
+                await actors.suspend(instance, "", _LEASE)
+                await actors.suspend(instance, "child", _LEASE)
 
         async def call_sub_agent(instance: Instance) -> bool:
             woken = threading.Event()
             ticket = workers.enter(instance, Purpose.NEW_TURN, woken.set)
             for attempt in range(2):
                 with suppress(PoolFullError):
-                    async with actors.connect(instance, "", ticket), actors.connect(instance, "child", None):
+                    async with (
+                        actors.connect(instance, "", _LEASE, ticket),
+                        actors.connect(instance, "child", _LEASE, None),
+                    ):
                         return True
                 if attempt == 0:
                     assert await asyncio.to_thread(woken.wait, TIMEOUT)
@@ -221,7 +253,7 @@ def test_actor_is_not_replaced_once_an_operation_has_begun() -> None:
             return True
 
         async def connect() -> None:
-            async with actors.connect(instance, "", None):
+            async with actors.connect(instance, "", _LEASE, None):
                 pass
 
         # `prepare` runs after the replacement has read the instance, and before it deletes the old actor.

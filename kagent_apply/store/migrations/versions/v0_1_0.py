@@ -100,6 +100,7 @@ def _instances() -> None:
         sa.Column("created_at", _TIME, nullable=False),
         sa.Column("updated_at", _TIME, nullable=False),
         sa.Column("active_at", sa.Double()),
+        sa.Column("suspending_holder", _TEXT),
         sa.Column("suspending_until", sa.Double()),
         sa.Column("forked_from", _TEXT),
         sa.Column("blocked", sa.Boolean(), nullable=False),
@@ -115,7 +116,7 @@ def _instances() -> None:
         ),
     )
     is_live = "revision_key IS NOT NULL"
-    is_awake = _rarely("active_at IS NOT NULL AND state = 2")
+    is_awake = _rarely("active_at IS NOT NULL AND state IN (2, 3)")
     _partial_index("ix_instance_revision_key", "instance", ["revision_key"], is_live)
     _partial_index("ix_instance_used_at", "instance", ["used_at", "id"], is_live)
     _partial_index("ix_instance_forked_from", "instance", ["forked_from"], "forked_from IS NOT NULL")
@@ -148,6 +149,7 @@ def _tasks() -> None:
         sa.Column("status_micros", sa.BigInteger(), nullable=False),
         sa.Column("holder", _TEXT),
         sa.Column("held_until", sa.Double(), nullable=False),
+        sa.Column("handed_over_by", _TEXT),
         sa.Column("token_digest", sa.LargeBinary()),
         sa.Column("deadline", sa.Double()),
         sa.Column("stop", _TEXT),

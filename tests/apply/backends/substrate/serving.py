@@ -11,7 +11,7 @@ from typing import Any
 import grpc
 from google.protobuf.message import DecodeError
 
-from kagent_apply.backends.channels import StatusError
+from kagent_apply.backends.channels import PROBE_METHOD, StatusError
 from tests.apply.backends.substrate.fake_control import CALLER, HANG, Caller, FakeControl
 
 
@@ -32,6 +32,8 @@ class Served(grpc.GenericRpcHandler):  # type: ignore[misc] # grpcio has no type
 
     def service(self, handler_call_details: Any) -> Any:
         path = handler_call_details.method
+        if path == PROBE_METHOD:
+            return None  # UNIMPLEMENTED
         return grpc.unary_unary_rpc_method_handler(
             lambda request, context: self._answer(path, request, context)
         )

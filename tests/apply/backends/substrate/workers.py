@@ -12,6 +12,7 @@ import grpc
 
 from kagent_apply.loop import run_on_loop
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
+from kagent_runtime.engine import Engine
 from kagent_runtime.process import load_engine
 from kagent_runtime.protocol import ACTOR_HEADER
 from kagent_runtime.server import abort, create_server, read_header
@@ -53,7 +54,7 @@ class Workers(Sandboxes):
 def serve_router(
     control: V1Control,
     directory: Path,
-    engine: str | None = None,
+    engine: Engine | str | None = None,
     secure_port: tuple[str, grpc.ServerCredentials] | None = None,
 ) -> Iterator[str]:
     """Run the actors in this process, and yield the value for `--substrate-router`."""
@@ -65,7 +66,8 @@ def serve_router(
         if variables is None:
             await abort(context, "UNAVAILABLE", "no healthy upstream")
         if (data := variables["KAGENT_DATA_DIR"]) not in started:
-            started[data] = Actor(load_engine(engine, variables), Path(data))
+            own = load_engine(engine, variables) if engine is None or isinstance(engine, str) else engine
+            started[data] = Actor(own, Path(data))
         return started[data]
 
     async def start() -> tuple[grpc.aio.Server, int]:

@@ -1,0 +1,76 @@
+"""Make sure that none of a task's tools starts after the task has ended, or else say so.
+
+See "After a task has ended" in docs/design/conversations.md.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+from typing import Final
+
+from a2a.types import a2a_pb2
+from grpc import StatusCode
+from grpc.aio import AioRpcError
+
+from kagent_apply.model.instance import Instance
+from kagent_apply.store.tasks import StoredTask, TaskStore
+from kagent_runtime import protocol
+from kagent_runtime.protocol import ActorClient, Failure
+
+_WARNING: Final = "the server could not confirm that the agent has stopped, so its tools may still run"
+_SUB_AGENT_WARNING: Final = "a Dedicated sub-agent is not known to have stopped, so its tools may still run"
+_CANCELED: Final = Failure(
+    "STOP_UNCONFIRMED", "the task was canceled", "check which calls take effect before you ask for them again"
+)
+
+
+async def stop_actor(client: ActorClient, task_id: str) -> bool:
+    """Stop a task in its actor. Return whether it is certain that the task neither runs nor will start."""
+    try:
+        # A message may still be on its way, from a frozen replica or through a stalled proxy.
+        await client.count_events(task_id)
+        refuses_late_messages = bool(client.permit)
+    except AioRpcError:
+        refuses_late_messages = False
+    try:
+        task = await client.cancel(task_id)
+    except AioRpcError as error:
+        return refuses_late_messages and error.code() is StatusCode.NOT_FOUND
+    return task.status.state in protocol.TERMINAL_STATES
+
+
+async def stop_sub_agents(
+    tasks: TaskStore, instance: Instance, task: StoredTask, poll_seconds: float
+) -> bool:
+    """Cancel the tasks that `task` delegated, and wait for their end. Return whether all have stopped."""
+    if len(instance.members) == 1:
+        return True
+    while True:
+        children = await asyncio.to_thread(tasks.find_children, instance, task)
+        running = [child for child in children if child.result is None]
+        if not running:
+            break
+        for child in running:
+            if child.stop is None:
+                await asyncio.to_thread(tasks.cancel, child.key)
+        await asyncio.sleep(poll_seconds)
+    results = (a2a_pb2.Task.FromString(child.result or b"") for child in children)
+    return not any(protocol.MAY_RUN_KEY in result.metadata for result in results)
+
+
+def warn_of_running_tools(final: a2a_pb2.StreamResponse) -> list[str]:
+    """Put a warning into the error of a task's final event. If it has none, return it as a notice."""
+    update = final.task if final.HasField("task") else final.status_update
+    update.metadata[protocol.MAY_RUN_KEY] = True
+    status = update.status
+    failure = protocol.read_failure(status)
+    if failure is None and status.state != a2a_pb2.TASK_STATE_CANCELED:
+        return [_SUB_AGENT_WARNING]
+    failure = failure or _CANCELED
+    task_id = final.task.id or final.status_update.task_id
+    failure = replace(failure, message=f"{failure.message}; {_WARNING}")
+    status.CopyFrom(
+        protocol.status_event(task_id, update.context_id, status.state, failure).status_update.status
+    )
+    return []

@@ -1,0 +1,32 @@
+"""The real server with its default timeouts, for a fork server. `without` removes one of its defenses."""
+
+from __future__ import annotations
+
+import math
+import sys
+from importlib import import_module
+from typing import Any
+from unittest.mock import patch
+
+from kagent_apply.instances.lease import HeldLease
+from kagent_apply.instances.workers import WorkerPool
+from kagent_apply.server.app import serve
+from kagent_apply.server.telemetry.logs import logging_to
+from kagent_apply.settings.model import Settings
+from kagent_runtime import protocol
+from tests.apply.e2e import fork_server_program
+
+
+def run(child: fork_server_program.Child, order: dict[str, Any]) -> None:
+    if order["without"] == "leases":
+        patch.object(HeldLease, "remaining", lambda _: math.inf).start()
+        patch.object(WorkerPool, "watch").start()
+    if order["without"] == "permits":
+        patch.object(protocol, "PERMIT_HEADER", "x-ignored").start()
+    with logging_to(sys.stderr, "info", "json"), serve(Settings(**order["settings"])):
+        child.ready(port=0)
+
+
+if __name__ == "__main__":
+    import_module("mcp")
+    fork_server_program.main(run)
