@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.gitops import argocd
+from tests.gitops import argocd, flux
 from tests.oracle_crd import CrdOracle
 from tests.support import REPOSITORY, go_module
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.oracle
 
 ARGO_CD = (*argocd.MODULE, "manifests/crds")
 KUSTOMIZE_CONTROLLER = ("github.com/fluxcd/kustomize-controller", "v1.7.3", "config/crd/bases")
-SOURCE_CONTROLLER = ("github.com/fluxcd/source-controller", "v1.8.0", "config/crd/bases")
+SOURCE_CONTROLLER = (*flux.SOURCE_MODULE, "config/crd/bases")
 
 CRDS = {
     ("argoproj.io/v1alpha1", "Application"): (*ARGO_CD, "application-crd.yaml"),

@@ -6,6 +6,7 @@ import os
 import subprocess
 import time
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,7 @@ from tests.support import REPOSITORY, find_program
 EXAMPLE = REPOSITORY / "examples/cluster"
 RENDERED_KINDS = ("PreparedRevision", "PreparedActorTemplate", "PreparedSkill")
 
+_LISTENING = "0A"
 _TIMEOUT_SECONDS = 120
 
 Object = dict[str, Any]
@@ -55,6 +57,23 @@ class Cluster(ApiServer):
         self._cleanup.callback(process.wait)
         self._cleanup.callback(process.kill)
         self._programs[path] = process
+
+    def list_listening_hosts(self) -> set[str]:
+        """Return where the programs and their children listen on this machine, as /proc/net/tcp has it."""
+        processes = [str(process.pid) for process in self._programs.values()]
+        for parent in list(processes):
+            processes += Path(f"/proc/{parent}/task/{parent}/children").read_text().split()
+        files = set()
+        for process in processes:
+            with suppress(FileNotFoundError):  # A short-lived child, such as Git, may have ended.
+                files |= {os.path.realpath(link) for link in Path(f"/proc/{process}/fd").iterdir()}
+        sockets = {file.rpartition("/")[2] for file in files}
+        hosts = set()
+        for table in Path("/proc/net").glob("tcp*"):
+            for row in map(str.split, table.read_text().splitlines()):
+                if row[3] == _LISTENING and f"socket:[{row[9]}]" in sockets:
+                    hosts.add(row[1].partition(":")[0])
+        return hosts
 
     def run_kubectl(self, *args: str) -> str:
         """Run a kubectl command that must succeed, and return its output."""

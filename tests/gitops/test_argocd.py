@@ -59,3 +59,9 @@ def test_plugin_refuses_a_stale_lock_until_it_is_rendered(argocd: ArgoCD, tmp_pa
     render_and_commit(repository)
     argocd.sync("Progressing")
     assert list_applied() != applied
+
+
+def test_nothing_is_reachable_from_another_machine(argocd: ArgoCD, tmp_path: Path) -> None:
+    deploy(argocd, create_repository(tmp_path), "agents.yaml")
+    argocd.sync("Progressing")  # Every program has started.
+    assert argocd.cluster.list_listening_hosts() == {"0100007F"}  # 127.0.0.1

@@ -169,6 +169,30 @@ def test_smoke_script_passes_and_its_turns_are_audited() -> None:
 
 
 @pytest.mark.usefixtures("replicas")
+def test_scheduled_job_that_runs_twice_takes_one_turn(credentials: dict[str, str]) -> None:
+    (schedule,) = build("examples/cluster/schedule")
+    schedule["spec"]["suspend"] = True  # The test starts the Jobs, whatever the time of day.
+    pod = schedule["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    pod["hostAliases"] = HOST_ALIASES
+    (container,) = pod["containers"]
+    container["image"] = "kagent-apply:trial"
+    (message,) = (variable for variable in container["env"] if variable["name"] == "MESSAGE")
+    message["value"] = "scheduled"
+    apply(core_object("Secret", "agent-team", "kagent-apply-client", stringData=credentials), schedule)
+
+    job = "job/morning-report-1 -n agent-team"
+    for _ in range(2):
+        shell("kubectl create job morning-report-1 --from cronjob/morning-report -n agent-team")
+        shell(f"kubectl wait --for condition=Complete {job} --timeout {TIMEOUT}s")
+        assert "Bearer actor-key: scheduled" in shell(f"kubectl logs {job}")
+        shell(f"kubectl delete {job} --cascade foreground")
+    (instance,) = json.loads(_call("list -o json"))["agentInstances"]
+    assert len(json.loads(_call(f"tasks {instance['id']} -o json"))["tasks"]) == 1
+    assert _model_calls("scheduled") == 1
+    _call(f"delete {instance['id']}")
+
+
+@pytest.mark.usefixtures("replicas")
 def test_turns_continue_through_a_rolling_restart() -> None:
     old_pods = _containers().keys()
     assert len(old_pods) == 2

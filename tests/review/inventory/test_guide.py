@@ -20,25 +20,51 @@ from tests.support import find_program
 
 pytestmark = pytest.mark.oracle
 
+RECIPES = [block.text for block in code_blocks(read_page("docs/guides/environments.md"), "sh")]
 
-def test_promotion_and_rollback(tmp_path: Path) -> None:
+
+@pytest.fixture
+def repo(tmp_path: Path) -> Repository:
     find_program("kubectl")
     repo = Repository(shutil.copytree(EXAMPLE, tmp_path / "example"))
     git(repo.path, "init", "--quiet")
     git(repo.path, "config", "user.name", "Test")
     git(repo.path, "config", "user.email", "test@example.com")
     repo.commit()
-    env = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    return repo
 
+
+def run_recipe(repo: Repository, script: str) -> None:
+    env = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    subprocess.run(["sh", "-ec", script], cwd=repo.path, env=env, check=True)
+
+
+def test_rollback_keeps_a_later_edit_of_the_same_agent(repo: Repository) -> None:
+    *earlier, rollback = RECIPES
+    for script in earlier:
+        run_recipe(repo, script)
+    run_recipe(
+        repo, "perl -pi -e 's/gpt-5/gpt-6/' production/*.yaml; kagent-render render; git commit -am model"
+    )
+    run_recipe(repo, f"set +e\n{rollback}")  # Git reports conflicts, and the reader goes on.
+    (lock,) = repo.path.glob("production/rendered/**/revision.lock.yaml")
+    assert ("gpt-6" in lock.read_text(), "Apologize" in lock.read_text()) == (True, False)
+    assert repo.run("check").status == 0
+
+
+def test_promotion_and_rollback_between_other_merges(repo: Repository) -> None:
     def revisions() -> list[str]:
         results = [repo.run("check", name) for name in ("staging", "production")]
         assert [result.status for result in results] == [0, 0]
         return [result.json["pairs"][0]["revision"] for result in results]
 
     history = [revisions()]
-    for block in code_blocks(read_page("docs/guides/environments.md"), "sh"):
-        subprocess.run(["sh", "-ec", block.text], cwd=repo.path, env=env, check=True)
+    for script in RECIPES:
+        run_recipe(repo, script)
         history.append(revisions())
+        # Someone else's change lands before the next step.
+        (repo.path / "notes.txt").write_text(str(len(history)))
+        repo.commit()
     staging, production = zip(*history, strict=True)
     assert staging[0] != staging[1] == staging[2] == staging[3] == staging[4]
     assert production[0] == production[1] == production[2] == production[4] != production[3]
