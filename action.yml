@@ -19,9 +19,6 @@ inputs:
   download-charts:
     description: Whether the review may download Helm charts and changed skills, anonymously. If not, changing a chart's values or a skill that has no copy fails the review.
     default: "true"
-  output-branch:
-    description: Fetched ref that holds the output, such as `origin/deploy`. The review then replaces the check
-    default: ""
   fail-on:
     description: Fail on a risky change (`risk`), on some rules (`ability,exposure`), on any gain in access (`widening`), or `never`
     default: risk
@@ -55,7 +52,6 @@ runs:
     run: '"$GITHUB_ACTION_PATH/action/install"'
   - name: Check
     id: check
-    if: ${{ inputs.output-branch == '' }}
     shell: bash
     env:
       INPUT_PATH: ${{ inputs.path }}
@@ -68,7 +64,6 @@ runs:
     env:
       INPUT_PATH: ${{ inputs.path }}
       INPUT_BASE: ${{ inputs.base }}
-      INPUT_OUTPUT_BRANCH: ${{ inputs.output-branch }}
       INPUT_DOWNLOAD_CHARTS: ${{ inputs.download-charts }}
       INPUT_FAIL_ON: ${{ inputs.fail-on }}
       INPUT_APPROVAL_LABEL: ${{ inputs.approval-label }}

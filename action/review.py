@@ -216,6 +216,16 @@ def _find_target(event: Json) -> str:
     return resolve("HEAD^1")
 
 
+def fetch_output_branches(base: str) -> None:
+    """Fetch the output branches that the base names, which a shallow checkout lacks. They have the skills."""
+    settings = git("grep", "-h", "-e", "outputBranch", base, "--", ":(top,glob)**/kagent-render.yaml")
+    for branch in sorted(set(re.findall(r"""outputBranch["']?\s*:\s*["']?(\w[\w./-]*)""", settings))):
+        tracking = f"refs/remotes/origin/{branch}"
+        if not resolve(tracking):
+            # This fails until the first `commit`. The review then downloads what it needs, or says so.
+            git_with_token("fetch", "--no-tags", "--", "origin", f"refs/heads/{branch}:{tracking}")
+
+
 class Review:
     """The result of `kagent-render diff` for two commits.
 
@@ -252,8 +262,6 @@ class Review:
         command = ["kagent-render", "diff", "--offline", f"--path={read_input('path')}", *options]
         if read_input("download-charts") == "true":
             command.append("--anonymous-charts")
-        if read_input("output-branch"):
-            command.append(f"--output-branch={read_input('output-branch')}")
         if read_input("fail-on") not in ("", "never"):
             command.append(f"--fail-on={read_input('fail-on')}")
         result = _run([*command, "--", self.base, self.head], INPUT_TOKEN="")
@@ -380,7 +388,7 @@ def _name_path() -> str:
 
 def _marker() -> str:
     """Name this job's comment. Two jobs share one only if they would write the same."""
-    names = ("fail-on", "base", "output-branch", "download-charts", "approval-label", "author-may-approve")
+    names = ("fail-on", "base", "download-charts", "approval-label", "author-may-approve")
     return f"<!-- {_name_path()} {_digest(json.dumps(list(map(read_input, names))))[:12]} -->"
 
 
@@ -588,7 +596,9 @@ def review_event(name: str, event: Json) -> int:
         annotate("notice", "Nothing was reviewed: this push deletes its branch")
         return 0
     head = find_head(name, event)
-    review = Review(find_base(name, event), head)
+    base = find_base(name, event)
+    fetch_output_branches(base)
+    review = Review(base, head)
     result = review.run("--output=markdown", f"--max-size={MAX_REPORT_CHARS}")
     print(result.stderr + review.json["verdict"], flush=True)
     report = result.stdout
@@ -612,10 +622,6 @@ def review_event(name: str, event: Json) -> int:
         annotations.append((level, describe(found), found["file"], found["line"], found["rule"]))
     for level, text, file, line, rule in dict.fromkeys(annotations):  # Environments may share a file.
         annotate(level, text, file=file, line=line, title=f"Agent review ({rule})")
-    # With an output branch, the review replaces `check`, which no label overrides.
-    if review.has_errors and read_input("output-branch"):
-        annotate("error", "The manifests do not compile; see the job summary")
-        return 1
     return 1 if verdict.unapproved else 0
 
 

@@ -72,4 +72,6 @@ def format_check_summary(report: ProjectReport, *, verified: bool) -> str:
         return f"{subjects} {'current' if report.ok else 'checked'}, {plural(unchecked, 'pin')} not checked"
     if not report.ok:
         return f"{subjects} checked"
+    if report.project.output_branch and not verified:
+        return f"{subjects} valid; the output on `{report.project.output_branch}` was not checked"
     return f"{subjects} verified" if verified else f"{subjects} current"

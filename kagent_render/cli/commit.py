@@ -33,7 +33,11 @@ from kagent_render.pipeline.results import exit_code_for
 
 @click.command(cls=Command)
 @shared_options(path_argument, rev_option, lock_options, update_images_option)
-@click.option("--branch", required=True, metavar="NAME", help="Branch to commit to. Created if missing.")
+@click.option(
+    "--branch",
+    metavar="NAME",
+    help="Branch to commit to. Default: `spec.outputBranch`.",
+)
 @click.option(
     "--push",
     "remote",
@@ -49,7 +53,7 @@ from kagent_render.pipeline.results import exit_code_for
 @click.option("--dry-run", is_flag=True, help="Show what would change without committing.")
 def command(
     options: CliOptions,
-    branch: str,
+    branch: str | None,
     remote: str | None,
     message: str | None,
     keep_going: bool,

@@ -64,7 +64,10 @@ def command(options: CliOptions, keep_going: bool, exit_code: bool, allow_empty:
     """
     if options.locked:
         sys.exit(report_check(check_projects(options), options))
-    reports, stopped = render_projects(options, keep_going=keep_going, allow_empty=allow_empty)
+    # Whoever runs `render` by hand wants the files. The hook would only get them committed by mistake.
+    reports, stopped = render_projects(
+        options, keep_going=keep_going, allow_empty=allow_empty, beside_sources=not options.staged
+    )
     print_results(reports, options, stopped=stopped, exit_code=exit_code)
     sys.exit(_exit_code(reports, exit_code=exit_code))
 
@@ -74,6 +77,7 @@ def render_projects(
     *,
     keep_going: bool = False,
     allow_empty: bool = False,
+    beside_sources: bool = False,
     others: Sequence[Project] = (),
 ) -> tuple[list[ProjectReport], bool]:
     """Render the projects at the PATH argument and `others`, and return `(reports, stopped)`.
@@ -84,7 +88,13 @@ def render_projects(
 
     with show_progress(options) as progress:
         plans = [
-            project.plan(options, keep_going=keep_going, allow_empty=allow_empty, progress=progress)
+            project.plan(
+                options,
+                keep_going=keep_going,
+                allow_empty=allow_empty,
+                beside_sources=beside_sources,
+                progress=progress,
+            )
             for project in (*select_projects(options), *others)
         ]
         stopped = not keep_going and not all(plan.writable for plan in plans)
@@ -119,6 +129,12 @@ def print_results(
     if options.format == "text" and not stopped:
         for report in reports:
             _print_staging_hint(report, options)
+            config = report.project.config
+            if config and config.output_branch and report.changed and not options.staged:
+                output = _display_path(report, config.output)
+                print_hint(
+                    f"the output belongs on `{config.output_branch}`; delete `{output}` when done", options
+                )
 
 
 def _is_untouched(report: ProjectReport, *, stopped: bool) -> bool:
@@ -139,6 +155,8 @@ def format_render_summary(report: ProjectReport, *, stopped: bool) -> str:
         return "nothing was written" + ("" if _has_failed(report) else ", because another project failed")
     if report.project.is_review_only:
         return "for review only; to write locks, set `spec.target`, or `spec.kubeVersion` for plugins"
+    if report.project.output_branch:
+        return f"{format_prepared(report)}; `commit` writes the output to `{report.project.output_branch}`"
     written = _format_changes(len(report.changed) - report.removed, report.removed)
     changes = _format_staging_summary(report) if report.unstaged else written
     return f"{format_prepared(report)}, {changes}"

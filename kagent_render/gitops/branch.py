@@ -14,12 +14,14 @@ from pathlib import Path
 from typing import Final
 
 from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.errors import RenderError
-from kagent_render.common.fs import MemoryFiles, OutputError
+from kagent_render.common.fs import CONFIG_FILE, MemoryFiles, OutputError
 from kagent_render.common.net import Backoff
 from kagent_render.gitops.branch_output import (
     BranchUpdate,
     SourceCommit,
+    is_output_branch,
     plan_branch_update,
 )
 from kagent_render.pipeline.options import Progress, RunOptions
@@ -29,6 +31,7 @@ from kagent_render.sources.git.command import GitCommandError, GitRunner, strip_
 from kagent_render.sources.git.objects import is_object_id
 from kagent_render.sources.git.repository import (
     RepositoryError,
+    find_branch_tip,
     find_work_tree_root,
     resolve_commit_id,
 )
@@ -52,6 +55,7 @@ SOURCE_TRAILER: Final = "Kagent-Render-Source"
 _MAX_MESSAGE_ENTRIES: Final = 50
 _TRAILERS: Final = re.compile(r"(?:[A-Za-z0-9-]+: .*(?:\n[ \t].*)*\n?)+")
 
+_MAX_NAMED_BRANCHES: Final = 5
 _MAX_ATTEMPTS: Final = 12
 
 
@@ -60,12 +64,13 @@ class CommitRequest:
     """The options of the `commit` command.
 
     Attributes:
+        branch: The branch to commit to, or None for the one in the projects' `spec.outputBranch`.
         remote: The remote to push to, "" for the configured remote, or None to skip pushing.
         keep_going: Commit the valid agents even if others fail.
         forward: Do nothing if the branch was rendered from a descendant of the source commit.
     """
 
-    branch: str
+    branch: str | None
     remote: str | None
     message: str | None
     keep_going: bool
@@ -104,7 +109,36 @@ def commit_output(request: CommitRequest, options: RunOptions, progress: Progres
     """
     with translate_git_errors():
         source = _open_source(options)
-        return _BranchPublisher(replace(options, revision=source.commit), request, source, progress).run()
+        branch = request.branch
+        if branch is None:
+            branch, source = _select_configured_projects(source)
+        options = replace(options, revision=source.commit)
+        return _BranchPublisher(options, request, branch, source, progress).run()
+
+
+def _select_configured_projects(source: SourceCommit) -> tuple[str, SourceCommit]:
+    """Return the branch in `spec.outputBranch`, and the source commit with only the projects that name it."""
+    branches, projects = set(), []
+    for project in source.projects:
+        if project.config is None:
+            projects.append(project)  # It may name the branch too, so its errors must stop the commit.
+        elif project.config.output_branch:
+            branches.add(project.config.output_branch)
+            projects.append(project)
+    if len(branches) > 1:
+        names = format_list((f"`{branch}`" for branch in sorted(branches)), _MAX_NAMED_BRANCHES)
+        raise BranchError(
+            f"the projects have different output branches: {names}", "run `commit DIRECTORY` for each project"
+        )
+    if not branches:
+        for project in projects:
+            error = project.diagnostics[0]
+            raise BranchError(f"{error.message} [{error.reason}]", "run `kagent-render check` for details")
+        raise BranchError(
+            "no project of this commit has an output branch",
+            f"commit `spec.outputBranch` in `{CONFIG_FILE}`, or pass `--branch`",
+        )
+    return branches.pop(), replace(source, projects=projects)
 
 
 @contextmanager
@@ -378,7 +412,12 @@ class _BranchPublisher:
     """
 
     def __init__(
-        self, options: RunOptions, request: CommitRequest, source: SourceCommit, progress: Progress
+        self,
+        options: RunOptions,
+        request: CommitRequest,
+        branch: str,
+        source: SourceCommit,
+        progress: Progress,
     ) -> None:
         self._options = options
         self._request = request
@@ -386,7 +425,7 @@ class _BranchPublisher:
         self._progress = progress
         self._repository: Path = source.projects[0].repository or options.path.resolve()
         self._git = GitRunner(self._repository)
-        self._local = LocalBranch(self._git, request.branch)
+        self._local = LocalBranch(self._git, branch)
         self._remote = self._find_remote()
         self._forward = request.forward
 
@@ -394,7 +433,7 @@ class _BranchPublisher:
         self._local.check_name()
         if self._request.remote is None:
             return None
-        return RemoteBranch(self._local, find_remote(self._git, self._request.branch, self._request.remote))
+        return RemoteBranch(self._local, find_remote(self._git, self._local.name, self._request.remote))
 
     def _check_not_source_branch(self) -> None:
         self._local.check_not_checked_out()
@@ -403,6 +442,16 @@ class _BranchPublisher:
                 f"`{self._local.name}` points to the commit being rendered, so it is not an output branch",
                 "choose another branch; it will be created if it does not exist",
             )
+
+    def _check_configured_branch(self, parent: str | None) -> None:
+        """Refuse a branch that `commit` did not start. Any pull request can edit `spec.outputBranch`."""
+        # Without `--push`, the branch may exist only on the remote.
+        for tip in filter(None, (parent, find_branch_tip(self._repository, self._local.name))):
+            if not is_output_branch(GitRevision(self._repository, tip)):
+                raise BranchError(
+                    f"`spec.outputBranch` names `{self._local.name}`, which is not an output branch",
+                    "name a new branch; to add output to a branch without sources, pass `--branch` once",
+                )
 
     def run(self) -> CommitResult:
         """Update the branch, retrying with backoff after concurrent updates."""
@@ -428,6 +477,8 @@ class _BranchPublisher:
         local = self._local.tip()
         remote = self._remote.tip() if self._remote is not None else None
         parent = self._choose_parent(local, remote)
+        if self._request.branch is None:
+            self._check_configured_branch(parent)
         if parent is not None and self._forward and self._is_superseded(parent):
             nothing = BranchUpdate((), {}, (), blocked=False)
             return CommitResult(

@@ -24,7 +24,7 @@ from kagent_render.common.fs import (
 )
 from kagent_render.compiler.output.layout import classify_path, lock_path, parent_directories
 from kagent_render.compiler.output.plan import OutputPlan
-from kagent_render.manifests.config import config_path, output_path
+from kagent_render.manifests.config import config_path, output_path, projects_among
 from kagent_render.manifests.paths import BRANCH_CONFIG
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.manifests.source_identity import abbreviate_hashes
@@ -140,6 +140,13 @@ def _list_file_changes(
             yield f"{directory}/{path}", compilation.plan.files.get(path)
 
 
+def is_output_branch(branch: Reader) -> bool:
+    """Return whether a branch is empty, or has output that `commit` wrote and no project's sources."""
+    paths = branch.files(hidden=True).paths
+    has_output = any(f"/{path}".endswith(f"/{BRANCH_CONFIG}") for path in paths)
+    return not paths or (has_output and not projects_among(branch.files().paths))
+
+
 def _check_branch(branch: Reader, projects: Sequence[OpenedProject]) -> None:
     """Raise an error if the branch has source manifests, or a file or link where output must go."""
     for project in projects:
@@ -189,7 +196,9 @@ def _plan_project(
     if config is None:
         return ProjectReport(project, project.diagnostics, aborted=True)
     # The locks on the branch pin the digests of artifacts and plugin images.
-    project = dataclasses.replace(project, output_files=Subdirectory(branch, project.repo_path))
+    project = dataclasses.replace(
+        project, output_branch=None, output_files=Subdirectory(branch, project.repo_path)
+    )
     if not project.output_files.files(config.output).paths:
         project = dataclasses.replace(
             project, former_output=_find_former_output(project, commit, config.output)

@@ -92,11 +92,16 @@ def generate_objects(options: RunOptions) -> GenerateResult:
     """Verify the output of the projects at `options.path`, and return the objects to deploy.
 
     Raises:
-        RenderError: The path is inside a project, but selects none of its agents.
+        RenderError: The path selects none of its project's agents, or the output is on a branch.
     """
     reports: list[ProjectReport] = []
     objects: list[CommittedObject] = []
     for project in open_projects(options):
+        if project.output_branch:
+            raise RenderError(
+                f"the project has no output here, because it is on the branch `{project.output_branch}`",
+                "point the Application at that branch, without the plugin",
+            )
         if options.revision is None and not options.staged:
             # Argo CD may give the plugin an incomplete `.git` directory.
             project = dataclasses.replace(project, repository=None)  # noqa: PLW2901

@@ -42,10 +42,21 @@ from kagent_render.manifests.validation import SPEC, FieldProblem, validate_spec
 
 _MAX_ENTRIES: Final = 1000
 _MAX_GLOB_LENGTH: Final = 1000
+_MAX_BRANCH_LENGTH: Final = 200
 _HOST: Final = r"[A-Za-z0-9.-]+(:[0-9]{1,5})?"
 _CPU: Final = r"^([0-9]{1,6}m|[0-9]{1,3}(\.[0-9]{1,3})?)$"
 _MEMORY: Final = r"^([0-9]{1,6}(?:\.[0-9]{1,3})?)([MGT]i?)$"
 _MEMORY_UNITS: Final = {"M": 10**6, "G": 10**9, "T": 10**12, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40}
+
+
+def _is_branch_name(name: str) -> bool:
+    """Accept a plain subset of the names that Git allows, which no command can take for an option."""
+    parts = name.split("/")
+    if len(name) > _MAX_BRANCH_LENGTH or parts[0] in ("HEAD", "refs", "origin"):
+        return False
+    return all(
+        re.fullmatch(r"\w[\w-]*(\.[\w-]+)*", part, re.ASCII) and not part.endswith(".lock") for part in parts
+    )
 
 
 def is_valid_output(path: str) -> bool:
@@ -179,6 +190,15 @@ Glob = Annotated[
         _is_valid_glob,
         "use a pattern such as `agents/**/*.yaml`, without `..`",
         schema={"minLength": 1, "maxLength": _MAX_GLOB_LENGTH + 1},
+    ),
+]
+BranchName = Annotated[
+    str,
+    StringCheck(
+        "`outputBranch` must be the short name of a branch",
+        _is_branch_name,
+        "use a name such as `deploy`, without `origin/` or `refs/`",
+        schema={"minLength": 1},
     ),
 ]
 OutputPath = Annotated[
@@ -331,6 +351,8 @@ class RenderConfigSpec(StrictModel):
     """Kustomizations, Flux or Argo CD objects and charts to build. If unset, all but charts are detected."""
     output: OutputPath = DEFAULT_OUTPUT
     """Output directory, relative to the project."""
+    output_branch: BranchName | None = None
+    """Branch to which `commit` writes the output. If unset, the output is committed beside the sources."""
     controller: ControllerSpec | None = None
     tools: ToolsSpec | None = None
     substrate: SubstrateSpec | None = None
@@ -418,6 +440,7 @@ def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
         target=spec.target,
         sources=DEFAULT_SOURCES if spec.sources is None else tuple(spec.sources),
         output=spec.output.removeprefix("./").rstrip("/"),
+        output_branch=spec.output_branch,
         controller=ControllerConfig(**dict(spec.controller or ())),
         tools_url=spec.tools.url.rstrip("/") if spec.tools else DEFAULT_TOOLS_URL,
         substrate=_convert_substrate(spec.substrate or SubstrateSpec.model_construct()),

@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -47,7 +47,7 @@ from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, LOCK
 from kagent_render.manifests.renderconfig import read_config
 from kagent_render.pipeline.disk import DiskOutput
 from kagent_render.pipeline.options import RunOptions
-from kagent_render.sources.files.checkout import Checkout
+from kagent_render.sources.files.checkout import Checkout, is_within
 from kagent_render.sources.files.merges import Merge, open_merge
 from kagent_render.sources.files.readers import (
     GitIndex,
@@ -59,6 +59,7 @@ from kagent_render.sources.files.readers import (
 )
 from kagent_render.sources.git.repository import (
     RepositoryError,
+    find_branch_tip,
     find_work_tree_root,
 )
 
@@ -102,6 +103,8 @@ class OpenedProject:
         top: Outside Git, the directory in `repository_files` to which builds are confined.
         inferred: Set if the project has no `kagent-render.yaml`. It then consists of these objects.
         former_output: The files of the project from before its output moved to a branch of its own.
+        output_branch: The branch in `spec.outputBranch`, if no output is beside the sources. Output that is
+            there may be what a cluster deploys, so it is rendered and checked whatever the setting says.
     """
 
     directory: Path
@@ -118,6 +121,13 @@ class OpenedProject:
     top: str = ""
     inferred: GivenObjects | None = None
     former_output: Reader | None = None
+    output_branch: str | None = None
+
+    def with_output_beside_sources(self) -> OpenedProject:
+        """Return the project without its output branch, which then only supplies pins and skills."""
+        if self.output_branch is None:
+            return self
+        return replace(self, output_branch=None, output_files=self.files, former_output=self.output_files)
 
     @property
     def is_review_only(self) -> bool:
@@ -300,7 +310,7 @@ def _open_project(
         config = replace(config, namespace=options.namespace)
     top = repository or Path(os.path.commonpath([directory, (options.top or options.path).resolve()]))
     prefix = os.path.relpath(directory, options.path.resolve())
-    return OpenedProject(
+    project = OpenedProject(
         directory,
         "" if prefix == "." else prefix,
         manifests,
@@ -314,6 +324,29 @@ def _open_project(
         options.revision is None,
         "/".join(top.relative_to(base).parts),
     )
+    if config is None or config.output_branch is None or _has_output(files, config.output):
+        return project
+    output_files = open_output_branch(project, config.output_branch, options)
+    return replace(project, output_branch=config.output_branch, output_files=output_files)
+
+
+def _has_output(files: Reader, output: str) -> bool:
+    """Return whether anything is in the output directory, or in its place. Argo CD and Flux follow links."""
+    listing = files.files(hidden=True, without=(".git",))
+    paths = [*listing.paths, *(entry.path for entry in listing.skipped)]
+    paths += (error.path for error in listing.unreadable)
+    return any(is_within(path, output) or is_within(output, path) for path in paths)
+
+
+def open_output_branch(project: OpenedProject, branch: str, options: RunOptions) -> Reader:
+    """Return a project's files on an output branch. There are none if this clone lacks the branch."""
+    if project.repository is not None:
+        # The branch only saves downloads. A repository that cannot be read fails wherever that matters.
+        with suppress(RepositoryError):
+            if tip := find_branch_tip(project.repository, branch):
+                files = GitRevision(project.repository, tip, offline=options.offline)
+                return Subdirectory(files, project.repo_path)
+    return MemoryFiles({})
 
 
 def open_project_merge(project: OpenedProject) -> Merge | None:

@@ -7,7 +7,7 @@ import os
 from collections.abc import Callable, Sequence
 
 from kagent_render.common.diagnostics.model import Severity, deduplicate, escalate_warnings
-from kagent_render.pipeline.check import compare_again, plan_and_compare
+from kagent_render.pipeline.check import compare_again, compile_sources, plan_and_compare
 from kagent_render.pipeline.compile import compile_project
 from kagent_render.pipeline.disk import DiskOutput, TrackedOutput, lock_output
 from kagent_render.pipeline.guards import (
@@ -36,6 +36,8 @@ def plan_project(
     if config is None:
         return ProjectReport(project, project.diagnostics, aborted=True)
     require_work_tree(project)
+    if project.output_branch:
+        return _plan_nothing(compile_sources(project, options, progress), options, keep_going=keep_going)
     preparation, agents = compile_project(project, config, options, progress)
     if project.is_review_only and not preparation.documents:
         return ProjectReport(project, ())
@@ -75,6 +77,14 @@ def plan_project(
     return dataclasses.replace(
         report, unstaged=compilations[0].drift.changed_paths, has_untracked_output=untracked
     )
+
+
+def _plan_nothing(compilation: Compilation, options: RunOptions, *, keep_going: bool) -> ProjectReport:
+    """Report on the sources of a project whose output is on a branch. No file differs, so none is written."""
+    report, _ = plan_write(
+        compilation.agents, lambda _: [compilation], keep_going=keep_going, strict=options.strict
+    )
+    return report
 
 
 def plan_write(

@@ -20,7 +20,7 @@ from kagent_review.diff.diff import diff_revisions
 from kagent_review.diff.model import Review
 
 
-def diff_staged(options: RunOptions, progress: Progress, output_branch: str | None) -> Review:
+def diff_staged(options: RunOptions, progress: Progress) -> Review:
     """Review the range that pre-commit names, or else the index, without the findings that a merge brings.
 
     Raises:
@@ -41,11 +41,11 @@ def diff_staged(options: RunOptions, progress: Progress, output_branch: str | No
         merged = [name.removeprefix("GITHEAD_") for name in os.environ if name.startswith("GITHEAD_")]
         merged += read_commit_ids(git.repository, "MERGE_HEAD")
     options = replace(options, staged=head is None)
-    review = diff_revisions(base, head, options, progress, output_branch, use_fork_point=False)
+    review = diff_revisions(base, head, options, progress, use_fork_point=False)
     for parent in merged:
         if review.widens:
             click.echo(f"note: risks that {parent[:12]} already had are left out", err=True)
-            other = diff_revisions(parent, head, options, progress, output_branch, use_fork_point=False)
+            other = diff_revisions(parent, head, options, progress, use_fork_point=False)
             review = _keep_common_findings(review, other) if other.widens else other
     return review
 

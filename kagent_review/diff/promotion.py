@@ -22,7 +22,6 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import as_mapping
-from kagent_render.common.fs import Subdirectory
 from kagent_render.common.values import group_by
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.manifests.providers import PROVIDERS
@@ -34,7 +33,6 @@ from kagent_review.diff.abilities import compare_roles
 from kagent_review.diff.changes import Change, ChangeKind, Effect
 from kagent_review.diff.compiled import COMPILED, compare_compiled, compare_pins
 from kagent_review.diff.deployed import DeployedFiles
-from kagent_review.diff.diff import open_branch
 from kagent_review.diff.edits import compare_values
 from kagent_review.diff.model import Review, ReviewKind, SideRef, Subject, SubjectType, Unreviewed
 from kagent_review.diff.objects import NEWLY_USED, UNUSED, Copy, ObjectComparer, list_reached
@@ -90,13 +88,10 @@ _PAIRING_KEYS: Final[Sequence[Callable[[AgentVersion], Hashable]]] = (
 )
 
 
-def diff_projects(
-    source: str, target: str, options: RunOptions, progress: Progress, output_branch: str | None = None
-) -> Review:
+def diff_projects(source: str, target: str, options: RunOptions, progress: Progress) -> Review:
     """Return what promoting the project `source` would change in `target`, which is the review's base.
 
     Each is a directory, or the last part of one project's path, such as `prod` for `environments/prod`.
-    With an `output_branch`, the output of both is read from there instead of the working tree.
 
     Raises:
         RenderError: An argument does not name exactly one project, or a project is invalid or stale.
@@ -105,15 +100,10 @@ def diff_projects(
     opened = [_open_project(name, options) for name in (source, target)]
     if opened[0].directory == opened[1].directory:
         raise RenderError(printable(f"`{source}` and `{target}` are the same project"), "name two projects")
-    if output_branch is not None:
-        branch = open_branch(output_branch, options)
-        opened = [
-            replace(project, output_files=Subdirectory(branch, project.repo_path)) for project in opened
-        ]
     compiled = {}
     for name, project in zip((source, target), opened, strict=True):
-        snapshot = load_snapshot(project, options, progress)
-        _require_current(name, snapshot, output_branch)
+        snapshot = load_snapshot(project, options, progress, sources_only=bool(project.output_branch))
+        _require_current(name, snapshot)
         assert snapshot.preparation is not None
         side.projects[project.repo_path], compiled[project.directory] = snapshot, snapshot.preparation
     side.view = open_view(options, progress, compiled)
@@ -166,7 +156,7 @@ def _open_project(name: str, options: RunOptions) -> OpenedProject:
     raise RenderError(printable(f"`{name}` {problem} [{Reason.CONFIG_INVALID}]"), printable(hint))
 
 
-def _require_current(name: str, project: ProjectSnapshot, output_branch: str | None) -> None:
+def _require_current(name: str, project: ProjectSnapshot) -> None:
     """Raise an error unless a project's output, which is what runs, is what its manifests say."""
     path = printable(os.path.relpath(project.opened.directory))
     for error in project.diagnostics:
@@ -180,12 +170,9 @@ def _require_current(name: str, project: ProjectSnapshot, output_branch: str | N
     if all(subject.is_current for subject in (project.project_subject, *project.subjects.values())):
         return
     problem, hint = "is stale", f"run `kagent-render render {path}`"
-    if output_branch is not None:
-        problem = f"on `{output_branch}` does not match the working tree"
-        hint = f"fetch the branch once it is rendered, or {hint} and omit `--output-branch`"
-    elif not any(subject.revision for subject in project.subjects.values()):
+    if not any(subject.revision for subject in project.subjects.values()):
         problem = "is missing"
-        hint += ", or name the branch that has it, as in `--output-branch origin/deploy`"
+        hint += ", or name the branch that has it in `spec.outputBranch`"
     raise RenderError(printable(f"the output of `{name}` {problem} [{Reason.LOCK_STALE}]"), hint)
 
 

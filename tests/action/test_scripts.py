@@ -11,7 +11,7 @@ import pytest
 
 from tests.action.github import Job
 from tests.git_repositories import git
-from tests.render.team import add_warning, edit, write_team
+from tests.render.team import add_warning, append, edit, write_team
 from tests.review.access.objects import agent, model, to_yaml, uses
 from tests.review.cli.gated import commit
 from tests.running import run
@@ -28,15 +28,22 @@ def job(tmp_path: Path, forked_render: Path) -> Job:
     return Job(tmp_path, checkout, forked_render)
 
 
-def test_review_replaces_check_with_output_branch(job: Job) -> None:
-    git(job.checkout, "branch", "deploy")
+def test_output_branch_needs_no_input(job: Job) -> None:
+    append(job.checkout / "kagent-render.yaml", "  outputBranch: deploy\n")
+    base = commit(job.checkout)
+    git(job.checkout, "config", "user.name", "Test")
+    git(job.checkout, "config", "user.email", "test@example.com")
+    assert run("commit", cwd=job.checkout).status == 0
+    # As after actions/checkout, only the remote has the branch.
+    git(job.directory, "clone", "--quiet", "--bare", "checkout", "remote")
+    git(job.checkout, "remote", "add", "origin", str(job.directory / "remote"))
+    git(job.checkout, "branch", "--delete", "--force", "deploy")
+
     git(job.checkout, "rm", "--quiet", "-r", "rendered")
-    event = {"before": commit(job.checkout)}
-    job.variables.update(INPUT_OUTPUT_BRANCH="deploy", INPUT_FAIL_ON="never")
-    assert job.review("push", event) == 0
-    edit(job.checkout / "lead.yaml", "name: aws", "name: missing")
     commit(job.checkout)
-    assert job.review("push", event) == 1
+    assert (job.run("check").returncode, job.review("push", {"before": base})) == (0, 0)
+    edit(job.checkout / "lead.yaml", "name: aws", "name: missing")
+    assert job.run("check").returncode == 1
 
 
 def test_clean_check_writes_summary_and_sarif(job: Job) -> None:

@@ -102,10 +102,3 @@ def test_branch_takes_over_output_that_was_already_removed(oncall: Path) -> None
     git(oncall, "commit", "--quiet", "--message", "remove the output")
     assert run("commit", "--branch", "deploy", "--offline", cwd=oncall).status == 0
     assert git(oncall, "rev-parse", "deploy:rendered") == git(oncall, "rev-parse", "HEAD~:rendered")
-
-
-def test_removal_of_the_moved_output_passes_the_review(oncall: Path) -> None:
-    assert run("commit", "--branch", "deploy", "--offline", cwd=oncall).status == 0
-    git(oncall, "rm", "-r", "--quiet", "rendered")
-    review = run("diff", "--offline", "--output-branch", "deploy", "--fail-on", "risk", cwd=oncall)
-    assert review.status == 0, review.out

@@ -78,6 +78,21 @@ def resolve_commit_id(path: Path, revision: str) -> str:
     return commit
 
 
+def find_branch_tip(path: Path, name: str) -> str | None:
+    """Return the newest commit of a branch that this clone knows, or None if it knows none.
+
+    That is the tip on `origin`, unless the local branch is ahead of it.
+    """
+    # Full names are needed, because Git prefers a tag to a branch, and anyone who can push may create a tag.
+    local, remote = (
+        query(path, "show-ref", "--verify", "--hash", f"{prefix}/{name}")
+        for prefix in ("refs/heads", "refs/remotes/origin")
+    )
+    if local and remote and query(path, "merge-base", local, remote) == remote:
+        return local
+    return remote or local or None
+
+
 def merge_base(path: Path, first: str, second: str) -> str:
     """Return the ID of the best common ancestor of two revisions.
 

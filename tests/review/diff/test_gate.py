@@ -10,7 +10,7 @@ import pytest
 
 from kagent_render.manifests.paths import BRANCH_CONFIG
 from tests.git_repositories import git
-from tests.render.team import CONFIG, LOCK
+from tests.render.team import CONFIG, LOCK, edit
 from tests.review.diff.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
 from tests.running import Run, run
 from tests.support import LINUX_ONLY
@@ -170,13 +170,17 @@ def test_error_in_head_fails_even_if_base_has_it(pull: PullRequest, file: str, s
 @pytest.fixture
 def sources(pull: PullRequest) -> PullRequest:
     """Move the output to the branch `deploy`."""
+    for project in (ROOT, "b"):
+        edit(pull.repository / project / "kagent-render.yaml", "spec:\n", "spec:\n  outputBranch: deploy\n")
+    pull.commit()
+    pull.merge()
     git(pull.repository, "rm", "--quiet", "-r", f"{ROOT}/rendered", "b/rendered")
     pull.commit()
     assert diff(pull, "HEAD").json["widens"]
     pull.merge()
     git(pull.repository, "config", "user.name", "Test")
     git(pull.repository, "config", "user.email", "test@example.com")
-    assert run("commit", "--offline", "--branch", "deploy", cwd=pull.repository).status == 0
+    assert run("commit", "--offline", cwd=pull.repository).status == 0
     return pull
 
 
@@ -200,15 +204,15 @@ def test_source_branch_is_reviewed_by_its_manifests(
 def test_output_branch_has_the_skills(sources: PullRequest, request: pytest.FixtureRequest) -> None:
     request.getfixturevalue("fresh_cache")
     sources.apply("edit prompt")
-    review = diff(sources, "HEAD", "--output-branch", "deploy", "--fail-on", "widening")
+    review = diff(sources, "HEAD", "--fail-on", "widening")
     assert review.status == 0
-    assert diff(sources, "HEAD", "--output-branch", "missing").status == 2
 
 
 def test_moving_the_output_to_its_branch_passes(sources: PullRequest) -> None:
     command = ("diff", "--offline", "--fail-on", "risk", "HEAD~", "HEAD")
+    assert run(*command, cwd=sources.repository).status == 0
+    git(sources.repository, "branch", "--delete", "--force", "deploy")
     assert run(*command, cwd=sources.repository).status == 1
-    assert run(*command, "--output-branch", "deploy", cwd=sources.repository).status == 0
 
 
 def test_changing_unread_submodule_on_source_branch_widens(sources: PullRequest) -> None:
@@ -216,7 +220,7 @@ def test_changing_unread_submodule_on_source_branch_widens(sources: PullRequest)
     for pin in ("a" * 40, "b" * 40):
         git(sources.repository, "update-index", "--add", "--cacheinfo", f"160000,{pin},{ROOT}/more")
         sources.commit()
-        (file,) = diff(sources, "HEAD", "--output-branch", "deploy").json["unreviewed"]
+        (file,) = diff(sources, "HEAD").json["unreviewed"]
         assert (file["path"], file["code"]) == (f"{ROOT}/more", "SourceUnreadable")
         sources.merge()
     assert not diff(sources, "HEAD").json["widens"]

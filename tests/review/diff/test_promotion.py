@@ -65,23 +65,16 @@ def test_projects_can_be_named_from_inside_one(fleet: Fleet) -> None:
     assert Fleet(fleet.path / "staging").print("diff", "--projects", "staging", "prod").status == 0
 
 
-def test_output_is_read_from_its_branch(fleet: Fleet) -> None:
-    git(fleet.path, "config", "user.name", "Test")
-    git(fleet.path, "config", "user.email", "test@example.com")
+def test_projects_with_an_output_branch_are_compared_by_their_sources(fleet: Fleet) -> None:
     git(fleet.path, "rm", "-r", "--quiet", "*/rendered/*")
-    fleet.commit()
-    assert fleet.print("commit", "--branch", "deploy").status == 0
     command = ("diff", "--projects", "staging", "prod", "--exit-code")
     missing = fleet.print(*command)
-    assert (missing.status, "--output-branch" in missing.err) == (2, True)
-    assert fleet.print(*command, "--output-branch", "deploy").status == 0
-
+    assert (missing.status, "spec.outputBranch" in missing.err) == (2, True)
+    for name in ("staging", "prod"):
+        fleet.replace("spec:\n", f"spec:\n  outputBranch: {name}\n", f"{name}/kagent-render.yaml")
+    assert fleet.print(*command).status == 0
     fleet.patch("staging", "ModelConfig/model", "/spec/model", "large")
-    fleet.commit()
-    stale = fleet.print(*command, "--output-branch", "deploy")
-    assert (stale.status, "LockStale" in stale.err) == (2, True)
-    fleet.print("commit", "--branch", "deploy")
-    assert list_fields(fleet.run(*command, "--output-branch", "deploy"), "agents") == {"spec/model"}
+    assert list_fields(fleet.run(*command), "agents") == {"spec/model"}
 
 
 @pytest.mark.parametrize(

@@ -27,11 +27,20 @@ def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shop:
     return Shop.create(tmp_path, monkeypatch)
 
 
-def update(shop: Shop, target: str | None, body: str = f"{EVIL}\n", *, renders: bool = True) -> str:
+def update(
+    shop: Shop,
+    target: str | None,
+    body: str = f"{EVIL}\n",
+    *,
+    renders: bool = True,
+    branch: str | None = None,
+) -> str:
     """Commit the agent with a skill, and then with its next version, whose commit is returned."""
     for text in ("Check the receipt.\n", body):
         commit = shop.publish({"returns/SKILL.md": skill_text("returns", text)})
         shop.use(commit, target)
+        if branch:
+            edit(shop.root / "kagent-render.yaml", "spec:\n", f"spec:\n  outputBranch: {branch}\n")
         if target and renders:
             shop.render("--no-cache")
         commit_all(shop.root)
@@ -90,30 +99,29 @@ def test_forged_lock_and_copy_fail_when_the_source_is_read(shop: Shop, target: s
 @pytest.mark.parametrize("layout", ["kagent/v1", "no configuration", "output branch"])
 def test_skill_without_a_copy_is_downloaded_or_unread(shop: Shop, layout: str) -> None:
     targets = {"kagent/v1": "kagent/v1", "no configuration": None, "output branch": "ateapi/v1"}
-    update(shop, targets[layout], renders=layout == "kagent/v1")
-    branch: tuple[str, ...] = ()
+    branch = "deploy" if layout == "output branch" else None
+    update(shop, targets[layout], renders=layout == "kagent/v1", branch=branch)
     if layout == "output branch":
-        assert shop.reasons("commit", "--branch", "deploy", "--rev", "HEAD~", "--no-cache") == []
-        branch = "--output-branch", "deploy"
+        assert shop.reasons("commit", "--rev", "HEAD~", "--no-cache") == []
     for options in (list(CI), []):
-        done = review(shop, *options, *branch)
+        done = review(shop, *options)
         assert (done.status, f"+{EVIL}" in done.out, "-Check the receipt." in done.out) == (0, True, True)
 
     shop.unpublish()
     for options in (list(CI), ["--offline"]):
-        done = review(shop, *options, *branch)
+        done = review(shop, *options)
         # Without an error, an approval can let a private skill through.
         assert (done.status, rules(done), done.errors) == (1, ["unread"], [])
         assert "clerk.yaml" in str(done.json["findings"])
 
     if layout == "output branch":
         shop.kit.with_name("gone").rename(shop.kit)
-        assert shop.reasons("commit", "--branch", "deploy", "--no-cache") == []
+        assert shop.reasons("commit", "--no-cache") == []
     edit(shop.root / "clerk.yaml", "Help.", "Help more.")
     if layout == "kagent/v1":
         shop.render("--offline")
     commit_all(shop.root)
-    assert review(shop, "--offline", *branch).status == 0
+    assert review(shop, "--offline").status == 0
 
 
 def test_base_from_before_the_copies_is_reviewed(shop: Shop) -> None:
