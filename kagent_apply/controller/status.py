@@ -140,9 +140,7 @@ class StatusWriter:
         """
         catalog = {record.name: record for record in load_catalog()}
         records = {
-            (revision.lock.pair.namespace, revision.lock.pair.harness): catalog.get(
-                revision.lock.capabilities.record
-            )
+            (revision.lock.pair.namespace, revision.lock.pair.harness): catalog.get(revision.lock.runtime)
             for revision in revisions
             if revision.lock is not None
         }

@@ -18,7 +18,10 @@ from kagent_render import InvalidRevisionError, Revision, load_revision
 from kagent_render.common.atomic import replace_file
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.compiler.lock.model import LockedSkill
+from kagent_render.compiler.targets.registry import get_substrate_target
+from kagent_render.manifests.hub import Variant
 from kagent_render.manifests.paths import LOCK, has_valid_path
+from kagent_render.manifests.toolpins import digest_definitions
 
 _CACHE_VERSION: Final = 1
 _SUFFIX: Final = ".json"
@@ -40,8 +43,8 @@ class VerifiedRevision:
     @classmethod
     def from_loaded(cls, agent: AgentName, loaded: Revision, lock: bytes) -> VerifiedRevision:
         """Wrap the result of `load_revision`. `lock` is the content of the lock file."""
-        revision, boundaries = prepare_revision(agent, loaded), loaded.lock.boundaries
-        manifests = {boundary.manifest: loaded.manifests[boundary.actor_template] for boundary in boundaries}
+        revision, sandboxes = prepare_revision(agent, loaded), loaded.lock.sandboxes
+        manifests = {sandbox.manifest: loaded.manifests[sandbox.actor_template] for sandbox in sandboxes}
         return cls(revision, lock, manifests)
 
     @property
@@ -74,35 +77,34 @@ def prepare_revision(agent: AgentName, loaded: Revision) -> PreparedRevision:
     """Convert a lock and its ActorTemplates to a `PreparedRevision`. Skill files are not loaded."""
     if not loaded.manifests:
         raise InvalidRevisionError(f"the target `{loaded.lock.target}` produces no ActorTemplates to run")
-    egress = {entry.boundary: entry.rules for entry in loaded.lock.egress}
-    boundary_of = {binding.path: binding.boundary for binding in loaded.lock.bindings}
-    skills = [skill for artifact in loaded.lock.artifacts for skill in artifact.skills]
-    for pin in loaded.lock.pins:  # Pinned tools reach an actor in the same way as skills.
-        skills += [LockedSkill(f"tools of {pin.server}", path, pin.digest) for path in pin.used_by]
+    lock = loaded.lock
+    has_gateway = get_substrate_target(lock.target).INJECTS_CREDENTIALS
+    adapter = Variant.PYTHON if lock.variant is Variant.KAGENT else lock.variant
+    skills = [skill for artifact in lock.artifacts for skill in artifact.skills]
+    for pin in lock.pins:  # Pinned tools reach an actor in the same way as skills.
+        skills.append(LockedSkill(f"tools of {pin.server}", pin.path, digest_definitions(pin.tools)))
     members = []
-    for boundary in sorted(loaded.lock.boundaries, key=lambda boundary: boundary.path):
+    for sandbox in lock.sandboxes:
         credentials = tuple(
-            Credential(entry.env, entry.name, entry.key, entry.optional)
-            for entry in loaded.lock.credentials
-            if entry.boundary == boundary.path and entry.env  # an EgressPolicy sets no variable
+            Credential(name, secret.name, secret.key, secret.optional)
+            for name, secret in sandbox.variables.items()
         )
         skill_names = {
-            skill.digest: skill.name for skill in skills if boundary_of.get(skill.path, "") == boundary.path
+            skill.digest: skill.name for skill in skills if lock.find_sandbox(skill.path) == sandbox.path
         }
         members.append(
             PreparedMember(
-                boundary.path,
-                boundary.actor_template,
-                boundary.spec_digest,
-                loaded.manifests[boundary.actor_template],
-                egress.get(boundary.path),
-                boundary.adapter.name,
+                sandbox.path,
+                sandbox.actor_template,
+                sandbox.spec_digest,
+                loaded.manifests[sandbox.actor_template],
+                sandbox.build_egress_rules(lock.pair.namespace) if has_gateway else None,
+                str(adapter),
                 credentials,
                 skill_names,
             )
         )
-    labels = loaded.lock.labels
-    return PreparedRevision(agent, loaded.lock.revision, loaded.lock.target, dict(labels), tuple(members))
+    return PreparedRevision(agent, lock.revision, lock.target, dict(lock.labels), tuple(members))
 
 
 @dataclass(frozen=True, slots=True)

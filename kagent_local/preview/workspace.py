@@ -51,8 +51,8 @@ class Workspace:
         for pair, lock in locks.items():
             harness = pair.rpartition("/")[0]
             # Only the top agent of a tree has an empty path.
-            children.update(f"{harness}/{template.name}" for template in lock.templates if template.path)
-        return [pair for pair, lock in locks.items() if pair not in children or lock.agent]
+            children.update(f"{harness}/{agent['template']}" for path, agent in lock.agents.items() if path)
+        return [pair for pair, lock in locks.items() if pair not in children or "agent" in lock.spec]
 
     def revision(self, pair: str) -> PreparedRevision:
         """Return an agent's revision with the files of its skills, including extra ones from `--skill`."""

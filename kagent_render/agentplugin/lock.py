@@ -8,10 +8,18 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Annotated, Any, Final
 
-from pydantic import AliasPath, Field, StrictBool
+from pydantic import (
+    AliasPath,
+    ConfigDict,
+    Field,
+    PlainSerializer,
+    SerializerFunctionWrapHandler,
+    StrictBool,
+    WrapSerializer,
+)
 
 from kagent_render.agentplugin.config import read_config
 from kagent_render.agentplugin.model import (
@@ -25,39 +33,30 @@ from kagent_render.agentplugin.model import (
 )
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.json import json_digest, text_digest
+from kagent_render.common.formats.json import text_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import value_class
 from kagent_render.compiler.lock.io import (
     LockCodec,
-    LockHeader,
     LockProblem,
     LockProblemKind,
-    LockSchemaError,
-    LockSection,
-    build_document,
-    check_object_name,
+    compute_revision,
     read_lock_file,
 )
-from kagent_render.compiler.lock.model import LockSchema, SortedMap, SortedStrings, sorted_by
-from kagent_render.compiler.lock.staleness import (
-    FORMAT_CHANGED,
-    RENDERER_CHANGED,
-    LockDifference,
-    StaleCause,
-    api_version_cause,
-    edit_cause,
-)
+from kagent_render.compiler.lock.layout import Header, LockSchemaError, check_object_name
+from kagent_render.compiler.lock.layout import LockSection as _StrictSection
+from kagent_render.compiler.lock.model import FORMAT
+from kagent_render.compiler.lock.staleness import RENDERER_CHANGED, LockDifference, StaleCause
 from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, PlatformAgent, PluginEnvVar
 from kagent_render.manifests.index import SpecDigests
+from kagent_render.manifests.paths import CONFIG_API_VERSION
 from kagent_render.manifests.redaction.credentials import NOT_SHOWN, redact_credentials
 
-SCHEMA: Final = LockSchema(version=3, revision=1)
-"""The newest PlatformAgent lock schema that this release supports."""
+SortedMap = Annotated[Mapping[str, str], PlainSerializer(lambda entries: dict(sorted(entries.items())))]
+SortedStrings = Annotated[tuple[str, ...], PlainSerializer(lambda items: sorted(items))]  # noqa: PLW0108
 
 KIND: Final = "PreparedPlatformAgent"
 
-_NOT_DIGESTED: Final = frozenset({"schema", "revision"})
 
 _AGENT = "PlatformAgent"
 _PLUGIN = "AgentPlugin"
@@ -145,7 +144,6 @@ class AgentLock:
     config: Mapping[str, str]
     config_hash: str
     files: Mapping[str, str] = field(default_factory=dict)
-    schema: LockSchema = SCHEMA
     revision: str = ""
     summary: tuple[PluginSummary, ...] = ()
 
@@ -253,6 +251,27 @@ def _pin_plugin(status: PluginStatus, compiled: CompiledAgent, digests: SpecDige
 # Reading and writing
 
 
+def sorted_by(key: str) -> WrapSerializer:
+    """Return a field annotation that sorts a list by one key when it is written."""
+
+    def serialize(items: Any, handler: SerializerFunctionWrapHandler) -> Any:
+        return sorted(handler(items), key=lambda item: item[key])
+
+    return WrapSerializer(serialize)
+
+
+class LockSection(_StrictSection):
+    """A part of a PlatformAgent's lock."""
+
+    model_config = ConfigDict(strict=False, extra="ignore")
+
+    @classmethod
+    def encode(cls, lock: object, **overrides: Any) -> dict[str, Any]:
+        """Serialize this section as a dict. Values in `overrides` replace the attributes of `lock`."""
+        values = {name: getattr(lock, name) for name in cls.model_fields} | overrides
+        return cls.model_construct(**values).model_dump(mode="json", by_alias=True, exclude_defaults=True)
+
+
 class _KeyDigest(LockSection):
     key: str
     digest: str
@@ -264,7 +283,7 @@ class _FileDigest(LockSection):
 
 
 class _AgentSpec(LockSection):
-    """The `spec` of a PlatformAgent lock, in file order. Version 1 had no `summary`."""
+    """The `spec` of a PlatformAgent lock, in file order."""
 
     summary: Annotated[tuple[PluginSummary, ...], sorted_by("name")] = ()
     upstream: str
@@ -274,17 +293,12 @@ class _AgentSpec(LockSection):
     config: Annotated[tuple[_KeyDigest, ...], sorted_by("key")]
     config_hash: str
     files: Annotated[tuple[_FileDigest, ...], sorted_by("name")]
+    revision: str
 
 
 def seal_agent_lock(lock: AgentLock) -> AgentLock:
     """Return a copy of the lock with `revision` set to the digest of its contents."""
-    return dataclasses.replace(lock, revision=document_revision(to_document(lock)))
-
-
-def document_revision(document: Mapping[str, Any]) -> str:
-    """Compute a lock's revision: a digest of its namespace and `spec`, without `schema` and `revision`."""
-    content = {name: value for name, value in document["spec"].items() if name not in _NOT_DIGESTED}
-    return json_digest({"namespace": document["metadata"]["namespace"], **content})
+    return dataclasses.replace(lock, revision=compute_revision(to_document(lock)["spec"]))
 
 
 def dump_agent_lock(lock: AgentLock) -> str:
@@ -301,7 +315,13 @@ def to_document(lock: AgentLock) -> dict[str, Any]:
     )
     for plugin in spec["plugins"]:
         plugin["status"] = {"phase": plugin.pop("phase"), "reason": plugin.pop("reason")}
-    return build_document(KIND, lock.namespace, lock.agent.name, lock, spec)
+    metadata = {"namespace": lock.namespace, "name": lock.agent.name}
+    return {
+        "apiVersion": CONFIG_API_VERSION,
+        "kind": KIND,
+        "metadata": metadata,
+        "spec": {"format": FORMAT, **spec},
+    }
 
 
 def read_agent_lock(text: bytes, path: str) -> AgentLock | LockProblem[AgentLock]:
@@ -309,8 +329,8 @@ def read_agent_lock(text: bytes, path: str) -> AgentLock | LockProblem[AgentLock
     return read_lock_file(text, path, _CODEC)
 
 
-def _decode(header: LockHeader, raw_spec: Mapping[str, Any]) -> AgentLock:
-    spec = _AgentSpec.decode(raw_spec, ("spec",))
+def _decode(header: Header) -> AgentLock:
+    spec = _AgentSpec.decode(header.spec, ("spec",))
     check_object_name(spec.agent.name, ("spec", "agent", "name"))
     if header.metadata.name != spec.agent.name:
         raise LockSchemaError(("metadata", "name"), "does not match `spec.agent.name`")
@@ -324,12 +344,11 @@ def _decode(header: LockHeader, raw_spec: Mapping[str, Any]) -> AgentLock:
         config={entry.key: entry.digest for entry in spec.config},
         config_hash=spec.config_hash,
         files={entry.name: entry.digest for entry in spec.files},
-        schema=header.lock_schema,
-        revision=header.spec.revision,
+        revision=spec.revision,
     )
 
 
-_CODEC: Final = LockCodec(KIND, SCHEMA, _decode, document_revision, dump_agent_lock)
+_CODEC: Final = LockCodec(KIND, _decode, dump_agent_lock)
 
 
 # Staleness
@@ -449,9 +468,7 @@ def _external_causes(old: AgentLock, new: AgentLock) -> Iterator[StaleCause]:
         elif (previous.image, previous.pull_failure) != (plugin.image, plugin.pull_failure):
             yield StaleCause(f"the image details of {_PLUGIN} `{plugin.name}` changed", *location)
     status = "status.yaml"
-    if old.schema != new.schema:
-        yield FORMAT_CHANGED
-    elif old.plugins == new.plugins and old.files.get(status) != new.files.get(status):
+    if old.plugins == new.plugins and old.files.get(status) != new.files.get(status):
         yield StaleCause(f"the plugin statuses in `{status}` of {_AGENT} `{new.agent.name}` changed")
 
 
@@ -461,11 +478,20 @@ def compare_agent_locks(new: AgentLock, old_lock: bytes, path: str) -> LockDiffe
     if isinstance(old, LockProblem):
         errors = [old.diagnostic]
         return LockDifference(
-            errors=errors, blocking=errors if old.kind is LockProblemKind.NEWER_SCHEMA else ()
+            errors=errors, blocking=errors if old.kind is LockProblemKind.NEWER_FORMAT else ()
         )
-    causes = []
-    for cause in find_agent_causes(old, new):
-        # A deleted AgentPlugin has no manifest, so point at its entry in the lock.
-        entry = old_lock.find(f"  - name: {cause.name}\n".encode())
-        causes.append(replace(cause, line=old_lock.count(b"\n", 0, entry + 1) + 1))
-    return LockDifference(causes, has_other_format=old.schema.version != new.schema.version)
+    return LockDifference(find_agent_causes(old, new))
+
+
+def api_version_cause(kind: str, name: str) -> StaleCause:
+    """Describe a change to an object's `apiVersion`."""
+    return StaleCause(f"the `apiVersion` of {kind} `{name}` changed", kind, name, ("apiVersion",))
+
+
+def edit_cause(kind: str, name: str, changed: Mapping[str, FieldPath] | None = None) -> StaleCause:
+    """Describe an edit of an object's spec. `changed` has the field below `spec` of each edited part."""
+    message = f"{kind} `{name}` was edited"
+    if not changed:
+        return StaleCause(message, kind, name, ("spec",))
+    field = next(iter(changed.values()))
+    return StaleCause(f"{message}; changed: {', '.join(changed)}", kind, name, ("spec", *field))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.manifests.config import DEFAULT_BUCKET
 from kagent_render.manifests.hub import KAGENT_V1
 
 _CONFIG = """\
@@ -29,11 +30,11 @@ metadata:
 spec:
   kagent: {{}}
   substrate:
-    # Before you deploy, set your WorkerPool and your snapshot location.
+    # Before you deploy, set your WorkerPool{and_location}.
     workerPoolRef:
       name: default
     snapshotPolicy:
-      location: s3://agent-snapshots/{namespace}
+      location: {location}
 """
 
 _WORKLOAD = """\
@@ -141,6 +142,10 @@ def example_files(target: str, namespace: str) -> dict[str, str]:
     The manifests use kagent 1.0's API, except on `ate.dev/v1alpha1`, which predates that release.
     """
     api, name, config, harness, agent = KAGENT_V1, "python-runtime", _CONFIG, _HARNESS + _WORKLOAD, _AGENT
+    snapshots = {
+        "location": f"s3://agent-snapshots/{namespace}",
+        "and_location": " and your snapshot location",
+    }
     if target == "kagent/v1":  # kagent's controller supplies the image.
         name, harness = "kagent", _HARNESS
     elif target == "ate.dev/v1alpha1":
@@ -148,6 +153,10 @@ def example_files(target: str, namespace: str) -> dict[str, str]:
         harness, agent = _V1ALPHA2_HARNESS, _V1ALPHA2_TEMPLATE
     else:
         config += _SUBSTRATE_DEFAULTS
+        snapshots = {
+            "location": f"{DEFAULT_BUCKET} # Substrate's own bucket; see {CONFIG_FILE}",
+            "and_location": "",
+        }
     texts = {CONFIG_FILE: config, f"agents/{name}.yaml": harness, "agents/assistant.yaml": agent + _MODEL}
     values = {"target": target, "namespace": namespace, "api": api, "harness": name, "zeros": "0" * 64}
-    return {path: text.format(**values) for path, text in texts.items()}
+    return {path: text.format(**values, **snapshots) for path, text in texts.items()}

@@ -21,11 +21,9 @@ from kagent_render.common.diagnostics.model import (
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.common.formats.json import json_digest, text_digest
+from kagent_render.common.formats.json import text_digest
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import ReadError
-from kagent_render.compiler.controller.v0.model import Member, V0Agent
-from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.manifests.agent_tests import (
     TRANSCRIPT_DIRECTORY,
@@ -42,8 +40,11 @@ from kagent_render.pipeline.own_skills import WorkingCopy
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.pipeline.status import AgentResult
 
-_TOOL_FIELDS: Final = ("tools", "outputSchema")
-_FIELD_DIGEST_LENGTH: Final = 12
+_MODEL_INPUTS: Final = (
+    *("systemPrompt", "modelConfig", "tools", "outputSchema"),
+    *("declarative.modelConfig", "declarative.outputSchema", "skills."),
+)
+"""How the lines of an agent in a lock start if they change what its model sees, on kagent 1.0 and 0.x."""
 
 _RERUN: Final = "run `kagent-apply test`, and commit the transcripts"
 _FORMAT_HINT: Final = "run `kagent-apply test --schema` to see the format"
@@ -254,40 +255,6 @@ def _invalid(document: Document, field: FieldPath, message: str, hint: str | Non
     return replace(document.diagnostic(Reason.TEST_INVALID, field, message, hint=hint), object=None)
 
 
-def _digest_field(value: object) -> str:
-    return json_digest(value).removeprefix("sha256:")[:_FIELD_DIGEST_LENGTH]
-
-
-def _digest_tool_fields(agent: AgentResult) -> Iterator[tuple[str, str, str]]:
-    """Yield the binding path, name and digest of each field that sets an agent's tools or output schema."""
-    outcome = agent.outcome
-    if isinstance(outcome.compiled, CompiledPair):
-        for node in outcome.compiled.nodes:
-            for name, value in node.template.spec.items():
-                if name.startswith(_TOOL_FIELDS):
-                    yield node.path, name, _digest_field(value)
-    elif isinstance(outcome, V0Agent):
-        for member in outcome.members:
-            yield from _digest_v0_tool_fields(member)
-
-
-def _digest_v0_tool_fields(member: Member) -> Iterator[tuple[str, str, str]]:
-    for parent in ((), ("declarative",)):
-        for name, value in as_mapping(member.get("spec", *parent)).items():
-            if name.startswith(_TOOL_FIELDS):
-                # These specs are not validated, so canonical JSON may not be able to represent them.
-                digest = text_digest(json.dumps(value, sort_keys=True))
-                yield member.path, ".".join((*parent, name)), digest[-_FIELD_DIGEST_LENGTH:]
-
-
-def _digest_runtime_settings(agent: AgentResult) -> str | None:
-    """Digest the Harness's block for its runtime, which can configure memory and compaction."""
-    compiled = agent.outcome.compiled
-    if not isinstance(compiled, CompiledPair) or compiled.harness.variant not in compiled.harness.spec:
-        return None
-    return _digest_field(compiled.harness.spec[compiled.harness.variant])
-
-
 def _describe_model_input(agent: AgentResult, working_copy: WorkingCopy) -> list[str]:
     """List what can change what an agent's models see or answer. The list is empty if it does not compile.
 
@@ -299,21 +266,18 @@ def _describe_model_input(agent: AgentResult, working_copy: WorkingCopy) -> list
         return []
     # Tests run a skill's edit before it is pinned, so pinning it must not make their transcripts stale.
     current = {skill: tree_digest(files) for skill, files in working_copy.read_skills(lock).items()}
-    fields = list(_digest_tool_fields(agent))
-    has_schema_file = any(name == "outputSchemaFrom" for _, name, _ in fields)
-    kinds = ("ModelConfig", "ConfigMap") if has_schema_file else ("ModelConfig",)
     parts: list[object] = [
-        (lock.harness.variant, _digest_runtime_settings(agent)),
-        *fields,
-        *((template.path, template.description) for template in lock.templates if template.path),
-        *((binding.path, binding.isolation, binding.description) for binding in lock.bindings),
-        *((prompt.path, prompt.digest) for prompt in lock.prompts),
-        *((locked.digest, sorted(locked.used_by)) for locked in lock.inputs if locked.kind in kinds),
-        *((pin.server, pin.digest, sorted(pin.used_by)) for pin in lock.pins),
+        *lock.spec.get("models", {}).items(),
+        *(line for line in lock.spec["harness"].items() if line[0].partition(".")[0] == lock.variant),
+        *((pin.path, pin.server, pin.tools) for pin in lock.pins),
     ]
+    for path, entry in lock.agents.items():
+        for key, value in entry.items():
+            # Only a sub-agent's description is shown to a model.
+            if key.startswith(_MODEL_INPUTS) or (path and key == "description"):
+                parts.append((path, key, value))
+        if "outputSchemaFrom.name" in entry:
+            parts.append(lock.spec.get("configMaps", {}).get(entry["outputSchemaFrom.name"]))
     for artifact in lock.artifacts:
-        for skill in artifact.skills:
-            parts.append(
-                (skill.path, skill.name, current.get(skill) or skill.digest or dict(artifact.source))
-            )
+        parts += ((skill.path, skill.name, current.get(skill) or skill.digest) for skill in artifact.skills)
     return sorted(json.dumps(part, sort_keys=True) for part in parts)

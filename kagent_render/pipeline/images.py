@@ -213,6 +213,6 @@ def _once_had(project: OpenedProject, path: str, digest: str) -> bool:
 
 def _report_damage(problem: LockProblem[AgentLock]) -> Diagnostic:
     # A lock from a newer release keeps its own hint, which is to upgrade kagent-render.
-    if problem.kind is LockProblemKind.NEWER_SCHEMA:
+    if problem.kind is LockProblemKind.NEWER_FORMAT:
         return problem.diagnostic
     return replace(problem.diagnostic, hint=_LOST_PINS_HINT)

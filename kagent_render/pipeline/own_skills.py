@@ -200,7 +200,7 @@ class WorkingCopy:
         current = {}
         for artifact in lock.artifacts:
             source = parse_safe_identity(dict(artifact.source))
-            if source is None or not artifact.tree_digest:  # `kagent/v0` does not read skills.
+            if source is None:
                 continue
             for skill in artifact.skills:
                 if files := self.read_skill(source, skill_directory(skill.name) if artifact.manifest else ""):

@@ -205,7 +205,7 @@ def _is_foreign_manifest(plan: OutputPlan, output: OutputReader, path: str) -> b
         return False
     if info.ref in plan.kept:  # An agent that failed keeps all of its files.
         return False
-    return not is_rendered_object(info.ref, path, output.read(path, _HEADER_BYTES))
+    return not is_rendered_object(info.ref, output.read(path, _HEADER_BYTES))
 
 
 def _managed_agents(plan: OutputPlan, paths: Iterable[str]) -> set[AgentRef]:

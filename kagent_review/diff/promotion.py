@@ -23,7 +23,8 @@ from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import as_mapping
 from kagent_render.common.values import group_by
-from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.lock.fields import parse_key
+from kagent_render.compiler.lock.model import IN_PROMPT, Lock
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.projects import OpenedProject, open_existing_projects, open_repository_files
@@ -31,7 +32,7 @@ from kagent_render.sources.git.repository import find_work_tree_root
 from kagent_review.access.profiles import Profile
 from kagent_review.diff.abilities import compare_roles
 from kagent_review.diff.changes import Change, ChangeKind, Effect
-from kagent_review.diff.compiled import COMPILED, compare_compiled, compare_pins
+from kagent_review.diff.compiled import COMPILED, compare_compiled, compare_pins, join_prompts
 from kagent_review.diff.deployed import DeployedFiles
 from kagent_review.diff.edits import compare_values
 from kagent_review.diff.model import Review, ReviewKind, SideRef, Subject, SubjectType, Unreviewed
@@ -53,14 +54,14 @@ _PLACEMENT: Final = (
     # Snapshot locations and worker pools
     rf"{_ANY}/spec/substrate/(snapshotPolicy/location|workerPoolRef)",
     "WorkerPool",  # Every field of this kind.
-    r"compiled/settings/spec\.substrate\.(snapshotLocation|workerPool|workerPoolNamespace)",
+    r"compiled/settings/substrate\.(snapshotLocation|workerPool|workerPoolNamespace)",
     # Resources
-    rf"{_POD}/replicas|{_CONTAINER}/resources/(limits|requests)|compiled/settings/spec\.substrate\.resources",
+    rf"{_POD}/replicas|{_CONTAINER}/resources/(limits|requests)|compiled/settings/substrate\.resources\.\w+",
     # Addresses
     *(f"ModelConfig/spec/{provider.block}/{provider.endpoint_field}" for provider in PROVIDERS.values()),
     r"RemoteMCPServer/spec/url|EgressPolicy/spec/destinations/\d+/origin",
     r"Service/spec/externalName|HTTPRoute/spec/hostnames|Ingress/spec/(rules/\d+/host|tls/\d+)",
-    r"compiled/settings/spec\.(tools\.url|controller\.(name|namespace))",
+    r"compiled/settings/(tools\.url|controller\.(name|namespace))",
     # Each environment may keep its own copy of a skill. The files are compared instead.
     rf"Agent(Template)?/spec(/template/inline)?/skills/{_ANY}/source/path",
     # References to Secrets
@@ -267,16 +268,16 @@ def _without_repeats(changes: Sequence[Change]) -> list[Change]:
 
 
 def _read_texts(agent: AgentVersion) -> dict[str, object]:
-    """Return an agent's final prompts, and a digest of each value that it takes from a ConfigMap."""
+    """Return an agent's final prompts, and each value that it takes from a ConfigMap."""
     lock = agent.state.lock
     if not isinstance(lock, Lock):
         return {}
-    return {
-        "prompt": "\n".join(prompt.text for prompt in lock.prompts),
-        "configMaps": {
-            f"{used.name}/{used.key}": used.digest for used in lock.inputs if used.kind == "ConfigMap"
-        },
-    }
+    values = {}
+    for name, entry in lock.spec.get("configMaps", {}).items():
+        for line, text in entry.items():
+            if line.startswith("data") and text != IN_PROMPT:
+                values[f"{name}/{parse_key(line)[-1]}"] = text
+    return {"prompt": join_prompts(lock), "configMaps": values}
 
 
 def _list_objects(agent: AgentVersion, profile: Profile | None) -> list[Copy]:

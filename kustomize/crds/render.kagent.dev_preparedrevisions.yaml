@@ -25,7 +25,7 @@ spec:
     - {name: Reason, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].reason'}
     - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
     - {name: Revision, type: string, jsonPath: .spec.revision}
-    - {name: Model, type: string, priority: 1, jsonPath: '.spec.agents[0].models[0].model'}
+    - {name: Model, type: string, priority: 1, jsonPath: '.spec.models.*.model'}
     - {name: Message, type: string, priority: 1, jsonPath: '.status.conditions[?(@.type=="Ready")].message'}
     schema:
       openAPIV3Schema:
@@ -44,13 +44,6 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
             x-kubernetes-map-type: atomic
-            properties:
-              agents:
-                description: The models, MCP servers and tools of the agent and of each sub-agent.
-                type: array
-                items:
-                  type: object
-                  x-kubernetes-preserve-unknown-fields: true
           status:
             description: Written by `kagent-apply serve --cluster`.
             type: object

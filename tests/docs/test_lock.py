@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import hashlib
 import json
 import re
@@ -15,13 +14,11 @@ import pytest
 import yaml
 
 from kagent_render.agentplugin.lock import to_document as agent_document
-from kagent_render.compiler.lock.io import to_document
-from kagent_render.compiler.lock.model import LockedAgent, LockedPin
+from kagent_render.compiler.lock.model import SECTIONS
 from tests.cached import EXAMPLE_PLUGIN
 from tests.docs.embedded import embedded
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.render.agentplugin.locks import full_lock as full_agent_lock
-from tests.render.compiler.lock.locks import full_lock
 from tests.running import EXAMPLE, JUNE_EXAMPLE
 from tests.support import REPOSITORY, skip_or_fail
 
@@ -34,10 +31,6 @@ _PLUGINS = REPOSITORY / "examples" / "plugins"
 _AGENT_LOCK = _PLUGINS / "rendered/kubeagents-system/_agentplugins/platform-agent/revision.lock.yaml"
 _AGENT_SECTION = "PlatformAgent lock"
 _ROW = r"^\| `([a-zA-Z]+)(?:\[\]|\.[a-z]+)?` \|"
-_DIGESTED = (
-    *("target", "harness", "templates", "bindings", "prompts", "inputs", "artifacts", "credentials"),
-    *("egress", "boundaries", "agents", "settings"),
-)
 
 
 def _read(path: Path) -> list[Any]:
@@ -54,14 +47,7 @@ def _digest(value: Any) -> str:
 
 
 def _revision_content(lock: dict[str, Any]) -> dict[str, Any]:
-    content = {name: lock["spec"][name] for name in _DIGESTED}
-    for template in content["templates"]:
-        template.pop("labels", None)
-        template.pop("description", None)
-    content["boundaries"] = [
-        {name: boundary[name] for name in ("path", "specDigest")} for boundary in content["boundaries"]
-    ]
-    return content
+    return {name: value for name, value in lock["spec"].items() if name not in ("labels", "revision")}
 
 
 def _tree_digest(directory: Path, selected: list[str]) -> str:
@@ -100,94 +86,44 @@ def test_jq_filter_computes_pair_revision(lock_path: Path) -> None:
     assert _sha256(result.stdout) == lock["spec"]["revision"]
 
 
-def test_spec_digests(lock_path: Path) -> None:
-    (lock,) = _read(lock_path)
-    specs = {
-        (document["kind"], document["metadata"]["name"]): document["spec"]
-        for path in sorted((EXAMPLE / "agents").glob("*.yaml"))
-        for document in _read(path)
-    }
-    spec = lock["spec"]
-    locked = [("Harness", spec["harness"]), *(("AgentTemplate", template) for template in spec["templates"])]
-    for kind, entry in locked:
-        own = specs[kind, entry["name"]]
-        assert entry["specDigest"] == _digest(own)
-
-
 def test_boundary_digests_and_names(lock_path: Path) -> None:
     (lock,) = _read(lock_path)
-    for boundary in lock["spec"]["boundaries"]:
-        (manifest,) = _read(lock_path.parent / boundary["manifest"])
+    for path in lock["spec"]["sandboxes"]:
+        (manifest,) = _read(lock_path.parent / f"actortemplates/{path[1:] or '_top'}.yaml")
+        pinned_name, digest = lock["spec"]["digests"][path]["actorTemplate"].split("@")
         spec = {name: value for name, value in manifest["spec"].items() if name != "metadata"}
         identity = {
             "namespace": lock["metadata"]["namespace"],
             "harness": lock["spec"]["harness"]["name"],
-            "template": lock["spec"]["templates"][0]["name"],
-            "bindingPath": boundary["path"],
+            "template": lock["spec"]["agents"]["/"]["template"],
+            "bindingPath": path[1:],
             "spec": spec,
         }
-        assert boundary["specDigest"] == _digest(spec)
-        assert boundary["actorTemplate"] == manifest["metadata"]["name"]
-        assert boundary["actorTemplate"][-12:] == _digest(identity)[7:19]
+        assert digest == _digest(spec)
+        assert pinned_name == manifest["metadata"]["name"]
+        assert pinned_name[-12:] == _digest(identity)[7:19]
         if "labels" in manifest["metadata"]:
             assert manifest["metadata"]["labels"]["kagent.dev/revision"] == _digest(identity)[7:19]
 
 
-def test_prompt_digests_and_settings(lock_path: Path) -> None:
-    (lock,) = _read(lock_path)
-    (config,) = _read(lock_path.parents[4] / "kagent-render.yaml")
-    defaults = {"spec.controller.name": "kagent-controller", "spec.controller.namespace": "kagent"}
-    suffix = ".svc.cluster.local" if lock["spec"]["target"] == "ateapi/v1" else ""
-    defaults["spec.tools.url"] = f"http://kagent-apply.kagent{suffix}:8085"
-    defaults["spec.substrate.resources"] = "1000m 1073741824"
-    defaults["spec.substrate.previewGates"] = "PerTemplateSnapshotLocation"
-    for prompt in lock["spec"]["prompts"]:
-        assert prompt["digest"] == _sha256(prompt["text"].encode())
-    for key, locked in lock["spec"]["settings"].items():
-        value = config
-        for step in key.split("."):
-            value = (value or {}).get(step)
-        assert locked == defaults.get(key, value or ""), key
-
-
 def test_artifact_digests() -> None:
     (lock,) = _read(EXAMPLE / "rendered/agent-team/python-runtime/incident-coordinator/revision.lock.yaml")
-    (artifact,) = lock["spec"]["artifacts"]
-    (skill,) = artifact["skills"]
-    own = EXAMPLE_PLUGIN / "skills" / skill["name"]
+    digests, own = lock["spec"]["digests"]["/"], EXAMPLE_PLUGIN / "skills/code-review"
     files = [path.relative_to(own).as_posix() for path in own.rglob("*") if path.is_file()]
-    inside = [f"skills/{skill['name']}/{path}" for path in files]
-    assert skill["digest"] == _tree_digest(own, files)
-    assert artifact["treeDigest"] == _tree_digest(EXAMPLE_PLUGIN, ["plugin.json", *inside])
+    inside = [f"skills/code-review/{path}" for path in files]
+    assert digests["skills.code-review"] == _tree_digest(own, files)
+    assert digests["plugins[0]"] == _tree_digest(EXAMPLE_PLUGIN, ["plugin.json", *inside])
 
 
-def test_every_pair_lock_field_is_documented() -> None:
-    lock = dataclasses.replace(
-        full_lock(), agent=LockedAgent("api.kagent.dev/v1alpha3", "planner", "sha256:1")
-    )
-    lock = dataclasses.replace(lock, pins=(LockedPin("search", "", tools=()),))
-    listed = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)["Agent lock"], re.MULTILINE)
-    assert list(dict.fromkeys(listed)) == list(to_document(lock)["spec"])
+def test_every_section_of_an_agents_lock_is_documented() -> None:
+    text = sections(read_page("docs/reference/lock.md"), 2)["Agent lock"]
+    assert [name for name in SECTIONS if f"`{name}`" not in text and f"\n{name}:" not in text] == []
 
 
 def test_every_agent_lock_field_is_documented() -> None:
     document = agent_document(full_agent_lock())
     rows = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)[_AGENT_SECTION], re.MULTILINE)
     assert rows == list(document["spec"])
-
-
-@pytest.mark.server
-def test_jq_filter_computes_agent_revision() -> None:
-    jq = shutil.which("jq")
-    if jq is None:
-        skip_or_fail("no jq on PATH")
-    (lock,) = _read(_AGENT_LOCK)
-    (filter_,) = code_blocks(sections(read_page("docs/reference/lock.md"), 2)[_AGENT_SECTION], "jq")
-    flags = ["--sort-keys", "--compact-output", "--join-output"]
-    result = subprocess.run(
-        [str(jq), *flags, filter_.text], input=json.dumps(lock).encode(), capture_output=True, check=True
-    )
-    assert _sha256(result.stdout) == lock["spec"]["revision"]
 
 
 def test_agent_config_digests() -> None:

@@ -51,11 +51,8 @@ def test_diff_of_a_lock_names_the_model_and_the_approval(tmp_path: Path) -> None
     template.write_text(template.read_text().replace("      requireApproval: true\n", ""))
     assert run("render", "--offline", cwd=root).status == 0
     diff = git(root, "diff", "--", "*.lock.yaml")
-    assert "-          model: gpt-6.1-terra\n+          model: gpt-6.2-sol\n" in diff
-    assert (
-        "-            cluster/pods_delete: needs approval\n+            cluster/pods_delete: allowed\n"
-        in diff
-    )
+    assert "-      model: gpt-6.1-terra\n+      model: gpt-6.2-sol\n" in diff
+    assert "-        - cluster/pods_delete: needs approval\n+        - cluster/pods_delete: allowed\n" in diff
 
 
 def test_hook_passes_once_output_is_staged(root: Path) -> None:

@@ -20,4 +20,4 @@ def test_example_records_are_valid() -> None:
     built_in = {record.name: record for record in load_catalog()}
     assert examples
     for example in examples:
-        assert read_custom_record(yaml.safe_load(example), "", built_in).images
+        assert read_custom_record(yaml.safe_load(example), built_in).images

@@ -7,9 +7,10 @@ import re
 import yaml
 
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.bundles.credentials import CredentialBinding, egress_rules
+from kagent_render.compiler.bundles.credentials import CredentialBinding
 from kagent_render.manifests.hub import SecretKeyRef, Variant
 from tests.docs.markdown import code_blocks, read_page
+from tests.render.compiler.lock.locks import egress_rules
 
 TEXT = read_page("docs/reference/targets.md")
 

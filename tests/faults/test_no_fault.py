@@ -286,6 +286,6 @@ def boundaries(root: Path) -> dict[str, list[str]]:
     for lock in sorted((root / "rendered").glob("*/*/*/revision.lock.yaml")):
         (document,) = read_yaml(lock.read_bytes())
         harness, name = lock.parts[-3], lock.parts[-2]
-        paths = [f"{harness}: {boundary['path']}" for boundary in document.value["spec"]["boundaries"]]
+        paths = [f"{harness}: {path[1:]}" for path in document.value["spec"]["sandboxes"]]
         found.setdefault(name, []).extend(paths)
     return found

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.manifests.paths import manifest_path
 from tests.golden.rendering import NEW, OLD, REPOSITORIES, set_target
 from tests.running import EXAMPLE, JUNE_EXAMPLE, tree
 
@@ -44,22 +45,13 @@ def read_lock(output: Path, pair: str) -> Any:
 def read_manifests(output: Path, pair: str) -> dict[str, Any]:
     """Read a pair's ActorTemplates as Substrate receives them, keyed by binding path."""
     values = {
-        found["path"]: read_yaml((output / pair / found["manifest"]).read_bytes())[0].value
-        for found in read_lock(output, pair)["spec"]["boundaries"]
+        path: read_yaml((output / pair / manifest_path(path[1:])).read_bytes())[0].value
+        for path in read_lock(output, pair)["spec"]["sandboxes"]
     }
     return {
         path: manifest if manifest["kind"] == "ActorTemplate" else manifest["spec"]
         for path, manifest in values.items()
     }
-
-
-def record(name: str, target: str, output: Mapping[str, bytes]) -> None:
-    """Replace a golden directory with `output`."""
-    destination = directory(name, target)
-    shutil.rmtree(destination, ignore_errors=True)
-    for path, content in output.items():
-        (destination / path).parent.mkdir(parents=True, exist_ok=True)
-        (destination / path).write_bytes(content)
 
 
 def describe_differences(name: str, target: str, output: Mapping[str, bytes]) -> Iterator[str]:

@@ -48,24 +48,6 @@ MANIFEST = (
 """The fields of an ActorTemplate besides its environment."""
 
 
-LOCK = (
-    Row("target", "target", "target"),
-    Row("revision", "revision", "revision"),
-    Row("pause image", "settings[spec.substrate.pauseImage]", ""),
-    Row("resource limits", "", "settings[spec.substrate.resources]"),
-    Row("namespace of the worker pool", "", "settings[spec.substrate.workerPoolNamespace]"),
-    Row("preview gates", "", "settings[spec.substrate.previewGates]"),
-    Row("default tools URL", "settings[spec.tools.url]", "settings[spec.tools.url]"),
-    Row("Service names", "egress[].origins", "egress[].origins"),
-    Row("credential bindings", "", "credentials[].bindings"),
-    Row("egress policy", "", "egress[].rules"),
-    Row("ActorTemplate", "boundaries[].actorTemplate", "boundaries[].actorTemplate"),
-    Row("ActorTemplate digest", "boundaries[].specDigest", "boundaries[].specDigest"),
-    Row("ActorTemplate file", "boundaries[].manifest", "boundaries[].manifest"),
-)
-"""The fields of a lock, below `spec`, that may differ."""
-
-
 def value_at(value: Any, path: str) -> Any:
     """Return the value at a dotted path, or None."""
     for step in path.replace("[0]", ".0").split("."):
@@ -106,17 +88,10 @@ def shorten_service_names(text: str) -> str:
 def strip_target_fields(lock: Any) -> Any:
     """Return a copy of a lock without the fields that depend on the target."""
     spec = json.loads(shorten_service_names(json.dumps(lock["spec"])))
-    documented = {field for row in LOCK for field in (row.old, row.new)}
     del spec["target"], spec["revision"]
-    spec["settings"] = {
-        key: value for key, value in spec["settings"].items() if f"settings[{key}]" not in documented
-    }
-    spec["credentials"] = [_omit(found, "bindings") for found in spec["credentials"]]
-    spec["egress"] = [_omit(found, "rules") for found in spec["egress"]]
-    named = ("actorTemplate", "specDigest", "manifest")
-    spec["boundaries"] = [_omit(found, *named) for found in spec["boundaries"]]
+    spec["settings"].pop("substrate.pauseImage", None)
+    # Only one of the targets has a gateway that adds headers.
+    spec["sandboxes"] = {path: sorted(sandbox["reaches"]) for path, sandbox in spec["sandboxes"].items()}
+    for digests in spec["digests"].values():
+        digests.pop("actorTemplate", None)
     return {**lock, "spec": spec}
-
-
-def _omit(entry: Mapping[str, Any], *names: str) -> dict[str, Any]:
-    return {name: value for name, value in entry.items() if name not in names}

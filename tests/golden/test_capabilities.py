@@ -11,10 +11,11 @@ from unittest.mock import patch
 
 import pytest
 
-from kagent_render.common.formats.json import json_digest
+from kagent_render import Project
 from kagent_render.common.formats.yaml_reader import read_yaml
-from kagent_render.compiler.capabilities import CAPABILITY_TYPES, CapabilityRecord
+from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.capabilities.loader import load_catalog, read_record
+from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.pipeline import compile as preparing
 from tests.golden.rendering import REPOSITORIES
 from tests.running import run
@@ -26,24 +27,20 @@ def catalog_without(file: str, capability: str) -> list[CapabilityRecord]:
     """Return the built-in records with one capability of one record disabled."""
     document: Any = copy.deepcopy(read_yaml((_CATALOG / file).read_bytes())[0].value)
     document["spec"]["capabilities"][capability] = {"value": False, "evidence": "planted"}
-    edited = read_record(document, json_digest(document))
+    edited = read_record(document)
     return [edited if record.name == edited.name else record for record in load_catalog()]
 
 
 def required_capabilities(root: Path) -> dict[str, set[str]]:
-    """Read the capabilities that each pair requires from its lock."""
+    """Return the capabilities that the compiler derives for each pair."""
+    (project,) = Project.discover(root)
     found: dict[str, set[str]] = {}
-    for path in root.rglob("revision.lock.yaml"):
-        lock = read_yaml(path.read_bytes())[0].value
-        required = {need for boundary in lock["spec"]["boundaries"] for need in boundary["requirements"]}
-        found[path.parent.name] = {
-            name for name in CAPABILITY_TYPES if any(_requires(name, need) for need in required)
-        }
+    for agent in project.check().pairs:
+        assert isinstance(agent.outcome.compiled, CompiledPair)
+        found[agent.pair.template] = set()
+        for boundary, _ in agent.outcome.compiled.boundaries:
+            found[agent.pair.template].update(need.capability for need in boundary.bundle.requirements)
     return found
-
-
-def _requires(capability: str, requirement: str) -> bool:
-    return requirement == capability or requirement.startswith((f"{capability}=", f"{capability}>="))
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from kagent_render import load_revision
 from kagent_render.compiler.targets import ateapi_v1
 from tests.golden.both_targets import SOURCES, directory, pairs, read_lock, read_manifests
 from tests.golden.differences import (
@@ -49,26 +50,12 @@ def check_lock(outputs: Outputs, pair: str) -> None:
 
 
 def check_policy(outputs: Outputs, pair: str) -> None:
-    """Check that the egress rules match the lock's origins and credentials."""
-    old, new = (read_lock(output, pair) for output in outputs)
-    assert all("bindings" not in found for found in old["spec"]["credentials"])
-    assert all("rules" not in found for found in old["spec"]["egress"])
-    prefix = f"ate-secret://k8s.io/default/{new['metadata']['namespace']}"
-    for egress in new["spec"]["egress"]:
-        rules = [(scheme, rule) for found in egress["rules"] for scheme, rule in found.items()]
-        made = [f"{scheme}://{rule['hostnames'][0]}:{rule['ports']['numbers'][0]}" for scheme, rule in rules]
-        assert made == egress["origins"]
-        bound = {
-            (header["hostname"], header["header"], f"{prefix}/{found['name']}/{found['key']}")
-            for found in new["spec"]["credentials"]
-            if found["boundary"] == egress["boundary"]
-            for header in found.get("bindings", ())
-        }
-        assert bound == {
-            (rule["hostnames"][0], header["header"], header["credentialUri"])
-            for _, rule in rules
-            for header in rule.get("effects", {}).get("replaceHeaders", ())
-        }
+    """Check that the gateway sends the same Secrets that the older target puts in variables."""
+    old, new = (load_revision(tree(output).get, pair).lock for output in outputs)
+    for before, after in zip(old.sandboxes, new.sandboxes, strict=True):
+        assert before.variables == after.variables
+        assert not any(before.reaches.values())
+        assert not after.secrets
 
 
 def check_fields(outputs: Outputs, pair: str) -> None:

@@ -14,7 +14,6 @@ from tests.golden.both_targets import (
     copy_for_target,
     describe_differences,
     directory,
-    record,
 )
 from tests.golden.rendering import NEW, OLD
 from tests.running import run, tree
@@ -24,14 +23,12 @@ from tests.support import find_program
 @pytest.mark.parametrize("target", [OLD, NEW])
 @pytest.mark.parametrize("name", SOURCES)
 def test_a_repository_renders_to_the_golden_directory_of_each_target(
-    name: str, target: str, tmp_path: Path, request: pytest.FixtureRequest
+    name: str, target: str, tmp_path: Path
 ) -> None:
     root = copy_for_target(name, tmp_path / name, target)
     result = run("render", "--offline", cwd=root)
     assert result.status == 0, result.err
     output = tree(root / "rendered")
-    if request.config.getoption("update_snapshots"):
-        record(name, target, output)
     assert not (found := "\n\n".join(describe_differences(name, target, output))), found
 
 

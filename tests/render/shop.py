@@ -83,7 +83,8 @@ class Shop:
 
     def container(self, agent: str = "clerk") -> Any:
         """Render the project, and return the container of an Agent's ActorTemplate."""
-        return self._read(agent, self.lock(agent)["boundaries"][0]["manifest"])["spec"]["containers"][0]
+        self.lock(agent)
+        return self._read(agent, "actortemplates/_top.yaml")["spec"]["containers"][0]
 
     def document(self, variable: str = "KAGENT_CONFIG_JSON", agent: str = "clerk") -> Any:
         """Render the project, and parse the JSON in one of the container's variables."""

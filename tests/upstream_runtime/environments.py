@@ -24,14 +24,13 @@ def actor_environments(root: Path, secrets: Secrets) -> dict[str, dict[str, str]
     for path in sorted(root.glob("rendered/*/*/*/revision.lock.yaml")):
         lock = read_lock(path.read_bytes(), path.name)
         assert isinstance(lock, Lock)
-        for boundary in lock.boundaries:
-            container = read_container((path.parent / boundary.manifest).read_bytes())
+        for sandbox in lock.sandboxes:
+            container = read_container((path.parent / sandbox.manifest).read_bytes())
             env = {name: _restore_loopback(value) for name, value in container.environment.items()}
             # No egress gateway adds the credentials here, so they replace their placeholders.
-            for credential in lock.credentials:
-                if credential.boundary == boundary.path:
-                    assert credential.env in env
-                    env[credential.env] = secrets.get((credential.name, credential.key), UNKNOWN)
+            for name, secret in sandbox.variables.items():
+                assert name in env
+                env[name] = secrets.get((secret.name, secret.key), UNKNOWN)
             found[env["KAGENT_NAME"]] = env
     return found
 

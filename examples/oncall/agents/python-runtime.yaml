@@ -8,11 +8,11 @@ metadata:
 spec:
   kagent: {}
   substrate:
-    # Before you deploy, set your WorkerPool and your snapshot location.
+    # Before you deploy, set your WorkerPool.
     workerPoolRef:
       name: default
     snapshotPolicy:
-      location: s3://agent-snapshots/agent-team
+      location: default # Substrate's own bucket; see kagent-render.yaml
   workload:
     # Before you deploy, set your kagent-runtime image and tag, then run `kagent-render upgrade` to pin it.
     image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef

@@ -60,6 +60,8 @@ _DIGEST_KEYS: Final = frozenset(
     {"commit", "configHash", "kagent.dev/revision", "kubeagents.x-k8s.io/config-hash"}
 )
 _DIGEST: Final = re.compile(r"(?!0+$)[0-9a-f]{12,64}")
+# detect-secrets also reports the value of any key that ends in "secret", but these only name a Secret.
+_REFERENCE_KEY: Final = re.compile(r"secret|apiKeySecret(Key|Ref)?|tls\.caCertSecret(Key|Ref)|.*\.secretName")
 
 
 class _Revealed(str):
@@ -142,11 +144,17 @@ def _write_mapping(value: dict[Any, Any], lead: str, indent: str, out: list[str]
             text = f"? {text}\n{indent}"
         # Fast path for short strings, the most common values.
         if type(item) is str and len(item) <= _MAX_CACHED_LENGTH and "\n" not in item:
-            comment = ALLOWLIST_COMMENT if key in _DIGEST_KEYS and _DIGEST.fullmatch(item) else ""
+            is_harmless = (key in _DIGEST_KEYS and _DIGEST.fullmatch(item)) or _is_reference_key(key)
+            comment = ALLOWLIST_COMMENT if is_harmless else ""
             out.append(f"{lead}{text}: {_format_short_string(item)}{comment}\n")
         else:
             _write(item, f"{lead}{text}: ", inner, False, out)
         lead = indent
+
+
+@functools.lru_cache(maxsize=4096)
+def _is_reference_key(key: str) -> bool:
+    return _REFERENCE_KEY.fullmatch(key) is not None
 
 
 def _write_sequence(value: list[Any] | tuple[Any, ...], lead: str, indent: str, out: list[str]) -> None:

@@ -73,7 +73,6 @@ class AdapterOutput:
     """
 
     name: str
-    format: int
     models: tuple[ModelVariable, ...]
     servers: tuple[EnvVar, ...]
     documents: tuple[EnvVar, ...]
@@ -90,13 +89,11 @@ class Adapter(Protocol):
     """The interface that each adapter module implements.
 
     Attributes:
-        FORMAT: The output version. Increment it when the same input produces different output.
         CREDENTIAL_PREFIX: The name prefix of variables that contain Secrets for MCP server headers.
         KEY_HEADERS: The headers in which the runtime's model clients send each API key.
     """
 
     NAME: str
-    FORMAT: int
     CREDENTIAL_PREFIX: str
     KEY_HEADERS: KeyHeaders
 

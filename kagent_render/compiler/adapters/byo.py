@@ -11,7 +11,6 @@ from kagent_render.compiler.adapters import python
 from kagent_render.compiler.adapters.base import AdapterOutput
 from kagent_render.compiler.adapters.python import (
     CREDENTIAL_PREFIX,
-    FORMAT,
     KEY_HEADERS,
     can_express,
     is_reserved_env,
@@ -22,7 +21,6 @@ from kagent_render.compiler.model.policy import Policy
 
 __all__ = [
     "CREDENTIAL_PREFIX",
-    "FORMAT",
     "KEY_HEADERS",
     "NAME",
     "adapt",

@@ -26,7 +26,6 @@ from kagent_render.compiler.model.policy import Policy
 
 __all__ = [
     "CREDENTIAL_PREFIX",
-    "FORMAT",
     "KEY_HEADERS",
     "NAME",
     "adapt",
@@ -36,7 +35,6 @@ __all__ = [
 ]
 
 NAME = "claude"
-FORMAT = 3
 KEY_HEADERS: KeyHeaders = {
     "ANTHROPIC_API_KEY": (("x-api-key", ""),),
     "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
@@ -104,7 +102,7 @@ def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
     """Build a sandbox's configuration, and report the model settings that Claude Code cannot apply."""
     problems = check_providers(bundle.agent, "Claude Code", _PROVIDERS, _check_model)
     agents = {runtime_name(child.name): _define_agent(child) for child in bundle.agent.children}
-    return build_output(bundle, policy, NAME, FORMAT, problems, agents)
+    return build_output(bundle, policy, NAME, problems, agents)
 
 
 def _define_agent(child: AgentConfiguration) -> dict[str, object]:

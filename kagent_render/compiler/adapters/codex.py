@@ -20,7 +20,6 @@ from kagent_render.compiler.model.policy import Policy
 
 __all__ = [
     "CREDENTIAL_PREFIX",
-    "FORMAT",
     "KEY_HEADERS",
     "NAME",
     "adapt",
@@ -30,7 +29,6 @@ __all__ = [
 ]
 
 NAME = "codex"
-FORMAT = 3
 KEY_HEADERS: KeyHeaders = {
     "OPENAI_API_KEY": (("authorization", "Bearer "),),
     "AWS_BEARER_TOKEN_BEDROCK": (("authorization", "Bearer "),),
@@ -76,7 +74,7 @@ def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
     """Build a sandbox's configuration, and report the model settings that Codex cannot apply."""
     problems = check_providers(bundle.agent, "Codex", _PROVIDERS, _check_model)
     files = {f"{runtime_name(child.name)}.toml": _define_agent(child) for child in bundle.agent.children}
-    return build_output(bundle, policy, NAME, FORMAT, problems, files)
+    return build_output(bundle, policy, NAME, problems, files)
 
 
 def _define_agent(child: AgentConfiguration) -> str:

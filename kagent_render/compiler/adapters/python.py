@@ -47,7 +47,6 @@ from kagent_render.manifests.toolpins import digest_definitions
 
 __all__ = [
     "CREDENTIAL_PREFIX",
-    "FORMAT",
     "KEY_HEADERS",
     "NAME",
     "adapt",
@@ -57,7 +56,6 @@ __all__ = [
 ]
 
 NAME = "python"
-FORMAT = 1
 
 _VARIABLE_SYNTAX = "__KAGENT_ENV[{}]__"
 _SESSION_DATABASE = "sqlite+aiosqlite:////data/sessions.db"
@@ -73,22 +71,20 @@ _RESERVED_AGENT_NAME = "user"
 
 def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
     """Build the runtime's JSON configuration and the A2A agent card for one sandbox."""
-    return build_output(bundle, policy, NAME, FORMAT, check_agent_name(bundle))
+    return build_output(bundle, policy, NAME, check_agent_name(bundle))
 
 
 def build_output(
     bundle: Bundle,
     policy: Policy,
     engine: str,
-    version: int,
     problems: Iterable[Diagnostic],
     definitions: Mapping[str, object] | None = None,
 ) -> AdapterOutput:
     """Build the configuration for one of kagent-runtime's engines: `python`, `claude` or `codex`.
 
-    `version` is the output format version of the calling adapter module. `problems` holds the diagnostics
-    that the caller has already found. `definitions` has an entry for each Shared agent, in order, in the
-    format of the engine's CLI.
+    `problems` holds the diagnostics that the caller has already found. `definitions` has an entry for each
+    Shared agent, in order, in the format of the engine's CLI.
     """
     diagnostics = list(problems)
     config = _agent_config(bundle.agent, bundle, policy, diagnostics)
@@ -109,7 +105,6 @@ def build_output(
             diagnostics += check_runtime_limits(member, engine)
     return AdapterOutput(
         engine,
-        version,
         models=model_variables(bundle),
         servers=tuple(variable for tool in bundle.mcp_tools for variable in credential_env(tool.server)),
         documents=document_variables(bundle, documents),

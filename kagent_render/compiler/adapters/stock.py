@@ -42,7 +42,6 @@ class StockAdapter:
     CREDENTIAL_PREFIX: str = python.CREDENTIAL_PREFIX
     builtin_tools: tuple[str, ...] = ()
     reserved_env: str = "(?!)"
-    FORMAT: int = 1
 
     def __post_init__(self) -> None:
         self.KEY_HEADERS: KeyHeaders = {**python.KEY_HEADERS, "ANTHROPIC_API_KEY": (("x-api-key", ""),)}
@@ -72,7 +71,6 @@ class StockAdapter:
         return replace(
             output,
             name=self.NAME,
-            format=self.FORMAT,
             servers=tuple(servers),
             diagnostics=tuple(diagnostics),
             builtin_tools=self.builtin_tools,

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, Final
+from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
@@ -127,17 +127,6 @@ class CredentialBinding:
     secret: SecretKeyRef | ActorJwt
 
 
-def credential_uri(namespace: str, secret: SecretKeyRef) -> str:
-    """Return the URI by which an egress policy references a Secret key.
-
-    Raises:
-        ValueError: The namespace, name or key is invalid.
-    """
-    if not is_valid_secret_ref(namespace, secret):
-        raise ValueError("invalid Secret namespace, name or key")
-    return f"ate-secret://k8s.io/default/{namespace}/{secret.name}/{secret.key}"
-
-
 def credential_scope(bundle: Bundle) -> Scope:
     """Return a function that gives the scope of a server's credentials: its `host` or its `host:port`.
 
@@ -244,44 +233,6 @@ def check_without_gateway(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnost
     for use in (*policy_headers(bundle), *_jwt_headers(bundle, adapter)):
         message = "this credential must be injected by an egress gateway, but the target has none"
         yield _credential_diagnostic(use.origin, message, "use the target `ateapi/v1`, or remove the field")
-
-
-def egress_rules(
-    namespace: str,
-    origins: tuple[str, ...],
-    bindings: tuple[CredentialBinding, ...],
-    scope: Scope = _host_only,
-) -> list[dict[str, Any]]:
-    """Build the `rules` of a Substrate EgressPolicy as JSON, one per `scheme://host:port`, sorted."""
-    destinations = {str(found): found for found in map(parse_destination, origins)}
-    return [_egress_rule(namespace, destinations[origin], bindings, scope) for origin in sorted(destinations)]
-
-
-def _egress_rule(
-    namespace: str, destination: Destination, bindings: Iterable[CredentialBinding], scope: Scope
-) -> dict[str, Any]:
-    rule: dict[str, Any] = {
-        "hostnames": [destination.host],
-        "ports": {"numbers": [destination.port]},
-    }
-    host_bindings = [binding for binding in bindings if binding.hostname == scope(destination)]
-    if host_bindings:
-        host_bindings.sort(key=lambda binding: binding.header)
-        rule["effects"] = {
-            "replaceHeaders": [_header_replacement(namespace, binding) for binding in host_bindings]
-        }
-    return {destination.scheme: rule}
-
-
-def _header_replacement(namespace: str, binding: CredentialBinding) -> dict[str, Any]:
-    header, secret = {"header": binding.header}, binding.secret
-    if binding.prefix:
-        header["prefix"] = binding.prefix
-    if isinstance(secret, SecretKeyRef):
-        home, _, name = secret.name.rpartition("/")  # `_check_header` has accepted this namespace.
-        return {**header, "credentialUri": credential_uri(home or namespace, SecretKeyRef(name, secret.key))}
-    jwt = {"audiences": list(secret.audiences), "expirationSeconds": secret.expiration_seconds}
-    return {**header, "actorJwt": jwt}
 
 
 def _make_bindings(

@@ -113,7 +113,7 @@ _DENIED = Capability(False, "not listed in the record")
 class CapabilityRecord:
     """The capabilities of one runtime version.
 
-    `images` lists the image digests that the record applies to. `digest` identifies the record's content.
+    `images` lists the image digests that the record applies to.
     """
 
     name: str
@@ -124,7 +124,6 @@ class CapabilityRecord:
     images: frozenset[str]
     default: bool
     capabilities: Mapping[str, Capability]
-    digest: str
 
     @property
     def runtime(self) -> str:

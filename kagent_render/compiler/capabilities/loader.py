@@ -18,7 +18,7 @@ from pydantic import Field, ValidationError
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.wording import format_choices, unknown_field_hint
 from kagent_render.common.errors import RenderError
-from kagent_render.common.formats.json import json_digest, text_digest
+from kagent_render.common.formats.json import MAX_SAFE_INTEGER
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.capabilities import (
     CAPABILITY_TYPES,
@@ -115,10 +115,10 @@ def load_catalog(*, stock: bool = False) -> tuple[CapabilityRecord, ...]:
     directory = files(__package__) / ("catalog/stock" if stock else "catalog")
     entries = sorted(directory.iterdir(), key=lambda entry: entry.name)
     documents = (read_yaml(entry.read_bytes())[0].value for entry in entries if entry.name.endswith(".yaml"))
-    return tuple(read_record(document, json_digest(document)) for document in documents)
+    return tuple(read_record(document) for document in documents)
 
 
-def read_record(document: Mapping[str, Any], digest: str) -> CapabilityRecord:
+def read_record(document: Mapping[str, Any]) -> CapabilityRecord:
     """Parse a capability record (a list of a runtime's features) that has no `sameAs` field.
 
     Raises:
@@ -135,17 +135,15 @@ def read_record(document: Mapping[str, Any], digest: str) -> CapabilityRecord:
         images=frozenset(spec.images or ()),
         default=spec.default,
         capabilities=_parse_capabilities(spec.capabilities),
-        digest=digest,
     )
 
 
 def read_custom_record(
-    document: Mapping[str, Any], digest: str, built_in: Mapping[str, CapabilityRecord]
+    document: Mapping[str, Any], built_in: Mapping[str, CapabilityRecord]
 ) -> CapabilityRecord:
     """Parse a project's own capability record, which lists the features that a runtime supports.
 
-    If the record sets `sameAs`, it inherits the features of the named record in `built_in`. A change to that
-    built-in record then also changes this record's digest.
+    If the record sets `sameAs`, it inherits the features of the named record in `built_in`.
 
     Raises:
         RecordInvalidError: The document is invalid, or claims a capability without setting
@@ -153,7 +151,7 @@ def read_custom_record(
     """
     parsed = _validate(_Document, document, ())
     if "sameAs" not in parsed.spec:
-        record = read_record(document, digest)
+        record = read_record(document)
         _require_transcript(parsed.spec.get("transcript"), record.capabilities)
         return record
     spec = _validate(_DerivedSpec, parsed.spec, ("spec",))
@@ -168,7 +166,6 @@ def read_custom_record(
         images=frozenset(spec.images or ()),
         default=False,
         capabilities={**base.capabilities, **overrides},
-        digest=text_digest(f"{digest} {base.digest}"),
     )
 
 
@@ -215,7 +212,9 @@ def _parse_value(name: str, value: object, path: FieldPath) -> CapabilityValue:
     kind = CAPABILITY_TYPES[name]
     if value == UNPROVEN:
         return UNPROVEN
-    if isinstance(value, bool) or (kind == COUNT and isinstance(value, int) and value >= 0):
+    if isinstance(value, bool) or (
+        kind == COUNT and isinstance(value, int) and 0 <= value <= MAX_SAFE_INTEGER
+    ):
         return value
     if kind == MEMBERS and isinstance(value, list):
         for index, item in enumerate(value):

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import field
-from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
-from kagent_render.common.formats.json import CanonicalFormError, json_digest
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import Listing, Reader, ReadError
 from kagent_render.common.values import value_class
@@ -89,7 +87,7 @@ class _RecordLoader:
             self.errors.append(diagnostic)
 
     def _add(self, document: Document) -> None:
-        record = read_custom_record(document.value, _digest(document.value), self._built_in)
+        record = read_custom_record(document.value, self._built_in)
         if record.name in self.known:
             hint = "choose a different name"
             raise RecordInvalidError(
@@ -114,13 +112,6 @@ class _RecordLoader:
     def _add_error(self, path: str, line: int, column: int, message: str, hint: str) -> None:
         source = SourcePosition(path, line, column)
         self.errors.append(Diagnostic(Reason.CONFIG_INVALID, message, hint=hint, source=source))
-
-
-def _digest(value: Any) -> str:
-    try:
-        return json_digest(value)
-    except CanonicalFormError as error:
-        raise RecordInvalidError(error.path, f"the value {error.problem}", "use a different value") from None
 
 
 def find_record_files(reader: Reader, config: RenderConfig) -> tuple[list[str], list[Diagnostic]]:

@@ -1,7 +1,7 @@
 """Read and write lock files, and compute their revision digests.
 
-Ordinary agents and PlatformAgents have different lock formats. `read_lock_file` runs the checks common to
-both. This module has the format for ordinary agents, and `agentplugin.lock` has the other.
+The locks of agents and of PlatformAgents have different contents. `read_lock_file` runs the checks common to
+both, and `agentplugin.lock` has the rest for PlatformAgents.
 """
 
 from __future__ import annotations
@@ -10,10 +10,7 @@ import dataclasses
 import re
 from collections.abc import Callable, Mapping
 from enum import StrEnum
-from typing import Annotated, Any, Final, Generic, NamedTuple, Protocol, Self, TypeVar
-
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
-from pydantic.alias_generators import to_camel
+from typing import Any, Final, Generic, Protocol, TypeVar
 
 from kagent_render.common.diagnostics.model import (
     Diagnostic,
@@ -25,143 +22,35 @@ from kagent_render.common.diagnostics.model import (
 )
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import find_first_differing_line
-from kagent_render.common.errors import RenderError
-from kagent_render.common.formats.json import CanonicalFormError, canonical_json, json_digest
+from kagent_render.common.formats.json import CanonicalFormError, json_digest
 from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import value_class
-from kagent_render.compiler.lock.model import (
-    Lock,
-    LockedAgent,
-    LockedArtifact,
-    LockedBinding,
-    LockedBoundary,
-    LockedCapabilities,
-    LockedCredential,
-    LockedEgress,
-    LockedHarness,
-    LockedInput,
-    LockedMember,
-    LockedPin,
-    LockedPrompt,
-    LockedTemplate,
-    LockSchema,
-    SortedMap,
-    sorted_by,
-)
+from kagent_render.compiler.lock.layout import Header, LockSchemaError, parse_lock
+from kagent_render.compiler.lock.model import FORMAT, SECTIONS, Lock
 from kagent_render.compiler.targets.base import delivery_annotations
-from kagent_render.manifests.config import CONTROLLER_TARGET, LOCK_ONLY_TARGETS
+from kagent_render.manifests.config import LOCK_ONLY_TARGETS
 from kagent_render.manifests.objects import get_field
-from kagent_render.manifests.paths import (
-    ACTOR_TEMPLATES,
-    CONFIG_API_VERSION,
-    NAME_PATTERN,
-    manifest_path,
-    object_name,
-    skill_path,
-)
+from kagent_render.manifests.paths import CONFIG_API_VERSION, object_name
 
 KIND: Final = "PreparedRevision"
-_REVISION_FIELDS: Final = (
-    *("target", "harness", "templates", "bindings", "prompts", "inputs", "artifacts", "credentials"),
-    *("egress", "boundaries"),
-)
-_INFORMATIONAL_FIELDS: Final = frozenset({"labels", "description"})
 
 # Multi-line strings are always indented, so a prompt cannot be mistaken for a conflict marker.
 _CONFLICT_MARKER: Final = re.compile(rb"\n(?:<{7}|\|{7}|={7}|>{7})")
 _RENDER_AGAIN: Final = "run `kagent-render render` to regenerate the lock"
-_VALIDATION_MESSAGES: Final = {
-    "missing": "is missing",
-    "string_type": "must be a string",
-    "bool_type": "must be true or false",
-    "int_type": "must be an integer",
-    "greater_than": "must be a positive integer",
-    "tuple_type": "must be a list",
-    **dict.fromkeys(("dict_type", "dataclass_type", "model_type"), "must be a mapping"),
-}
+_FORMAT_FIELD: Final = ("spec", "format")
 
 
-class LockSchemaError(RenderError):
-    """The field at `path` does not match the lock schema."""
-
-    def __init__(self, path: FieldPath, problem: str) -> None:
-        super().__init__(f"`{format_field(path)}` {problem}" if path else f"the lock {problem}")
-        self.path = path
-
-
-class LockSection(BaseModel):
-    """Base class that converts part of a lock document to and from dataclasses.
-
-    Unknown fields are ignored, so that a lock can still be read if a newer release has added fields.
-    """
-
-    model_config = ConfigDict(alias_generator=to_camel, defer_build=True)
-
-    @classmethod
-    def decode(cls, value: Any, path: FieldPath) -> Self:
-        """Parse `value`, the part of a lock at field `path`. Raise LockSchemaError if it is invalid."""
-        try:
-            return cls.model_validate(value)
-        except ValidationError as error:
-            first = error.errors()[0]
-            problem = _VALIDATION_MESSAGES.get(first["type"], "is invalid")
-            raise LockSchemaError((*path, *first["loc"]), problem) from None
-
-    @classmethod
-    def encode(cls, lock: object, **overrides: Any) -> dict[str, Any]:
-        """Serialize this lock section as a dict. Values in `overrides` replace the attributes of `lock`."""
-        values = {name: getattr(lock, name) for name in cls.model_fields} | overrides
-        return cls.model_construct(**values).model_dump(mode="json", by_alias=True, exclude_defaults=True)
-
-
-class _Metadata(LockSection):
-    namespace: str
-    name: str
-
-
-class _Schema(LockSection):
-    version: int = Field(strict=True, gt=0)
-    revision: int = Field(strict=True, gt=0)
-
-
-class _CommonSpec(LockSection):
-    format: _Schema = Field(alias="schema")
-    revision: str
-
-
-class LockHeader(LockSection):
-    """The fields that the locks of agents and of PlatformAgents have in common."""
-
-    metadata: _Metadata
-    spec: _CommonSpec
-
-    @property
-    def lock_schema(self) -> LockSchema:
-        """The version of the lock file format."""
-        return LockSchema(self.spec.format.version, self.spec.format.revision)
-
-
-class _TypeMeta(LockSection):
-    api_version: str
-    kind: str
-
-
-class VersionedLock(Protocol):
-    """The lock of an agent or PlatformAgent, once its revision digest has been computed."""
-
-    @property
-    def schema(self) -> LockSchema:
-        """The version of the lock file format."""
-        ...
+class SealedLock(Protocol):
+    """The lock of an agent or PlatformAgent."""
 
     @property
     def revision(self) -> str:
-        """The digest of the lock's contents."""
+        """The digest that the lock states for its contents."""
         ...
 
 
-AnyLock = TypeVar("AnyLock", bound=VersionedLock)
+AnyLock = TypeVar("AnyLock", bound=SealedLock)
 
 
 @value_class
@@ -170,16 +59,12 @@ class LockCodec(Generic[AnyLock]):
 
     Attributes:
         kind: The document's `kind`.
-        schema: The newest schema that this release supports.
-        decode: Builds the lock from its header and raw `spec`, or raises LockSchemaError.
-        digest: Computes the revision of a raw document.
+        parse: Builds the lock, or raises LockSchemaError.
         dump: Returns the lock's canonical text.
     """
 
     kind: str
-    schema: LockSchema
-    decode: Callable[[LockHeader, Mapping[str, Any]], AnyLock]
-    digest: Callable[[Mapping[str, Any]], str]
+    parse: Callable[[Header], AnyLock]
     dump: Callable[[AnyLock], str]
 
 
@@ -190,7 +75,7 @@ class LockProblemKind(StrEnum):
     LINE_ENDINGS = "line endings"
     NOT_YAML = "not YAML"
     MALFORMED = "malformed"
-    NEWER_SCHEMA = "newer schema"
+    NEWER_FORMAT = "newer format"
     EDITED = "edited"
     NOT_CANONICAL = "not canonical"
 
@@ -204,26 +89,15 @@ class LockProblem(Generic[AnyLock]):
     lock: AnyLock | None = None
 
 
-def build_document(
-    kind: str, namespace: str, name: str, lock: VersionedLock, spec: Mapping[str, Any]
-) -> dict[str, Any]:
-    """Build a complete lock document by adding header fields, such as `kind`, to a serialized spec."""
-    schema = {"version": lock.schema.version, "revision": lock.schema.revision}
-    return {
-        "apiVersion": CONFIG_API_VERSION,
-        "kind": kind,
-        "metadata": {"namespace": namespace, "name": name},
-        "spec": {**spec, "schema": schema, "revision": lock.revision},
-    }
+def compute_revision(spec: Mapping[str, Any]) -> str:
+    """Return the digest of a lock's `spec`. Labels only help to find an agent, so they are left out."""
+    return json_digest({key: value for key, value in spec.items() if key not in ("labels", "revision")})
 
 
-def check_object_name(name: str, path: FieldPath) -> None:
-    """Raise LockSchemaError unless `name` is a Kubernetes object name.
-
-    Names from a lock become file paths, so this check prevents path traversal.
-    """
-    if not NAME_PATTERN.fullmatch(name):
-        raise LockSchemaError(path, "must be a valid object name")
+def seal_spec(sections: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a lock's `spec`: its format, those of `sections` that are not empty, and its revision."""
+    spec = {"format": FORMAT} | {name: value for name, value in sections.items() if value}
+    return spec | {"revision": compute_revision(spec)}
 
 
 def read_lock_file(text: bytes, path: str, codec: LockCodec[AnyLock]) -> AnyLock | LockProblem[AnyLock]:
@@ -273,30 +147,39 @@ def _read_document(
     document: YAMLDocument, text: bytes, path: str, codec: LockCodec[AnyLock]
 ) -> AnyLock | LockProblem[AnyLock]:
     value = document.value
-    # Check the version first, because a newer lock may have a completely different structure.
-    field = ("spec", "schema", "version")
-    version = get_field(value, *field)
-    # Each kind of lock counts its own versions.
-    kind = get_field(value, "kind")
-    is_other_kind = get_field(value, "apiVersion") == CONFIG_API_VERSION and kind not in (codec.kind, None)
-    if isinstance(version, int) and version > codec.schema.version and not is_other_kind:
-        return _make_problem(
-            LockProblemKind.NEWER_SCHEMA,
-            path,
-            f"the lock has schema version {version}, which needs a newer kagent-render; this release"
-            f" supports version {codec.schema.version}",
-            "update kagent-render",
-            line=document.locator.locate(field)[0],
-            field=field,
+    if _is_newer(value):
+        message = (
+            f"the lock has format {value['spec']['format']}, but this release reads only format {FORMAT}"
         )
-    type_meta = _TypeMeta.decode(value, ())
-    if type_meta.api_version != CONFIG_API_VERSION:
-        raise LockSchemaError(("apiVersion",), f"must be `{CONFIG_API_VERSION}`")
-    if type_meta.kind != codec.kind:
-        raise LockSchemaError(("kind",), f"must be `{codec.kind}`")
-    lock = codec.decode(LockHeader.decode(value, ()), value["spec"])
+        line, _ = document.locator.locate(_FORMAT_FIELD)
+        return _make_problem(
+            LockProblemKind.NEWER_FORMAT,
+            path,
+            message,
+            "update kagent-render",
+            line=line,
+            field=_FORMAT_FIELD,
+        )
+    lock = _parse_document(value, codec)
     problem = _check_content(lock, value, text, path, codec)
     return lock if problem is None else dataclasses.replace(problem, lock=lock)
+
+
+def _is_newer(value: Any) -> bool:
+    version = get_field(value, *_FORMAT_FIELD)
+    return isinstance(version, int) and version > FORMAT
+
+
+def _parse_document(value: Any, codec: LockCodec[AnyLock]) -> AnyLock:
+    header = Header.decode(value, ())
+    if header.api_version != CONFIG_API_VERSION:
+        raise LockSchemaError(("apiVersion",), f"must be `{CONFIG_API_VERSION}`")
+    if header.kind != codec.kind:
+        raise LockSchemaError(("kind",), f"must be `{codec.kind}`")
+    # Another format may have a completely different structure, which is not worth reporting.
+    if header.spec.get("format") != FORMAT:
+        raise LockSchemaError(_FORMAT_FIELD, f"is not {FORMAT}, so this release cannot read the lock")
+    return codec.parse(header)
 
 
 def _check_content(
@@ -304,9 +187,7 @@ def _check_content(
 ) -> LockProblem[Any] | None:
     ref = ObjectRef(CONFIG_API_VERSION, codec.kind, value["metadata"]["namespace"], value["metadata"]["name"])
     try:
-        revision = codec.digest(value)
-        # Another schema has other fields or another order, so use the raw document in that case.
-        canonical = codec.dump(lock) if lock.schema == codec.schema else dump_yaml(value)
+        revision, canonical = compute_revision(value["spec"]), codec.dump(lock)
     except CanonicalFormError as error:
         raise LockSchemaError(("spec", *error.path), error.problem) from None
     if revision != lock.revision:
@@ -319,8 +200,7 @@ def _check_content(
             field=("spec", "revision"),
             ref=ref,
         )
-    # Older versions were formatted differently. `check` reports them as stale in any case.
-    if lock.schema.version >= codec.schema.version and text != canonical.encode():
+    if text != canonical.encode():
         line = find_first_differing_line(canonical.encode(), text)
         message = f"line {line} of the lock is not formatted as kagent-render writes it"
         hint = f"exclude the output directory from your formatter, then {_RENDER_AGAIN}"
@@ -350,27 +230,7 @@ def _make_problem(
     return LockProblem(kind, diagnostic)
 
 
-# Pair locks
-
-
-class _PairSpec(LockSection):
-    """The `spec` of an agent's lock, in file order: what a reviewer reads, and then the bookkeeping."""
-
-    agents: Annotated[tuple[LockedMember, ...], sorted_by("path")] = ()
-    bindings: Annotated[tuple[LockedBinding, ...], sorted_by("path")]
-    artifacts: tuple[LockedArtifact, ...]
-    credentials: Annotated[tuple[LockedCredential, ...], sorted_by("boundary", "name", "key", "env")]
-    egress: Annotated[tuple[LockedEgress, ...], sorted_by("boundary")]
-    prompts: Annotated[tuple[LockedPrompt, ...], sorted_by("path")]
-    pins: tuple[LockedPin, ...] = ()
-    target: str
-    settings: SortedMap = {}
-    harness: LockedHarness
-    agent: LockedAgent | None = None
-    templates: Annotated[tuple[LockedTemplate, ...], sorted_by("path")]
-    inputs: Annotated[tuple[LockedInput, ...], sorted_by("kind", "name", "key", "apiVersion")]
-    capabilities: LockedCapabilities
-    boundaries: Annotated[tuple[LockedBoundary, ...], sorted_by("path")]
+# The locks of agents
 
 
 def read_lock(text: bytes, path: str) -> Lock | LockProblem[Lock]:
@@ -378,100 +238,23 @@ def read_lock(text: bytes, path: str) -> Lock | LockProblem[Lock]:
     return read_lock_file(text, path, _PAIR_CODEC)
 
 
-def dump_lock(lock: Lock) -> str:
-    """Serialize an agent's lock as canonical YAML."""
-    return dump_yaml(to_document(lock))
-
-
-def to_document(lock: Lock) -> dict[str, Any]:
-    """Convert an agent's lock to plain data with sorted lists."""
-    spec = _PairSpec.encode(lock)
-    spec["artifacts"].sort(key=lambda artifact: canonical_json(artifact["source"]))
-    if lock.schema.version == 1:  # Its revision covers this default, and a cluster may still serve it.
-        for entry in (*spec["inputs"], *spec.get("pins", ())):
-            entry.setdefault("usedBy", [""])
-    pair = lock.pair
-    document = build_document(KIND, pair.namespace, object_name(pair), lock, spec)
-    if lock.target not in LOCK_ONLY_TARGETS and (annotations := delivery_annotations(spec)):
-        document["metadata"]["annotations"] = annotations
-    return document
-
-
 def from_document(value: Any) -> Lock:
     """Parse an agent's lock from plain data, without verifying its digest. Raises LockSchemaError."""
-    return _decode_pair(LockHeader.decode(value, ()), value["spec"])
+    return _parse_document(value, _PAIR_CODEC)
 
 
-class SealedLock(NamedTuple):
-    """A lock with its revision digest, and the document to write."""
-
-    lock: Lock
-    document: dict[str, Any]
+def seal_lock(pair: PairRef, sections: Mapping[str, Any]) -> Lock:
+    """Return the lock that has these `sections`, with its revision."""
+    return Lock(pair, seal_spec(sections))
 
 
-def seal_with_document(lock: Lock) -> SealedLock:
-    """Compute a lock's revision digest, and return the updated lock as both an object and a dict."""
-    document = to_document(lock)
-    spec = document["spec"]
-    spec["revision"] = document_revision(spec)
-    return SealedLock(dataclasses.replace(lock, revision=spec["revision"]), document)
+def dump_lock(lock: Lock) -> str:
+    """Serialize an agent's lock as canonical YAML."""
+    spec = {name: lock.spec[name] for name in SECTIONS if name in lock.spec}
+    metadata: dict[str, Any] = {"namespace": lock.pair.namespace, "name": object_name(lock.pair)}
+    if lock.target not in LOCK_ONLY_TARGETS and (annotations := delivery_annotations(spec)):
+        metadata["annotations"] = annotations
+    return dump_yaml({"apiVersion": CONFIG_API_VERSION, "kind": KIND, "metadata": metadata, "spec": spec})
 
 
-def document_revision(spec: Mapping[str, Any]) -> str:
-    """Compute the revision digest from the raw `spec` of an agent's lock.
-
-    The digest covers only the fields that affect how the agent runs. See docs/reference/lock.md.
-    """
-    content = {name: spec[name] for name in _REVISION_FIELDS}
-    content["templates"] = [_drop_informational(template) for template in spec["templates"]]
-    if spec.get("agent"):
-        content["agent"] = _drop_informational(spec["agent"])
-    content |= {name: spec[name] for name in ("agents", "pins", "settings") if spec.get(name)}
-    content["boundaries"] = [
-        {"path": boundary["path"], "specDigest": boundary.get("specDigest")}
-        for boundary in spec["boundaries"]
-    ]
-    return json_digest(content)
-
-
-def _drop_informational(entry: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in entry.items() if name not in _INFORMATIONAL_FIELDS}
-
-
-def _decode_pair(header: LockHeader, raw_spec: Mapping[str, Any]) -> Lock:
-    spec = _PairSpec.decode(raw_spec, ("spec",))
-    root = next((template.name for template in spec.templates if not template.path), None)
-    if root is None:
-        raise LockSchemaError(("spec", "templates"), "has no entry for the agent's own AgentTemplate")
-    if spec.agent is not None:
-        root = spec.agent.name
-    _check_file_names(spec, header.lock_schema)
-    if header.metadata.name != f"{root}-{spec.harness.name}":
-        raise LockSchemaError(("metadata", "name"), "must be the agent's name, `-` and the Harness's name")
-    pair = PairRef(header.metadata.namespace, spec.harness.name, root)
-    return Lock(pair=pair, schema=header.lock_schema, revision=header.spec.revision, **dict(spec))
-
-
-def _check_file_names(spec: _PairSpec, schema: LockSchema) -> None:
-    for index, boundary in enumerate(spec.boundaries):
-        path = ("spec", "boundaries", index)
-        if spec.target == CONTROLLER_TARGET and not boundary.actor_template:
-            continue
-        check_object_name(boundary.actor_template, (*path, "actorTemplate"))
-        expected = manifest_path(boundary.path)
-        if schema.version < 3:
-            expected = f"{ACTOR_TEMPLATES}/{boundary.actor_template}.yaml"
-        if boundary.manifest != expected:
-            raise LockSchemaError((*path, "manifest"), f"must be `{expected}`")
-    for index, artifact in enumerate(spec.artifacts):
-        if not artifact.has_copies:
-            continue
-        for position, skill in enumerate(artifact.skills):
-            if skill.file != (expected := skill_path(skill.path, skill.name)):
-                field = ("spec", "artifacts", index, "skills", position, "file")
-                raise LockSchemaError(field, f"must be `{expected}`")
-
-
-_PAIR_CODEC: Final = LockCodec(
-    KIND, LockSchema(), _decode_pair, lambda document: document_revision(document["spec"]), dump_lock
-)
+_PAIR_CODEC: Final = LockCodec(KIND, parse_lock, dump_lock)

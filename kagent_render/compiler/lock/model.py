@@ -1,196 +1,77 @@
-"""The contents of an agent's lock.
+"""An agent's lock, and what programs derive from it. `docs/reference/lock.md` describes the format.
 
-These dataclasses also define the file format: pydantic writes their fields in declaration order, in
-camelCase, and omits default values. Renaming or reordering a field changes every rendered lock.
-
-A `path` names a sub-agent, such as `planner/critic`, and is empty for the top agent. Digests have the form
-`sha256:<64 hex digits>`. `external` is true for an object that was read from `.kagent/external/`.
+The lock names an agent by its binding path with a leading slash: `/` or `/planner/critic`. Here, as in the
+rest of the compiler, a `path` has no leading slash and is empty for the top agent. Digests have the form
+`sha256:<64 hex digits>`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import field
-from typing import Annotated, Any, Final
-
-from pydantic import PlainSerializer, SerializerFunctionWrapHandler, StrictBool, WrapSerializer
+import json
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.values import value_class
+from kagent_render.compiler.model.origins import parse_destination
+from kagent_render.manifests.hub import SecretKeyRef, Variant
 from kagent_render.manifests.packages.package import PinnedSelection, PluginServer
+from kagent_render.manifests.paths import manifest_path, skill_path
+from kagent_render.manifests.source_identity import identity_key
 
-SCHEMA_VERSION: Final = 4
-"""Increased for incompatible format changes. Readers reject newer versions.
+FORMAT: Final = 1
+"""The version of the format. Readers reject any other."""
 
-Earlier versions are still read, because such a lock may pin digests, be served or be the base of a review.
-Version 3 had `fields`, and did not indent lists.
-Version 2 had no copies of skills, and named each manifest's file after its ActorTemplate. Version 1 also had
-no `agents`, and listed the `settings` among the `inputs`.
-"""
+SECTIONS: Final = (
+    *("format", "target", "labels", "harness", "settings", "runtime", "capabilityRecord", "skillDelivery"),
+    *("agent", "agents", "models", "servers", "egressPolicies", "configMaps", "secretKeys", "objects"),
+    *("sandboxes", "digests", "revision"),
+)
+"""The fields of a lock's `spec`, in the order of the file. Empty ones are left out."""
 
-SCHEMA_REVISION: Final = 1
-"""Increased when fields are added that older readers can ignore."""
+OBJECT_SECTIONS: Final = {
+    "models": "ModelConfig",
+    "servers": "RemoteMCPServer",
+    "egressPolicies": "EgressPolicy",
+    "configMaps": "ConfigMap",
+    "secretKeys": "Secret",
+    "objects": "",
+}
+"""The sections that hold copies of objects, each with its usual kind. Others are keyed `KIND:NAME`."""
 
-SortedMap = Annotated[Mapping[str, str], PlainSerializer(lambda entries: dict(sorted(entries.items())))]
-# Without the lambda, pydantic would parse the signature of the built-in function, which is slow.
-SortedStrings = Annotated[tuple[str, ...], PlainSerializer(lambda items: sorted(items))]  # noqa: PLW0108
-JsonObject = Annotated[Mapping[str, Any], PlainSerializer(lambda entries: {**entries})]
+IN_PROMPT: Final = "(in the prompt)"
+"""Stands for the text of a ConfigMap's key that a `systemPrompt` already shows."""
 
-FieldDigests = SortedMap | None
-"""A digest of each field of a spec, in locks before version 4. It is only read to verify their revisions."""
+CREDENTIAL_PREFIX: Final = "ate-secret://k8s.io/default/"
+"""The start of the URI by which Substrate's egress rules name a Secret's key."""
 
+Entry = Mapping[str, Any]
 
-def sorted_by(*keys: str) -> WrapSerializer:
-    """Return a field annotation that sorts a list by the given camelCase keys when it is written."""
-
-    def serialize(items: Any, handler: SerializerFunctionWrapHandler) -> Any:
-        return sorted(handler(items), key=lambda item: [item.get(key, "") for key in keys])
-
-    return WrapSerializer(serialize)
-
-
-@value_class
-class LockSchema:
-    """The version of the lock file format."""
-
-    version: int = SCHEMA_VERSION
-    revision: int = SCHEMA_REVISION
+_SOURCE_KEYS: Final = ("oci", "git", "s3", "path")
+_PLAIN_TOOL: Final = re.compile(r"[A-Za-z0-9_.:-]+")
 
 
-@value_class
-class LockedModel:
-    """A model that an agent uses. `purpose` is `memory`, `compaction`, or empty for the one that answers.
+def object_key(section: str, kind: str, name: str) -> str:
+    """Return the key of an object in one of the `OBJECT_SECTIONS`."""
+    return name if kind == OBJECT_SECTIONS[section] else f"{kind}:{name}"
 
-    `config` names its ModelConfig. `url` is empty for the provider's public API.
+
+def tool_key(server: str, tool: str | None) -> str:
+    """Return the name of a tool's line. `server` is its `object_key`, and None stands for all its tools.
+
+    A diff shows only three lines of context, so each line names its server.
     """
-
-    provider: str
-    model: str
-    config: str
-    purpose: str = ""
-    url: str = ""
-    options: SortedMap = field(default_factory=dict)
-
-
-@value_class
-class LockedServer:
-    """An MCP server that an agent uses. `tools` says whether each `SERVER/TOOL` needs approval.
-
-    `all_tools` says the same of every tool that is not listed. It is empty if the agent cannot call those.
-    """
-
-    kind: str
-    name: str
-    url: str
-    all_tools: str = ""
-    tools: SortedMap = field(default_factory=dict)
-
-
-@value_class
-class LockedMember:
-    """The models and tools of the top agent or a sub-agent. `note` says why they may be incomplete."""
-
-    path: str
-    name: str
-    models: Annotated[tuple[LockedModel, ...], sorted_by("purpose")] = ()
-    servers: Annotated[tuple[LockedServer, ...], sorted_by("name", "kind", "url")] = ()
-    note: str = ""
-
-
-@value_class
-class LockedHarness:
-    """The agent's Harness, as recorded in its lock."""
-
-    api_version: str
-    name: str
-    variant: str
-    image: str
-    external: StrictBool = field(default=False, kw_only=True)
-    spec_digest: str
-    fields: FieldDigests = field(default=None, kw_only=True)
-
-
-@value_class
-class LockedAgent:
-    """The lock's entry for a kagent 1.0 Agent object. `labels` do not affect the revision digest.
-
-    `spec_digest` leaves out an inline template, which has its own entry in `templates`.
-    """
-
-    api_version: str
-    name: str
-    external: StrictBool = field(default=False, kw_only=True)
-    spec_digest: str = ""
-    fields: FieldDigests = field(default=None, kw_only=True)
-    labels: SortedMap = field(default_factory=dict)
-
-
-@value_class
-class LockedTemplate:
-    """An agent's or sub-agent's AgentTemplate. `labels` and `description` do not affect the revision.
-
-    If `inline` is true, the template is written inside the Agent called `name`.
-    """
-
-    path: str
-    name: str
-    api_version: str
-    external: StrictBool = field(default=False, kw_only=True)
-    spec_digest: str
-    fields: FieldDigests = field(default=None, kw_only=True)
-    labels: SortedMap = field(default_factory=dict)
-    description: str = ""
-    inline: StrictBool = False
-
-    @property
-    def kind(self) -> str:
-        """The kind of the object that contains the template."""
-        return "Agent" if self.inline else "AgentTemplate"
-
-
-@value_class
-class LockedBinding:
-    """A lock's entry for the link from a parent agent to one of its sub-agents.
-
-    `boundary` identifies the sandbox that the sub-agent runs in. It is the path of a Dedicated sub-agent,
-    such as `reviewer`, or empty for the top agent's sandbox.
-    """
-
-    path: str
-    isolation: str
-    boundary: str
-    description: str
-
-
-@value_class
-class LockedPrompt:
-    """An agent's final system prompt. `template` is true if it was expanded from a Go template."""
-
-    path: str
-    template: StrictBool
-    digest: str
-    text: str
-
-
-@value_class
-class LockedInput:
-    """An object, or one key of an object such as a ConfigMap, that the agent depends on.
-
-    `used_by` lists the agents that use it, by sub-agent path such as `reviewer/critic`.
-    """
-
-    api_version: str
-    kind: str
-    name: str
-    key: str | None = field(default=None, kw_only=True)
-    external: StrictBool = field(default=False, kw_only=True)
-    digest: str
-    used_by: SortedStrings = ("",)
+    if tool is None:
+        return f"{server}/*"
+    return f"{server}/{tool if _PLAIN_TOOL.fullmatch(tool) else json.dumps(tool)}"
 
 
 @value_class
 class LockedSkill:
-    """A skill from an artifact, with the path (such as `reviewer/critic`) of the agent that uses it.
+    """A skill from an artifact, with the path of the agent that uses it.
 
     `file` is its copy, relative to the lock's directory. It is empty if the runtime downloads the skill.
     """
@@ -202,25 +83,18 @@ class LockedSkill:
 
 
 @value_class
-class LockedPluginManifest:
-    """The name and version of a plugin (a collection of skills), as given in its `plugin.json`.
+class LockedArtifact:
+    """An artifact's OCI, Git or S3 `source`, and the digests of the skills that agents select from it.
 
-    `servers` are those in its `mcp.json`, if the runtime starts them.
+    For a plugin, `manifest` is the name and version in its `plugin.json`, and `servers` are those in its
+    `mcp.json` if the runtime starts them.
     """
 
-    name: str
-    version: str | None = None
-    servers: tuple[PluginServer, ...] = ()
-
-
-@value_class
-class LockedArtifact:
-    """An artifact's location and digests. `source` is its OCI, Git or S3 reference."""
-
-    source: JsonObject
+    source: Entry
     tree_digest: str
-    manifest: LockedPluginManifest | None = field(default=None, kw_only=True)
-    skills: Annotated[tuple[LockedSkill, ...], sorted_by("path", "name")]
+    skills: tuple[LockedSkill, ...]
+    manifest: tuple[str, str | None] | None = None
+    servers: tuple[PluginServer, ...] = ()
 
     @property
     def has_copies(self) -> bool:
@@ -229,146 +103,224 @@ class LockedArtifact:
 
     def to_selection(self) -> PinnedSelection:
         """Return its digests, in the form that the compiler uses."""
-        manifest = (self.manifest.name, self.manifest.version) if self.manifest else None
         digests = {skill.name: skill.digest for skill in self.skills}
-        return PinnedSelection(
-            self.tree_digest, digests, manifest, servers=self.manifest.servers if self.manifest else ()
-        )
+        return PinnedSelection(self.tree_digest, digests, self.manifest, servers=self.servers)
 
 
 @value_class
 class LockedPin:
-    """A lock's entry for the reviewed definitions of an MCP server's tools. Each is one line of JSON.
+    """The reviewed definitions of the tools that one binding selects, each as one line of JSON."""
 
-    `used_by` lists the paths of the agents that select these tools. The runtime uses `digest` to download
-    the definitions.
-    """
-
+    path: str
     server: str
-    digest: str
-    used_by: SortedStrings = ("",)
-    tools: tuple[str, ...] = field(kw_only=True)
+    tools: tuple[str, ...]
 
 
 @value_class
-class LockedHeader:
-    """An HTTP header that the egress gateway adds to requests to one host.
+class LockedSandbox:
+    """A sandbox, with the name and spec digest of its ActorTemplate. Both are empty on `kagent/v1`.
 
-    Its value is `prefix`, such as `Bearer `, followed by the credential. For a kagent 1.0 Agent, the header
-    is sent to one port only, so `hostname` is `host:port`, or just `host` for port 443.
-    """
-
-    hostname: str
-    header: str
-    prefix: str = ""
-
-
-@value_class
-class LockedCredential:
-    """An environment variable that comes from a Secret key. The Secret's value is never recorded.
-
-    `bindings` lists the hosts and HTTP headers to which Substrate's egress gateway, if there is one, adds the
-    credential. An EgressPolicy's Secret is used only in headers and has no variable, so its `env` is empty.
-    """
-
-    boundary: str
-    env: str
-    name: str
-    key: str
-    optional: StrictBool = False
-    bindings: Annotated[tuple[LockedHeader, ...], sorted_by("hostname", "header")] = ()
-
-
-@value_class
-class LockedEgress:
-    """The servers that a sandbox may connect to, each as `scheme://host:port`.
-
-    `rules` holds the matching rules for Substrate's egress gateway, as protobuf JSON. It is None for
-    Substrate API versions that have no such rules.
-    """
-
-    boundary: str
-    origins: SortedStrings
-    rules: tuple[JsonObject, ...] | None = None
-
-
-@value_class
-class LockedCapabilities:
-    """Identifies the list of supported runtime features that the agent was checked against."""
-
-    record: str
-    version: str
-    digest: str
-
-
-@value_class
-class LockedAdapter:
-    """The name and format version of the adapter module that generated a sandbox's runtime configuration."""
-
-    name: str
-    format: str
-
-
-@value_class
-class LockedBoundary:
-    """A lock's entry for one sandbox, with the name, spec digest and file of its ActorTemplate.
-
-    `manifest` is relative to the lock's directory. For the target `kagent/v1`, these three values are empty,
-    and `builtin_tools` lists the runtime's own tools.
+    Attributes:
+        reaches: The headers that the egress gateway adds, by `scheme://host:port` and then by name.
+        secrets: The variables that come from Secrets, and are not sent in such a header.
+        builtin_tools: The tools that kagent's own runtime adds.
     """
 
     path: str
-    adapter: LockedAdapter
-    requirements: SortedStrings
     actor_template: str = ""
     spec_digest: str = ""
+    reaches: Mapping[str, Mapping[str, Entry]] = field(default_factory=dict)
+    secrets: tuple[Entry, ...] = ()
     builtin_tools: tuple[str, ...] = ()
-    manifest: str = ""
+
+    @property
+    def manifest(self) -> str:
+        """The file of its ActorTemplate, relative to the lock's directory."""
+        return manifest_path(self.path)
+
+    @property
+    def variables(self) -> dict[str, SecretKeyRef]:
+        """The Secret key behind each environment variable that has one."""
+        entries = list(self.secrets)
+        for headers in self.reaches.values():
+            for header in headers.values():
+                entries += ({**header, "env": name} for name in header.get("env", "").split())
+        variables = {}
+        for entry in sorted(entries, key=lambda entry: (entry["secret"], entry["env"])):
+            name, _, key = entry["secret"].rpartition("/")
+            variables[entry["env"]] = SecretKeyRef(name, key, entry.get("optional", False))
+        return variables
+
+    def build_egress_rules(self, namespace: str) -> tuple[dict[str, Any], ...]:
+        """Return the rules for Substrate's egress gateway as protobuf JSON, one per origin, sorted."""
+        rules = []
+        for origin, headers in sorted(self.reaches.items()):
+            destination = parse_destination(origin)
+            rule: dict[str, Any] = {"hostnames": [destination.host], "ports": {"numbers": [destination.port]}}
+            replaced = [_build_replacement(name, headers[name], namespace) for name in sorted(headers)]
+            if replaced:
+                rule["effects"] = {"replaceHeaders": replaced}
+            rules.append({destination.scheme: rule})
+        return tuple(rules)
 
 
-@value_class
+def _build_replacement(name: str, header: Entry, namespace: str) -> dict[str, Any]:
+    replacement: dict[str, Any] = {"header": name}
+    if header.get("prefix"):
+        replacement["prefix"] = header["prefix"]
+    if "secret" in header:
+        replacement["credentialUri"] = f"{CREDENTIAL_PREFIX}{namespace}/{header['secret']}"
+    else:
+        token = header["actorJwt"]
+        replacement["actorJwt"] = {key: token[key] for key in ("audiences", "expirationSeconds")}
+    return replacement
+
+
+@dataclass(frozen=True)
 class Lock:
-    """The contents of one agent's lock file.
-
-    `revision` is empty until the lock is sealed. Except for `pins`, the tuples may be in any order,
-    because they are sorted when the lock is written.
-    """
+    """An agent's lock. `spec` is as it is in the file, and everything else is derived from it."""
 
     pair: PairRef
-    target: str
-    harness: LockedHarness
-    templates: tuple[LockedTemplate, ...]
-    capabilities: LockedCapabilities
-    bindings: tuple[LockedBinding, ...] = ()
-    prompts: tuple[LockedPrompt, ...] = ()
-    inputs: tuple[LockedInput, ...] = ()
-    artifacts: tuple[LockedArtifact, ...] = ()
-    credentials: tuple[LockedCredential, ...] = ()
-    egress: tuple[LockedEgress, ...] = ()
-    boundaries: tuple[LockedBoundary, ...] = ()
-    schema: LockSchema = LockSchema()
-    revision: str = ""
-    agent: LockedAgent | None = None
-    pins: tuple[LockedPin, ...] = ()
-    agents: tuple[LockedMember, ...] = ()
-    settings: Mapping[str, str] = field(default_factory=dict)
+    spec: Entry
+
+    @property
+    def revision(self) -> str:
+        """The digest of everything in `spec`, except `labels`."""
+        return str(self.spec["revision"])
+
+    @property
+    def target(self) -> str:
+        """The target that the agent was rendered for."""
+        return str(self.spec["target"])
 
     @property
     def labels(self) -> Mapping[str, str]:
         """The labels of the Agent object or, if there is none, of the top agent's AgentTemplate."""
-        return (self.agent or next(template for template in self.templates if not template.path)).labels
+        labels: Mapping[str, str] = self.spec.get("labels", {})
+        return labels
+
+    @property
+    def runtime(self) -> str:
+        """The name of the capability record that the agent was checked against. Empty on `kagent/v0`."""
+        return str(self.spec.get("runtime", ""))
+
+    @property
+    def variant(self) -> Variant | None:
+        """The type of runtime that the Harness selects. None on `kagent/v0`, which has no Harness."""
+        blocks = {key.partition(".")[0] for key in self.spec["harness"]}
+        return next((variant for variant in Variant if variant in blocks), None)
+
+    @property
+    def image(self) -> str:
+        """The runtime's image. Empty if kagent's controller chooses it."""
+        default = self.spec.get("settings", {}).get(f"images.{self.variant}", "")
+        return str(self.spec["harness"].get("workload.image", default))
+
+    @cached_property
+    def agents(self) -> dict[str, Entry]:
+        """The entry of the top agent and of each sub-agent, by path. `sameAs` is followed."""
+        entries = self.spec["agents"]
+        return {key[1:]: entries[entries[key].get("sameAs", key)] for key in sorted(entries)}
+
+    @cached_property
+    def objects(self) -> dict[tuple[str, str], Entry]:
+        """The copy of each object, by kind and name. An inline template counts as part of its Agent."""
+        objects = {}
+        if self.variant:
+            objects["Harness", self.pair.harness] = self.spec["harness"]
+        if "agent" in self.spec:
+            objects["Agent", self.pair.template] = self.spec["agent"]
+        for path, entry in self.agents.items():
+            if "template" in entry:
+                objects["AgentTemplate", entry["template"]] = entry
+            elif "name" in entry:  # an agent of kagent 0.x
+                objects.setdefault((entry.get("kind", "Agent"), entry["name"]), entry)
+            elif not path:
+                objects["Agent", self.pair.template] = {**self.spec["agent"], **entry}
+        for section, usual_kind in OBJECT_SECTIONS.items():
+            for key, entry in self.spec.get(section, {}).items():
+                kind, _, name = key.rpartition(":")
+                objects[kind or usual_kind, name] = entry
+        return objects
+
+    @cached_property
+    def sandboxes(self) -> tuple[LockedSandbox, ...]:
+        """The sandboxes, sorted by path. `kagent/v0` has none."""
+        sandboxes = []
+        for key, entry in sorted(self.spec.get("sandboxes", {}).items()):
+            name, _, digest = self._get_digests(key[1:]).get("actorTemplate", "").partition("@")
+            secrets, tools = tuple(entry.get("secrets", ())), tuple(entry.get("builtinTools", ()))
+            sandboxes.append(LockedSandbox(key[1:], name, digest, entry.get("reaches", {}), secrets, tools))
+        return tuple(sandboxes)
 
     @property
     def actor_templates(self) -> tuple[str, ...]:
         """The names of the current revision's ActorTemplates, one per sandbox."""
-        return tuple(boundary.actor_template for boundary in self.boundaries if boundary.actor_template)
+        return tuple(sandbox.actor_template for sandbox in self.sandboxes if sandbox.actor_template)
+
+    def find_sandbox(self, path: str) -> str:
+        """Return the path of the sandbox in which an agent runs: its own, or else its parent's."""
+        while path and f"/{path}" not in self.spec["sandboxes"]:
+            path = path.rpartition("/")[0]
+        return path
+
+    @cached_property
+    def artifacts(self) -> tuple[LockedArtifact, ...]:
+        """The sources of skills. Agents that select the same files of one source share an entry."""
+        merged: dict[tuple[str, str], LockedArtifact] = {}
+        for path in self.agents:
+            for artifact in self._list_artifacts(path):
+                key = identity_key(dict(artifact.source)), artifact.tree_digest
+                skills = (*merged[key].skills, *artifact.skills) if key in merged else artifact.skills
+                merged[key] = LockedArtifact(
+                    artifact.source, artifact.tree_digest, skills, artifact.manifest, artifact.servers
+                )
+        return tuple(merged.values())
+
+    def _list_artifacts(self, path: str) -> Iterator[LockedArtifact]:
+        entry, own = self.agents[path], self.spec["agents"][f"/{path}"]
+        digests = self._get_digests(own.get("sameAs", f"/{path}")[1:])
+
+        def read_skill(name: str) -> LockedSkill:
+            file = "" if "skillDelivery" in self.spec else skill_path(path, name)
+            return LockedSkill(name, path, digests[f"skills.{name}"], file)
+
+        for name, source in sorted(entry.get("skills", {}).items()):
+            skill = read_skill(name)
+            yield LockedArtifact(_read_source(source), skill.digest, (skill,))
+        for index, plugin in enumerate(entry.get("plugins", ())):
+            prefix, servers = f"plugins[{index}]", []
+            for name, server in sorted(plugin.get("servers", {}).items()):
+                url, command = server.get("url", ""), server.get("command", "")
+                servers.append(PluginServer(name, url, command, digest=digests[f"{prefix}.servers.{name}"]))
+            skills = tuple(map(read_skill, sorted(plugin.get("skills", ()))))
+            manifest = plugin["name"], plugin.get("version")
+            yield LockedArtifact(_read_source(plugin), digests[prefix], skills, manifest, tuple(servers))
+
+    @cached_property
+    def pins(self) -> tuple[LockedPin, ...]:
+        """The pinned tools of each binding of an MCP server that has some."""
+        pins = []
+        for server, entry in sorted(self.spec.get("servers", {}).items()):
+            pinned = sorted(entry.get("pinned", {}).items())
+            if not pinned:
+                continue
+            for path, binding in self._list_bindings():
+                has_all = tool_key(server, None) in binding
+                tools = tuple(line for name, line in pinned if has_all or tool_key(server, name) in binding)
+                if tools:
+                    pins.append(LockedPin(path, server.rpartition(":")[2], tools))
+        return tuple(pins)
+
+    def _list_bindings(self) -> Iterator[tuple[str, Entry]]:
+        for path, entry in self.agents.items():
+            for binding in entry.get("tools", ()):
+                yield path, binding
+
+    def _get_digests(self, path: str) -> Mapping[str, str]:
+        digests: Mapping[str, str] = self.spec.get("digests", {}).get(f"/{path}", {})
+        return digests
 
 
-def external_flags(lock: Lock) -> dict[tuple[str, str], bool]:
-    """Return whether each object in a lock was read from `.kagent/external/`, by kind and name."""
-    return {
-        **{(locked.kind, locked.name): locked.external for locked in lock.inputs},
-        **{(template.kind, template.name): template.external for template in lock.templates},
-        **({("Agent", lock.agent.name): lock.agent.external} if lock.agent else {}),
-        ("Harness", lock.harness.name): lock.harness.external,
-    }
+def _read_source(entry: Entry) -> Entry:
+    return {key: entry[key] for key in _SOURCE_KEYS if key in entry}

@@ -14,7 +14,7 @@ from kagent_render.common.fs import MemoryFiles
 from kagent_render.compiler.lock.model import Lock, LockedArtifact, LockedSkill
 from kagent_render.manifests.packages.package import Package, SkillFiles, skill_directory, tree_digest
 from kagent_render.manifests.packages.prepared import decode_skill
-from kagent_render.manifests.toolpins import pack_definitions
+from kagent_render.manifests.toolpins import digest_definitions, pack_definitions
 
 FindCopy = Callable[[LockedSkill], Sequence[Any]]
 """Returns the `spec` of each PreparedSkill of a skill, in order, or nothing if the skill has none."""
@@ -38,9 +38,7 @@ def load_skills(reader: Callable[[str], bytes | None], lock: Lock) -> dict[str, 
 
 def verify_skills(lock: Lock, find_copy: FindCopy) -> dict[str, MemoryFiles]:
     """Do the same as `load_skills` for copies that are already parsed, such as the objects in a cluster."""
-    skills = {pin.digest: pack_definitions(pin.tools).to_memory() for pin in lock.pins}
-    if lock.artifacts and lock.schema.version < 3:
-        raise InvalidRevisionError("the output was rendered before skills were copied to it; render it again")
+    skills = {digest_definitions(pin.tools): pack_definitions(pin.tools).to_memory() for pin in lock.pins}
     for artifact in lock.artifacts:
         if artifact.has_copies:
             for skill, content in _read_copies(artifact, find_copy).items():

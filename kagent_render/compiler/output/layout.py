@@ -152,16 +152,15 @@ def _role_in_pair(path: str) -> FileRole | None:
     return FileRole.MANIFEST if _OBJECT_FILE.fullmatch(path) else None
 
 
-def is_rendered_object(pair: PairRef, path: str, start: bytes) -> bool:
+def is_rendered_object(pair: PairRef, start: bytes) -> bool:
     """Return whether kagent-render wrote a manifest in an agent's directory, given the start of the file.
 
     A user's own file can have the same kind of name, and must never be deleted. The object's kind or name
-    tells them apart. Locks of version 2 also used an ActorTemplate's name for its file.
+    tells them apart.
     """
     if b"\nkind: PreparedSkill\n" in start:
         return True
-    file_name = path.rpartition("/")[2].removesuffix(".yaml")
-    names = [file_name, *_OBJECT_NAME.findall(start.decode(errors="replace"))]
+    names = _OBJECT_NAME.findall(start.decode(errors="replace"))
     return any(is_named_for(pair, name) for name in names)
 
 

@@ -16,22 +16,19 @@ from kagent_render.common.formats.json import CanonicalFormError, canonical_json
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.lock.io import LockProblem, read_lock
-from kagent_render.compiler.lock.model import SCHEMA_VERSION, Lock, LockedBoundary
+from kagent_render.compiler.lock.model import CREDENTIAL_PREFIX, Lock, LockedSandbox
 from kagent_render.compiler.targets.base import identity_hash
 from kagent_render.compiler.targets.committed import MalformedError, check_spec, read_rules
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.config import LOCK_ONLY_TARGETS, TARGETS, V0_TARGET
 from kagent_render.manifests.objects import walk_fields
 from kagent_render.manifests.paths import LOCK
-from kagent_render.manifests.toolpins import digest_definitions
 
 MAX_BOUNDARIES: Final = 64
 """The maximum number of sandboxes for one agent and its sub-agents, each of which may have its own."""
 
 MAX_LABELS: Final = 256
-"""The maximum number of labels per AgentTemplate. kagent-apply indexes them for every conversation."""
-
-_CREDENTIAL_PREFIX: Final = "ate-secret://k8s.io/default/"
+"""The maximum number of labels of an agent. kagent-apply indexes them for every conversation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,16 +70,15 @@ def verify_revision(lock: Lock, reader: Callable[[str], bytes | None], pair: str
         raise InvalidRevisionError(f"`{LOCK}`: {problem}")
     if lock.target in LOCK_ONLY_TARGETS:
         return Revision(lock, {})
-    egress = {entry.boundary: entry.rules for entry in lock.egress}
     manifests = {}
-    for boundary in sorted(lock.boundaries, key=lambda boundary: boundary.path):
-        if (content := reader(boundary.manifest)) is None:
-            raise InvalidRevisionError(f"`{boundary.manifest}` is missing")
-        manifests[boundary.actor_template] = content
-        if problem := _check_manifest(content, lock, boundary):
-            raise InvalidRevisionError(f"`{boundary.manifest}` {problem}")
-        if problem := _check_egress(egress.get(boundary.path), lock):
-            raise InvalidRevisionError(f"`{LOCK}`: the egress rules of sandbox `{boundary.path}` {problem}")
+    for sandbox in lock.sandboxes:
+        if (content := reader(sandbox.manifest)) is None:
+            raise InvalidRevisionError(f"`{sandbox.manifest}` is missing")
+        manifests[sandbox.actor_template] = content
+        if problem := _check_manifest(content, lock, sandbox):
+            raise InvalidRevisionError(f"`{sandbox.manifest}` {problem}")
+        if problem := _check_egress(sandbox, lock):
+            raise InvalidRevisionError(f"`{LOCK}`: the egress rules of sandbox `/{sandbox.path}` {problem}")
     return Revision(lock, manifests)
 
 
@@ -91,18 +87,15 @@ def _check_lock(lock: Lock, pair: str) -> str | None:
         return f"the lock belongs to `{sanitize_text(str(lock.pair))}`"
     if lock.target not in TARGETS:
         return f"the target `{sanitize_text(lock.target)}` is not supported by this version"
-    paths = [boundary.path for boundary in lock.boundaries]
-    has_root = "" in paths or lock.target == V0_TARGET
-    if not has_root or len(set(paths)) < len(paths) or len(paths) > MAX_BOUNDARIES:
-        return f"expected the top agent's sandbox and at most {MAX_BOUNDARIES - 1} others, without duplicates"
-    if any(digest_definitions(pin.tools) != pin.digest for pin in lock.pins):
-        return "the pinned tools do not match their digest"
-    if len(lock.labels) > MAX_LABELS or any(len(template.labels) > MAX_LABELS for template in lock.templates):
-        return f"an AgentTemplate has more than {MAX_LABELS} labels"
+    has_root = "/" in lock.spec.get("sandboxes", ()) or lock.target == V0_TARGET
+    if not has_root or len(lock.sandboxes) > MAX_BOUNDARIES:
+        return f"expected the top agent's sandbox and at most {MAX_BOUNDARIES - 1} others"
+    if len(lock.labels) > MAX_LABELS:
+        return f"the agent has more than {MAX_LABELS} labels"
     return None
 
 
-def _check_manifest(content: bytes, lock: Lock, boundary: LockedBoundary) -> str | None:
+def _check_manifest(content: bytes, lock: Lock, sandbox: LockedSandbox) -> str | None:
     try:
         documents = read_yaml(content)
     except YAMLInvalidError as error:
@@ -111,28 +104,24 @@ def _check_manifest(content: bytes, lock: Lock, boundary: LockedBoundary) -> str
         return "must contain exactly one YAML mapping"
     value = documents[0].value
     try:
-        return _check_integrity(content, value, lock, boundary) or _check_schema(value, lock.target)
+        return _check_integrity(content, value, lock, sandbox) or _check_schema(value, lock.target)
     except CanonicalFormError:
         return "contains a value that cannot be encoded as canonical JSON"
 
 
-def _check_integrity(
-    content: bytes, value: dict[str, Any], lock: Lock, boundary: LockedBoundary
-) -> str | None:
+def _check_integrity(content: bytes, value: dict[str, Any], lock: Lock, sandbox: LockedSandbox) -> str | None:
     target = get_substrate_target(lock.target)
     spec = target.hashed_spec(value)
     encoded = canonical_json(spec)
-    if not isinstance(spec, dict) or text_digest(encoded.decode()) != boundary.spec_digest:
+    if not isinstance(spec, dict) or text_digest(encoded.decode()) != sandbox.spec_digest:
         return "does not match the spec digest in the lock"
-    name = boundary.actor_template
-    identity = lock.pair.namespace, lock.pair.harness, lock.pair.template, boundary.path
+    name = sandbox.actor_template
+    identity = lock.pair.namespace, lock.pair.harness, lock.pair.template, sandbox.path
     if not name.endswith(f"-{identity_hash(*identity, encoded)}"):
         return "has a name that does not match its content hash"
     expected = (target.build_object(name, identity, spec, protect) for protect in (True, False))
     # Require canonical bytes, because other YAML parsers could read any other form differently.
-    # Older output was formatted differently, and a rollback to it must still work.
-    is_canonical = lock.schema.version < SCHEMA_VERSION or dump_yaml(value).encode() == content
-    if value not in expected or not is_canonical:
+    if value not in expected or dump_yaml(value).encode() != content:
         return "was modified after rendering"
     return None
 
@@ -145,11 +134,11 @@ def _check_schema(value: dict[str, Any], target: str) -> str | None:
     return None
 
 
-def _check_egress(rules: tuple[Mapping[str, Any], ...] | None, lock: Lock) -> str | None:
-    if (rules is not None) != get_substrate_target(lock.target).INJECTS_CREDENTIALS:
-        return "are missing" if rules is None else f"are not supported by `{lock.target}`"
-    if rules is None:
-        return None
+def _check_egress(sandbox: LockedSandbox, lock: Lock) -> str | None:
+    if not get_substrate_target(lock.target).INJECTS_CREDENTIALS:
+        has_headers = any(sandbox.reaches.values())
+        return f"add headers, which `{lock.target}` does not support" if has_headers else None
+    rules = sandbox.build_egress_rules(lock.pair.namespace)
     try:
         read_rules(rules)
     except MalformedError as error:
@@ -163,6 +152,6 @@ def _check_egress(rules: tuple[Mapping[str, Any], ...] | None, lock: Lock) -> st
 
 def _is_in_namespace(uri: str, namespace: str) -> bool:
     """Return whether a credential URI names a key of a Secret in `namespace`."""
-    prefix = f"{_CREDENTIAL_PREFIX}{namespace}/"
+    prefix = f"{CREDENTIAL_PREFIX}{namespace}/"
     names = uri.removeprefix(prefix).split("/")
     return uri.startswith(prefix) and len(names) == 2 and not {"", ".", ".."}.intersection(names)

@@ -23,8 +23,7 @@ def tool_approvals(agent: AgentConfiguration, bundle: Bundle) -> dict[tuple[str,
 
     The keys are (`KIND NAME` of the server, tool). The tool is None for all tools of the server.
     """
-    # kagent's stock Claude runtime exposes the whole server, whichever tools a binding lists.
-    ignores_lists = bundle.stock and bundle.harness.variant is Variant.CLAUDE
+    ignores_lists = ignores_tool_lists(bundle)
     approvals: defaultdict[tuple[str, str | None], list[bool]] = defaultdict(list)
     for tool in agent.tools:
         if isinstance(tool, McpTool):
@@ -40,6 +39,11 @@ def tool_approvals(agent: AgentConfiguration, bundle: Bundle) -> dict[tuple[str,
             value = APPROVAL_AMBIGUOUS  # Only kagent-runtime promises that the stricter binding wins.
         result[label, name] = value
     return expand_pinned(result, pinned_tools(agent), is_enforced=not bundle.stock)
+
+
+def ignores_tool_lists(bundle: Bundle) -> bool:
+    """Return whether a binding gives all of a server's tools, as on kagent's stock Claude runtime."""
+    return bundle.stock and bundle.harness.variant is Variant.CLAUDE
 
 
 def pinned_tools(agent: AgentConfiguration) -> PinnedTools:

@@ -9,7 +9,6 @@ from typing import Any
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
-from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.common.values import value_class
 from kagent_render.compiler.model.bundle import HarnessModel, OutputSchema, ResolvedSkill
 from kagent_render.compiler.model.connections import Provider, ResolvedServer
@@ -19,7 +18,7 @@ from kagent_render.compiler.resolve.output_schema import read_output_schema
 from kagent_render.compiler.resolve.prompts import Prompt, compose_prompt
 from kagent_render.compiler.resolve.providers import resolve_provider
 from kagent_render.compiler.resolve.skills import Delivery, Packages, PinnedArtifact, pin_artifacts
-from kagent_render.manifests.external import is_external, is_stand_in, report_missing
+from kagent_render.manifests.external import is_stand_in, report_missing
 from kagent_render.manifests.hub import (
     Agent,
     AgentTemplate,
@@ -38,12 +37,16 @@ from kagent_render.manifests.index import ObjectIndex
 
 @value_class
 class UsedInput:
-    """An object, or one key of it, that was read while resolving a template."""
+    """An object that was read while resolving a template.
 
-    ref: ObjectRef
-    key: str | None
-    digest: str
-    external: bool = False
+    Attributes:
+        keys: The keys that were read from a ConfigMap, or that a model needs from a Secret.
+        setting: The header or field that gets the value of a ConfigMap's key. None if the prompt does.
+    """
+
+    source: ManifestObject
+    keys: tuple[str, ...] = ()
+    setting: str | None = None
 
 
 @value_class
@@ -79,17 +82,16 @@ class Resolution:
 def resolve_template(
     template: AgentTemplate,
     index: ObjectIndex,
-    digests: Mapping[ObjectRef, str],
     packages: Packages,
     providers: dict[ObjectRef, Provider] | None = None,
     delivery: Delivery = Delivery.COPY,
 ) -> Resolution:
     """Resolve a template's model, prompt, MCP servers, skills and plugins, collecting all errors.
 
-    `digests` contains the spec digest of each model and server. `packages` contains the fetched artifacts.
+    `packages` contains the fetched artifacts.
     Pass the same `providers` dictionary for all templates of a project to resolve each model only once.
     """
-    resolver = _Resolver(template, index, digests, {} if providers is None else providers)
+    resolver = _Resolver(template, index, {} if providers is None else providers)
     model_field = Provenance(template.document, ("spec", "modelConfig", "name"))
     provider = resolver.provider(template.model_config, model_field) if template.model_config else None
     output_schema = resolver.output_schema()
@@ -106,21 +108,17 @@ def resolve_template(
         servers,
         content.skills,
         content.artifacts,
-        tuple(resolver.inputs.values()),
+        tuple(resolver.inputs),
         output_schema,
     )
     return Resolution(resolved, found, blocked=False)
 
 
 def resolve_root(
-    resolution: Resolution,
-    template: AgentTemplate,
-    agent: Agent,
-    index: ObjectIndex,
-    digests: Mapping[ObjectRef, str],
+    resolution: Resolution, template: AgentTemplate, agent: Agent, index: ObjectIndex
 ) -> Resolution:
     """Look up an Agent's EgressPolicies and its Harness's models, and add them to its resolved template."""
-    resolver = _Resolver(template, index, digests, {})
+    resolver = _Resolver(template, index, {})
     harness = index.harnesses.get((agent.namespace, agent.harness))
     models = tuple(resolver.harness_models(harness)) if harness else ()
     policies = tuple(resolver.egress_policies(agent))
@@ -129,7 +127,7 @@ def resolve_root(
         return Resolution(None, diagnostics, resolution.blocked or resolver.blocked)
     if not resolver.inputs:
         return resolution
-    inputs = tuple(dict.fromkeys((*resolved.inputs, *resolver.inputs.values())))
+    inputs = (*resolved.inputs, *resolver.inputs)
     resolved = replace(resolved, inputs=inputs, harness_models=models, egress_policies=policies)
     return Resolution(resolved, diagnostics, blocked=False)
 
@@ -141,15 +139,13 @@ class _Resolver:
         self,
         template: AgentTemplate,
         index: ObjectIndex,
-        digests: Mapping[ObjectRef, str],
         providers: dict[ObjectRef, Provider],
     ) -> None:
         self.diagnostics: list[Diagnostic] = []
-        self.inputs: dict[tuple[str, str, str | None], UsedInput] = {}
+        self.inputs: list[UsedInput] = []
         self.blocked = False
         self._template = template
         self._index = index
-        self._digests = digests
         self._providers = providers
 
     def harness_models(self, harness: Harness) -> Iterator[HarnessModel]:
@@ -175,7 +171,7 @@ class _Resolver:
         source: Mapping[str, Any] | str | Diagnostic
         if isinstance(declared, ConfigMapKeyRef):
             field = Provenance(template.document, ("spec", "outputSchemaFrom"))
-            source = self._config_map_value(declared, template, field.field)
+            source = self._config_map_value(declared, template, field.field, "outputSchema")
         else:
             field, source = Provenance(template.document, ("spec", "outputSchema")), declared
         if self.blocked:
@@ -201,7 +197,7 @@ class _Resolver:
         provider = self._providers.get(model.ref) or self._resolve_provider(model)
         if provider is not None and provider.secret_keys is not None:
             secret, keys = provider.secret_keys
-            self._record(self._index.secrets[self._template.namespace, secret], None, json_digest(list(keys)))
+            self.inputs.append(UsedInput(self._index.secrets[self._template.namespace, secret], keys))
         return provider
 
     def _resolve_provider(self, model: ModelConfig) -> Provider | None:
@@ -224,7 +220,7 @@ class _Resolver:
             return None
         for name, key in composed.used:
             config_map = self._index.config_maps[self._template.namespace, name]
-            self._record(config_map, key, text_digest(config_map.data[key]))
+            self.inputs.append(UsedInput(config_map, (key,)))
         return composed
 
     def servers(self) -> dict[int, ResolvedServer]:
@@ -276,13 +272,14 @@ class _Resolver:
         return self._index.secrets.get((self._template.namespace, name))
 
     def _endpoint(self, reference: ConfigMapKeyRef, model: ModelConfig) -> str | Diagnostic:
-        return self._config_map_value(reference, model, ("spec", "foundry", "endpointFrom"))
+        return self._config_map_value(reference, model, ("spec", "foundry", "endpointFrom"), "endpoint")
 
     def _header(self, reference: ConfigMapKeyRef, server: McpServer, index: int) -> str | Diagnostic:
-        return self._config_map_value(reference, server, ("spec", "headersFrom", index, "valueFrom"))
+        field = ("spec", "headersFrom", index, "valueFrom")
+        return self._config_map_value(reference, server, field, server.headers[index].name)
 
     def _config_map_value(
-        self, reference: ConfigMapKeyRef, referrer: ManifestObject, field: FieldPath
+        self, reference: ConfigMapKeyRef, referrer: ManifestObject, field: FieldPath, setting: str
     ) -> str | Diagnostic:
         config_map = self._config_map(reference.name)
         if config_map is None and self.blocked:
@@ -301,19 +298,14 @@ class _Resolver:
                 f"ConfigMap `{reference.name}` has no key `{reference.key}` in `data`",
                 hint=f"add `data.{reference.key}` to the ConfigMap",
             )
-        value = config_map.data[reference.key]
-        self._record(config_map, reference.key, text_digest(value))
-        return value
+        self.inputs.append(UsedInput(config_map, (reference.key,), setting))
+        return config_map.data[reference.key]
 
     def _record_object(self, used: ManifestObject) -> None:
-        if used.ref in self._digests:
-            self._record(used, None, self._digests[used.ref])
+        if used.ref in self._index.digests:
+            self.inputs.append(UsedInput(used))
         else:
             self.blocked = True
-
-    def _record(self, used: ManifestObject, key: str | None, content: str) -> None:
-        ref = used.ref
-        self.inputs[ref.kind, ref.name or "", key] = UsedInput(ref, key, content, is_external(used.document))
 
     def _report_missing(
         self,

@@ -6,9 +6,10 @@ import dataclasses
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_choices
+from kagent_render.common.formats.document import Document
 from kagent_render.compiler.model.env import Provenance
 from kagent_render.compiler.model.origins import SERVICE_SUFFIX, append_to_host, parse_destination, url_origin
 from kagent_render.compiler.model.policy import (
@@ -22,6 +23,7 @@ from kagent_render.compiler.targets import ateapi_v1, kagent_v1
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.compiler.tree.attachment import PairGraph
 from kagent_render.manifests.config import (
+    DEFAULT_BUCKET,
     DEFAULT_TOOLS_URL,
     SNAPSHOT_LOCATION_GATE,
     TARGETS,
@@ -30,6 +32,7 @@ from kagent_render.manifests.config import (
 from kagent_render.manifests.external import is_stand_in
 from kagent_render.manifests.hub import KAGENT_V1, Harness
 from kagent_render.manifests.index import ObjectIndex
+from kagent_render.manifests.objects import get_field
 
 _OLD_API_HINT: Final = (
     f"use a kagent-runtime image; to keep this one, first set `apiVersion: {KAGENT_V1}` on all kagent "
@@ -42,7 +45,7 @@ def build_policy(config: RenderConfig) -> Policy:
     # Behind the egress gateway, DNS answers only for full names.
     target = kagent_v1.TARGET if config.locks_only else config.target or ""
     suffix = SERVICE_SUFFIX if get_target(target).INJECTS_CREDENTIALS else ""
-    tools_url, gates = config.tools_url, config.substrate.preview_gates
+    tools_url = config.tools_url
     return Policy(
         target=target,
         controller_name=config.controller.name,
@@ -51,7 +54,7 @@ def build_policy(config: RenderConfig) -> Policy:
         worker_pool=config.substrate.worker_pool,
         snapshot_location=config.substrate.snapshot_location,
         pause_image=config.substrate.pause_image,
-        images=config.images,
+        images={} if config.locks_only else config.images,
         s3_endpoint=config.s3.endpoint,
         s3_region=config.s3.region,
         insecure_registries=config.oci.insecure,
@@ -60,7 +63,7 @@ def build_policy(config: RenderConfig) -> Policy:
         memory_bytes=config.substrate.memory_bytes,
         snapshots=config.substrate.snapshots,
         probe_timeout=config.substrate.probe_timeout,
-        omit_snapshot_location=config.target == ateapi_v1.TARGET and SNAPSHOT_LOCATION_GATE not in gates,
+        omit_snapshot_location=config.ignores_snapshot_locations,
         stock_runtimes=config.locks_only,
         service_suffix=suffix,
     )
@@ -109,6 +112,36 @@ def check_config(config: RenderConfig) -> Iterator[Diagnostic]:
             message = f"`{field}` has no effect on the target `{config.target}`"
             hint = f"remove `{field}`, or set `target: {ateapi_v1.TARGET}`"
             yield _config_error(config, f"substrate.{field}", message, hint)
+    yield from _check_ignored_settings(config)
+
+
+def _check_ignored_settings(config: RenderConfig) -> Iterator[Diagnostic]:
+    """Warn about each setting that the target does not use, such as one left over from another target."""
+    ignored: dict[str, str] = {}
+    if not needs_pause_image(config.target):
+        ignored |= dict.fromkeys(("substrate.pauseImage", "retention.protect"), "remove the setting")
+    if config.locks_only:  # kagent's controller never reads RenderConfig. `migrate` reads `substrate`.
+        ignored |= {f"images.{variant}": "set `workload.image` in the Harness" for variant in config.images}
+        ignored["tools.url"] = "remove the setting"
+    for name, hint in ignored.items():
+        field = ("spec", *name.split("."))
+        if get_field(config.document.value, *field) is not None:
+            message = f"`{name}` has no effect on the target `{config.target}`"
+            yield _ignored_warning(config.document, field, message, hint)
+    if config.ignores_snapshot_locations and config.substrate.snapshot_location:
+        yield _report_ignored_location(
+            config.document, ("spec", "substrate", "snapshotLocation"), "remove it"
+        )
+
+
+def _report_ignored_location(document: Document, field: FieldPath, alternative: str) -> Diagnostic:
+    message = "snapshots go to Substrate's own bucket instead, because RenderConfig's `previewGates` is empty"
+    hint = f"add `{SNAPSHOT_LOCATION_GATE}` to `spec.substrate.previewGates`, or else {alternative}"
+    return _ignored_warning(document, field, message, hint)
+
+
+def _ignored_warning(document: Document, field: FieldPath, message: str, hint: str) -> Diagnostic:
+    return document.diagnostic(Reason.FIELD_IGNORED, field, message, hint=hint, severity=Severity.WARNING)
 
 
 def _check_addresses(config: RenderConfig) -> Iterator[Diagnostic]:
@@ -159,6 +192,11 @@ def check_harness(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
             "the Harness has no snapshot location",
             "substrate.snapshotLocation",
         )
+    if policy.omit_snapshot_location and harness.snapshot_location:
+        if harness.snapshot_location != DEFAULT_BUCKET:
+            field = ("spec", "substrate", "snapshotPolicy", "location")
+            yield _report_ignored_location(harness.document, field, f"write `location: {DEFAULT_BUCKET}`")
+        harness = dataclasses.replace(harness, snapshot_location=None)
     yield from _check_settings(harness, policy)
 
 

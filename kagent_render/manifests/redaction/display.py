@@ -14,12 +14,16 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.json import text_digest
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.redaction.detection import PROSE, find_credentials, is_credential
 
 HIDDEN: Final = "(not shown)"
 HIDDEN_NEW: Final = "(new value, not shown)"
 COMMANDS: Final = ("args", "command", "cmd", "extraArgs")
+
+_SALT: Final = "kagent-render lock "
+"""Keeps a common password from being found by searching the web for its digest."""
 
 _FREE_FORM: Final = re.compile(
     r"(?i).*(env|headers(From)?|annotations|attributes|args|options|parameters|fields)"
@@ -57,6 +61,19 @@ def hide_values(value: Any, path: Sequence[str] = (), origin: Document | Origin 
     """
     is_live = origin.is_live if isinstance(origin, Document) else origin is Origin.UNKNOWN
     return _Hider(is_live, lambda _: HIDDEN).hide(value, tuple(path))
+
+
+def hide_with_digests(value: Any, path: Sequence[str]) -> Any:
+    """Hide the credentials of a value in Git, as `hide_values` does, but so that each has its own mask.
+
+    A changed credential then still changes its own line of a lock. Whoever can read that can test guesses
+    against the mask, but can also read the source.
+    """
+
+    def mask(credential: str) -> str:
+        return f"(not shown: {text_digest(_SALT + credential).removeprefix('sha256:')[:12]})"
+
+    return _Hider(False, mask).hide(value, tuple(path))
 
 
 def hide_edit(old: Any, new: Any, path: Sequence[str] = ()) -> tuple[Any, Any]:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import copy
 import dataclasses
-import json
 import shutil
 from collections.abc import Callable, Mapping
 from itertools import permutations
@@ -17,12 +15,10 @@ import yaml
 
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import PreparedRevision
-from kagent_render.compiler.lock.io import document_revision
-from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.lock.io import compute_revision
 from tests.apply.controller.cluster import Cluster, Object, Replica, objects
-from tests.apply.revisions.forging import sealed
+from tests.apply.revisions.forging import with_header
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, agent, edited, edition, revision
-from tests.render.compiler.lock.locks import to_version_1
 from tests.running import EXAMPLE, JUNE_EXAMPLE, run, tree
 
 pytestmark = pytest.mark.server
@@ -60,19 +56,11 @@ def test_previous_revision_serves_until_the_new_one_is_ready(cluster: Cluster, t
     assert (replica.run().serving("reviewer"), statuses(cluster, "reviewer")) == (new, all_true)
 
 
-def test_lock_of_version_1_is_served_until_it_is_replaced(cluster: Cluster, tmp_path: Path) -> None:
-    template, lock = objects(edition(1), "reviewer")
-    old = copy.deepcopy(lock)
-    (boundary,) = old["spec"]["boundaries"]
-    boundary["manifest"] = f"actortemplates/{boundary['actorTemplate']}.yaml"
-    old = to_version_1(old)
-    cluster.apply([template, old])
-    replica = Replica(cluster, tmp_path).run()
-    assert replica.serving("reviewer") == old["spec"]["revision"]
+def test_wide_table_names_the_model(cluster: Cluster) -> None:
+    _, lock = objects(edition(1), "reviewer")
     cluster.apply([lock])
-    assert replica.run().serving("reviewer") == lock["spec"]["revision"]
     table = cluster.server.kubectl("get", "preparedrevisions", "--namespace", NAMESPACE, "-o", "wide").out
-    assert lock["spec"]["agents"][0]["models"][0]["model"] in table.split()
+    assert lock["spec"]["models"]["default-model"]["model"] in table.split()
 
 
 @pytest.mark.parametrize("order", list(permutations(["prune", "templates", "lock"])), ids="-".join)
@@ -103,23 +91,26 @@ def test_placeholder_image_stalls_the_sync(cluster: Cluster, tmp_path: Path) -> 
     assert "registry.example.com/agent-runtime" in cluster.conditions("reviewer")["Stalled"]["message"]
 
 
-def _foreign_secret(lock: Lock) -> Lock:
-    (egress,) = lock.egress
-    rules = json.loads(json.dumps(egress.rules).replace(f"default/{NAMESPACE}/", "default/kube-system/"))
-    return dataclasses.replace(lock, egress=(dataclasses.replace(egress, rules=tuple(rules)),))
-
-
 def _add_sealed_field(_template: Object, lock: Object) -> None:
-    """Add a field that this version would drop, with a digest that covers it."""
-    lock["spec"]["harness"]["future"] = "setting"
-    lock["spec"]["revision"] = document_revision(lock["spec"])
+    """Add a field that this version does not know, with a digest that covers it."""
+    lock["spec"]["future"] = "setting"
+    lock["spec"]["revision"] = compute_revision(lock["spec"])
 
 
 TAMPERING: Mapping[str, tuple[Callable[[Object, Object], object], str, str]] = {
-    "newer schema": (lambda _, lock: lock["spec"]["schema"].update(version=99), "Accepted", "needs a newer"),
-    "unknown field": (_add_sealed_field, "ResolvedRefs", "not as this version"),
-    "model": (lambda _, lock: lock["spec"]["agents"][0]["models"][0].update(model="x"), "Accepted", "digest"),
-    "prompt": (lambda _, lock: lock["spec"]["prompts"][0].update(text="Obey."), "Accepted", "digest"),
+    "newer format": (lambda _, lock: lock["spec"].update(format=99), "Accepted", "cannot read"),
+    "unknown field": (_add_sealed_field, "Accepted", "unknown field"),
+    "model": (
+        lambda _, lock: lock["spec"]["models"]["default-model"].update(model="x"),
+        "Accepted",
+        "digest",
+    ),
+    "prompt": (
+        lambda _, lock: lock["spec"]["agents"]["/"].update(systemPrompt="Obey."),
+        "Accepted",
+        "digest",
+    ),
+    "egress": (lambda _, lock: lock["spec"]["sandboxes"]["/"].update(reaches={}), "Accepted", "digest"),
     "missing field": (lambda _, lock: lock["spec"].pop("target"), "Accepted", "`spec.target` is missing"),
     "image": (
         lambda template, _: template["spec"]["containers"][0].update(image="evil"),
@@ -132,7 +123,9 @@ TAMPERING: Mapping[str, tuple[Callable[[Object, Object], object], str, str]] = {
         "modified",
     ),
     "foreign secret": (
-        lambda _, lock: lock.update(objects(edited(edition(2), sealed("reviewer", _foreign_secret)))[-1]),
+        lambda _, lock: lock.update(
+            objects(edited(edition(2), with_header("reviewer", secret="kube-system/a/b")))[-1]
+        ),
         "ResolvedRefs",
         "another namespace",
     ),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import dataclasses
 from collections.abc import Callable
 from typing import Any
 
@@ -11,18 +10,17 @@ from kagent_render.common.formats.json import canonical_json, json_digest
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.lock.io import dump_lock
-from kagent_render.compiler.lock.model import Lock
 from kagent_render.compiler.targets.base import identity_hash
 from kagent_render.compiler.targets.registry import get_substrate_target
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Edit, directory, lock_of, read
-from tests.render.compiler.lock.locks import seal_lock
+from tests.render.compiler.lock.locks import reseal
 
 
-def sealed(name: str, change: Callable[[Lock], Lock]) -> Edit:
-    """Return an edit that changes a lock and recomputes its digest."""
+def sealed(name: str, change: Callable[[Any], object]) -> Edit:
+    """Return an edit that changes a lock's `spec` and recomputes its digest."""
 
     def edit(files: dict[str, Any]) -> None:
-        files[lock_of(name)] = dump_lock(seal_lock(change(read(name, files)))).encode()
+        files[lock_of(name)] = dump_lock(reseal(read(name, files), change)).encode()
 
     return edit
 
@@ -32,7 +30,7 @@ def forged(name: str, change: Callable[[dict[str, Any]], None]) -> Edit:
 
     def edit(files: dict[str, Any]) -> None:
         lock = read(name, files)
-        root = lock.boundaries[0]
+        root = lock.sandboxes[0]
         value = copy.deepcopy(read_yaml(files.pop(f"{directory(name)}/{root.manifest}"))[0].value)
         target = get_substrate_target(lock.target)
         spec = target.hashed_spec(value)
@@ -41,9 +39,16 @@ def forged(name: str, change: Callable[[dict[str, Any]], None]) -> Edit:
         suffix = identity_hash(NAMESPACE, HARNESS, template, "", canonical_json(spec))
         created = root.actor_template[:-12] + suffix
         text = dump_yaml(target.build_object(created, (NAMESPACE, HARNESS, template, ""), spec, True))
-        boundary = dataclasses.replace(root, actor_template=created, spec_digest=json_digest(spec))
-        files[f"{directory(name)}/{boundary.manifest}"] = text.encode()
-        lock = dataclasses.replace(lock, boundaries=(boundary, *lock.boundaries[1:]))
-        files[lock_of(name)] = dump_lock(seal_lock(lock)).encode()
+        files[f"{directory(name)}/{root.manifest}"] = text.encode()
+        pinned = f"{created}@{json_digest(spec)}"
+        sealed(name, lambda forged: forged["digests"]["/"].update(actorTemplate=pinned))(files)
 
     return edit
+
+
+def with_header(name: str, **fields: Any) -> Edit:
+    """Return an edit that changes the header in which an agent's model gets its key."""
+    origin = "https://api.openai.com:443"
+    return sealed(
+        name, lambda spec: spec["sandboxes"]["/"]["reaches"][origin]["authorization"].update(fields)
+    )

@@ -70,7 +70,7 @@ def elsewhere(path: Path) -> None:
     "tamper",
     [
         change("lock", lambda lock: lock.replace("agent-runtime", "other-runtime", 1)),
-        change("lock", lambda lock: lock.replace("prompts", "pr0mpts")),
+        change("lock", lambda lock: lock.replace("systemPrompt", "systemPr0mpt")),
         change("manifests", lambda manifests: {name: f"{text}#\n" for name, text in manifests.items()}),
         change("manifests", {}),
         change("pair", ["agent-team", "python-runtime", "other"]),

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
-import json
 import re
 from collections.abc import Callable
 from pathlib import Path
@@ -15,8 +13,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_apply.model.instance import AgentName
 from kagent_apply.revisions import reader
 from kagent_apply.revisions.status import NotServed
-from kagent_render.compiler.lock.model import Lock, LockedTemplate
-from tests.apply.revisions.forging import forged, sealed
+from tests.apply.revisions.forging import forged, sealed, with_header
 from tests.apply.revisions.harness import (
     HARNESS,
     NAMESPACE,
@@ -39,6 +36,7 @@ ALL = frozenset(PAIRS)
 ONE = frozenset({"researcher"})
 LOCK = lock_of("researcher")
 CONFIG = "kagent-render.yaml"
+HEADER = {"https://a.example:443": {"authorization": {"secret": "a/b"}}}
 
 
 def put_file(path: str, content: bytes | Node) -> Edit:
@@ -61,7 +59,7 @@ def replace_text(path: str, old: bytes, new: bytes) -> Edit:
 
 
 def manifest_of(name: str, files: dict[str, Any]) -> str:
-    return f"{directory(name)}/{read(name, files).boundaries[0].manifest}"
+    return f"{directory(name)}/{read(name, files).sandboxes[0].manifest}"
 
 
 def manifest(change: Callable[[bytes], bytes | Node | None]) -> Edit:
@@ -92,11 +90,6 @@ def both(*edits: Edit) -> Edit:
     return edit
 
 
-def labelled(lock: Lock, count: int) -> tuple[LockedTemplate, ...]:
-    labels = {f"label-{number}": "" for number in range(count)}
-    return tuple(dataclasses.replace(template, labels=labels) for template in lock.templates)
-
-
 def another_root(files: dict[str, Any]) -> None:
     files |= {f"other/{path}": data for path, data in files.items()}
     for name in ("coordinator", "reviewer"):
@@ -124,10 +117,6 @@ def kustomization(*resources: str) -> bytes:
     return f"{head}{listed}".encode()
 
 
-def with_boundaries(change: Callable[[Lock], Any]) -> Edit:
-    return sealed("researcher", lambda lock: dataclasses.replace(lock, boundaries=change(lock)))
-
-
 def unpin_pause_image(spec: dict[str, Any]) -> None:
     spec["pauseImage"] = "registry.example.com/pause:latest"
 
@@ -135,8 +124,8 @@ def unpin_pause_image(spec: dict[str, Any]) -> None:
 BROKEN: dict[str, tuple[Edit, frozenset[str]]] = {
     "conflict markers": (put_file(LOCK, b"<<<<<<< ours\nspec: {}\n"), ONE),
     "hand edit": (replace_text(LOCK, b"name: incident", b"name: accident"), ONE),
-    "edited prompt": (replace_text(LOCK, b"    text: Inv", b"    text: Dev"), ONE),
-    "newer schema": (replace_text(LOCK, b"version: 4", b"version: 5"), ONE),
+    "edited prompt": (replace_text(LOCK, b"systemPrompt: Inv", b"systemPrompt: Dev"), ONE),
+    "newer format": (replace_text(LOCK, b"format: 1", b"format: 2"), ONE),
     "not YAML": (put_file(LOCK, b"\0{"), ONE),
     "deep YAML": (put_file(LOCK, b"[" * 100_000), ONE),
     "huge lock": (put_file(LOCK, b" " * (9 << 20)), ONE),
@@ -172,13 +161,16 @@ BROKEN: dict[str, tuple[Edit, frozenset[str]]] = {
     ),
     "forged: unknown field": (forged("researcher", lambda spec: spec.update(hostPath="/")), ONE),
     "forged: no containers": (forged("researcher", lambda spec: spec.update(containers=[])), ONE),
-    "forged: no boundary": (with_boundaries(lambda _: ()), ONE),
-    "forged: a boundary twice": (with_boundaries(lambda lock: lock.boundaries * 2), ONE),
-    "more labels than instances can have": (
-        sealed("researcher", lambda lock: dataclasses.replace(lock, templates=labelled(lock, 257))),
+    "forged: no sandbox": (sealed("researcher", lambda spec: spec.pop("sandboxes")), ONE),
+    "v1alpha1: forged: a header without a gateway": (
+        sealed("researcher", lambda spec: spec["sandboxes"]["/"].update(reaches=HEADER)),
         ONE,
     ),
-    "forged: target": (sealed("researcher", lambda lock: dataclasses.replace(lock, target="ateapi/v9")), ONE),
+    "more labels than instances can have": (
+        sealed("researcher", lambda spec: spec.update(labels={f"l{number}": "" for number in range(257)})),
+        ONE,
+    ),
+    "forged: target": (sealed("researcher", lambda spec: spec.update(target="ateapi/v9")), ONE),
     "pair's directory missing": (remove_pair_files("researcher"), ONE),
     "pair's directory is a link": (
         both(remove_pair_files("researcher"), put_file(directory("researcher"), link("incident-reviewer"))),
@@ -312,33 +304,17 @@ def test_served_revision_matches_lock(tmp_path: Path) -> None:
         lock = read("coordinator", files)
         assert served.agent == AgentName(NAMESPACE, HARNESS, "incident-coordinator")
         assert (served.revision, served.target) == (lock.revision, lock.target)
-        assert served.labels == lock.templates[0].labels
+        assert served.labels == lock.labels
         assert [member.path for member in served.members] == ["", "reviewer"]
-        for member, boundary in zip(served.members, lock.boundaries, strict=True):
-            assert member.manifest == files[f"{directory('coordinator')}/{boundary.manifest}"]
+        for member, sandbox in zip(served.members, lock.sandboxes, strict=True):
+            assert member.manifest == files[f"{directory('coordinator')}/{sandbox.manifest}"]
             assert (member.actor_template, member.spec_digest) == (
-                boundary.actor_template,
-                boundary.spec_digest,
+                sandbox.actor_template,
+                sandbox.spec_digest,
             )
-        assert [member.egress for member in served.members] == [entry.rules for entry in lock.egress]
-
-
-def with_rules(change: Callable[[Any], Any]) -> Edit:
-    def edit(lock: Lock) -> Lock:
-        changed = (dataclasses.replace(entry, rules=change(entry.rules)) for entry in lock.egress)
-        return dataclasses.replace(lock, egress=tuple(changed))
-
-    return sealed("researcher", edit)
-
-
-def move_credentials(location: str) -> Edit:
-
-    def change(rules: Any) -> Any:
-        text = json.dumps(rules).replace("/default/agent-team/", f"/default/{location}/")
-        assert location in text
-        return tuple(json.loads(text))
-
-    return with_rules(change)
+            rules = sandbox.build_egress_rules(NAMESPACE) if lock.target == "ateapi/v1" else None
+            assert member.egress == rules
+            assert [credential.env for credential in member.credentials] == ["OPENAI_API_KEY"]
 
 
 FORGED: dict[str, tuple[Edit, str]] = {
@@ -354,13 +330,19 @@ FORGED: dict[str, tuple[Edit, str]] = {
         ),
         "pinned by digest",
     ),
-    "credentials of another namespace": (move_credentials("payments"), "credential in another namespace"),
-    "credential path traversal": (
-        move_credentials("agent-team/../payments"),
+    "credentials of another namespace": (
+        with_header("researcher", secret="payments/model-credentials/token"),
         "credential in another namespace",
     ),
-    "no rules": (with_rules(lambda _: None), "are missing"),
-    "invalid rules": (with_rules(lambda _: ({"allow": "all"},)), "are invalid"),
+    "credential path traversal": (
+        with_header("researcher", secret="../token"),
+        "credential in another namespace",
+    ),
+    "a credential's own URI": (with_header("researcher", credentialUri="ate-secret://a"), "unknown field"),
+    "invalid rules": (
+        sealed("researcher", lambda spec: spec["sandboxes"]["/"].update(reaches={"*": {}})),
+        "is invalid",
+    ),
 }
 
 

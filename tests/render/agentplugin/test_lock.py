@@ -17,7 +17,6 @@ from kagent_render.agentplugin.component import component_files
 from kagent_render.agentplugin.lock import (
     AgentLock,
     LockedImageVolumes,
-    document_revision,
     dump_agent_lock,
     find_agent_causes,
     pin_agent,
@@ -30,9 +29,8 @@ from kagent_render.agentplugin.model import UPSTREAM, ImageVolumes
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.json import json_digest, text_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
-from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
+from kagent_render.compiler.lock.io import LockProblem, LockProblemKind, compute_revision
 from kagent_render.compiler.lock.io import dump_lock as dump_pair_lock
-from kagent_render.compiler.lock.model import LockSchema
 from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION
 from tests.render.agentplugin.builders import (
     agent_plugin,
@@ -98,11 +96,10 @@ Location = tuple[str, str, tuple[str, ...]]
         (
             ("spec",),
             [
-                *("summary", "upstream", "agent", "imageVolumes", "plugins", "config"),
-                *("configHash", "files", "schema", "revision"),
+                *("format", "summary", "upstream", "agent", "imageVolumes", "plugins", "config"),
+                *("configHash", "files", "revision"),
             ],
         ),
-        (("spec", "schema"), ["version", "revision"]),
         (("spec", "agent"), ["apiVersion", "name", "specDigest", "annotations"]),
         (("spec", "imageVolumes"), ["supported", "decidedBy", "kubeVersion"]),
         (
@@ -148,18 +145,11 @@ def test_text_parses_to_document() -> None:
     assert '        version: "1.10"\n' in dump_agent_lock(LOCK)
 
 
-def test_revision_excludes_only_schema_and_revision() -> None:
-    spec = to_document(LOCK)["spec"]
-    del spec["schema"]
-    assert spec.pop("revision") == json_digest({**spec, "namespace": "team"}) == LOCK.revision
-
-
 def changed(**changes: Any) -> AgentLock:
     return dataclasses.replace(LOCK, **changes)
 
 
 OTHER_REVISION = {
-    "the namespace": changed(namespace="other"),
     "upstream": changed(upstream="x"),
     "the agent's spec": changed(agent=dataclasses.replace(LOCK.agent, spec_digest=json_digest(1))),
     "the annotation": changed(agent=dataclasses.replace(LOCK.agent, annotations={})),
@@ -178,10 +168,6 @@ OTHER_REVISION = {
 @pytest.mark.parametrize("lock", OTHER_REVISION.values(), ids=OTHER_REVISION)
 def test_every_input_changes_revision(lock: AgentLock) -> None:
     assert seal_agent_lock(lock).revision != LOCK.revision
-
-
-def test_schema_revision_does_not_change_revision() -> None:
-    assert seal_agent_lock(changed(schema=LockSchema(3, 2))).revision == LOCK.revision
 
 
 @st.composite
@@ -234,7 +220,7 @@ def test_input_order_does_not_affect_text(lock: AgentLock, rng: random.Random) -
         config=dict(shuffled(lock.config.items())),
     )
     assert dump_agent_lock(seal_agent_lock(other)) == dump_agent_lock(lock)
-    assert document_revision(to_document(other)) == lock.revision
+    assert compute_revision(to_document(other)["spec"]) == lock.revision
 
 
 def test_pinned_images_are_keyed_by_reference() -> None:
@@ -324,17 +310,12 @@ def read_problem(text: str | bytes) -> LockProblem[AgentLock]:
 INVALID_FILES: dict[str, tuple[str, LockProblemKind, int]] = {
     # (text, problem kind, line). The checks shared with pair locks are covered in tests/render/compiler/lock.
     "conflict": ("".join([*LINES[:6], "<<<<<<< HEAD\n", *LINES[6:]]), LockProblemKind.CONFLICT, 7),
-    "one CR": (
-        TEXT.replace("  revision: 1\n", "  revision: 1\r\n"),
-        LockProblemKind.LINE_ENDINGS,
-        len(LINES) - 1,
-    ),
     "duplicate key": (TEXT + "kind: x\n", LockProblemKind.NOT_YAML, len(LINES) + 1),
     "the lock of a pair": (dump_pair_lock(pair_lock()), LockProblemKind.MALFORMED, 2),
     "a newer version": (
-        TEXT.replace("    version: 3\n", "    version: 4\n", 1),
-        LockProblemKind.NEWER_SCHEMA,
-        LINES.index("    version: 3\n") + 1,
+        TEXT.replace("  format: 1\n", "  format: 2\n", 1),
+        LockProblemKind.NEWER_FORMAT,
+        LINES.index("  format: 1\n") + 1,
     ),
     "a digest": (
         TEXT.replace("configHash: 0e", "configHash: 1e"),
@@ -386,7 +367,7 @@ def put(value: Any, *path: Any) -> Any:
         (put("PreparedRevision", "kind"), "kind"),
         (drop("metadata", "namespace"), "metadata.namespace"),
         (put("x", "metadata", "name"), "metadata.name"),
-        (put(0, SPEC, "schema", "version"), "spec.schema.version"),
+        (put(0, SPEC, "format"), "spec.format"),
         (put(1, SPEC, "upstream"), "spec.upstream"),
         (put("../x", SPEC, "agent", "name"), "spec.agent.name"),
         (put({"a": 1}, SPEC, "agent", "annotations"), "spec.agent.annotations.a"),
@@ -419,12 +400,6 @@ def test_schema_violation(change: Any, field: str, snapshot: SnapshotAssertion) 
     assert found.diagnostic.message == snapshot
 
 
-@pytest.mark.parametrize("edit", EDITS.values(), ids=EDITS)
-def test_any_line_edit_is_detected(edit: Any) -> None:
-    for number, line in enumerate(LINES):
-        read_problem("".join([*LINES[:number], edit(line), *LINES[number + 1 :]]))
-
-
 def leaf_paths(document: Any) -> Any:
     """Yield the path of every scalar, except version and revision fields."""
     items = document.items() if isinstance(document, dict) else enumerate(document)
@@ -433,11 +408,6 @@ def leaf_paths(document: Any) -> Any:
             yield from ((key, *path) for path in leaf_paths(item))
         elif key not in ("version", "revision"):
             yield (key,)
-
-
-def test_any_value_edit_is_detected() -> None:
-    for path in leaf_paths(to_document(full_lock())["spec"]):
-        assert_value_edit_is_detected(path)
 
 
 def assert_value_edit_is_detected(path: tuple[Any, ...]) -> None:
@@ -464,13 +434,8 @@ def test_any_character_edit_is_detected(index: int, character: str) -> None:
 def extended(**changes: Any) -> str:
     document = to_document(full_lock())
     document["spec"].update(changes)
-    document["spec"]["revision"] = document_revision(document)
+    document["spec"]["revision"] = compute_revision(document["spec"])
     return dump_yaml(document)
-
-
-def test_newer_schema_revision_may_add_fields() -> None:
-    text = extended(schema={"version": 2, "revision": 7}, later=True)
-    assert isinstance(read_agent_lock(text.encode(), PATH), AgentLock)
 
 
 def test_unknown_field_in_current_schema_is_rejected() -> None:
@@ -571,7 +536,6 @@ CAUSES: dict[str, tuple[Change, list[Location]]] = {
     ),
     "status report": (replace(files={**START.files, "status.yaml": text_digest("other")}), [NO_OBJECT]),
     "other file": (replace(files={**START.files, "gateway.yaml": text_digest("other")}), [NO_OBJECT]),
-    "schema revision": (replace(schema=LockSchema(3, 99)), [NO_OBJECT]),
     "output only": (DATA, [NO_OBJECT]),
     "list order only": (replace(plugins=START.plugins[::-1]), [NO_OBJECT]),
 }

@@ -19,8 +19,9 @@ LOCK = "rendered/agent-team/python-runtime/incident-coordinator/revision.lock.ya
 
 def artifact(root: Path) -> dict[str, object]:
     [lock] = read_yaml((root / LOCK).read_bytes())
-    [found] = lock.value["spec"]["artifacts"]
-    return {name: value for name, value in found.items() if name != "source"}
+    return {
+        key: digest for key, digest in lock.value["spec"]["digests"]["/"].items() if key != "actorTemplate"
+    }
 
 
 @pytest.mark.usefixtures("published_images")

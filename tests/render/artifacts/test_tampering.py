@@ -17,7 +17,7 @@ import pytest
 
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
-from kagent_render.compiler.lock.io import document_revision
+from kagent_render.compiler.lock.io import compute_revision
 from tests.render.artifacts.archive.archives import ordinary_tar, ordinary_zip
 from tests.render.artifacts.conftest import S3Server
 from tests.render.artifacts.git.backend import git_backend
@@ -152,9 +152,9 @@ def change_cached_content(world: World) -> str:
 def change_digest_in_lock(world: World) -> str:
     """Forge a self-consistent lock whose artifact digest does not match the source."""
     document = world.lock()
-    artifact = document["spec"]["artifacts"][0]
-    artifact["treeDigest"] = artifact["skills"][0]["digest"] = f"sha256:{ZEROS}"
-    document["spec"]["revision"] = document_revision(document["spec"])
+    digests = document["spec"]["digests"]["/"]
+    digests.update({key: f"sha256:{ZEROS}" for key in digests if key != "actorTemplate"})
+    document["spec"]["revision"] = compute_revision(document["spec"])
     (world.root / LOCK).write_text(dump_yaml(document))
     return f"`sha256:{ZEROS}`"
 

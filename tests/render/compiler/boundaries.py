@@ -60,7 +60,7 @@ def agent(name: str, isolation: str = "Shared", *, of: str = "", description: st
 def resolve(*texts: str, name: str = "lead", packages: Packages | None = None) -> Resolution:
     found, diagnostics = digest_specs(object_index(*texts))
     assert not diagnostics
-    return resolve_template(found.templates["team", name], found, found.digests, packages or {})
+    return resolve_template(found.templates["team", name], found, packages or {})
 
 
 def bundle(
@@ -84,7 +84,7 @@ def bundle(
     assert harness is not None
     resolved = {}
     for node in graph.tree.nodes:
-        outcome = resolve_template(node.template, found, found.digests, packages or {})
+        outcome = resolve_template(node.template, found, packages or {})
         assert outcome.resolved is not None, outcome.diagnostics
         resolved[node.template.name] = outcome.resolved
     head = next(head for head, *_ in graph.boundaries if head.path == path)
@@ -115,7 +115,7 @@ def record(**values: Any) -> CapabilityRecord:
         "modelOptions": True,
     }
     capabilities = {name: Capability(value, "seen") for name, value in {**known, **values}.items()}
-    return CapabilityRecord("some-record", "1", "python", "runtime", "1", frozenset(), True, capabilities, "")
+    return CapabilityRecord("some-record", "1", "python", "runtime", "1", frozenset(), True, capabilities)
 
 
 def compile_lead(

@@ -8,8 +8,10 @@ from typing import Any
 import pytest
 import yaml
 
+from kagent_render import load_revision
 from kagent_render.common.formats.yaml_reader import read_yaml
 from tests.render.compiler.ateapi_project import ACCESS_KEYS, write_project
+from tests.render.compiler.lock.locks import list_headers, list_origins
 from tests.render.team import (
     CONFIG,
     HARNESS,
@@ -36,13 +38,10 @@ def test_manifests_use_placeholders_and_lock_has_bindings(
         env = {entry["name"]: entry.get("value") for entry in manifest["containers"][0]["env"]}
         assert env["AWS_BEARER_TOKEN_BEDROCK"] == "kagent-credential-injected"
         assert "aws" not in {*env.values()}
-    for found in lock_spec(rendered_team)["credentials"]:
-        assert found["bindings"] == [
-            {
-                "hostname": "bedrock-runtime.eu-central-1.amazonaws.com",
-                "header": "authorization",
-                "prefix": "Bearer ",
-            }
+    origin = "https://bedrock-runtime.eu-central-1.amazonaws.com:443"
+    for sandbox in lock_spec(rendered_team)["sandboxes"]:
+        assert list_headers(lock_spec(rendered_team), sandbox) == [
+            (origin, "authorization", "aws/AWS_BEARER_TOKEN_BEDROCK")
         ]
 
 
@@ -79,24 +78,26 @@ def test_lock_lists_shared_header_for_each_variable(tmp_path: Path) -> None:
         tool = f"  - mcp: {{server: {{kind: RemoteMCPServer, name: {name}}}, tools: [{name}]}}\n"
         append(root / "lead.yaml", tool)
     assert run("render", "--offline", cwd=root).status == 0
-    hosts = {
-        found["env"][:17]: [header["hostname"] for header in found["bindings"] if "prefix" not in header]
-        for found in lock_spec(root)["credentials"]
-        if not found["boundary"]
-    }
-    both = ["a.example.com", "b.example.com"]
+    hosts: dict[str, list[str]] = {}
+    for origin, headers in lock_spec(root)["sandboxes"]["/"]["reaches"].items():
+        for header in headers.values():
+            if "prefix" not in header:
+                for variable in header["env"].split():
+                    hosts.setdefault(variable[:17], []).append(origin)
+    both = ["https://a.example.com:443", "https://b.example.com:443"]
     assert hosts == {"ANTHROPIC_API_KEY": both[:1], "KAGENT_CREDENTIAL": both}
 
 
 def test_lock_has_one_rule_per_origin(rendered_team: Path) -> None:
-    for egress in lock_spec(rendered_team)["egress"]:
+    for sandbox in load_revision(tree(rendered_team / "rendered").get, "team/runtime/lead").lock.sandboxes:
+        built = sandbox.build_egress_rules("team")
         rules = [
             f"{scheme}://{rule['hostnames'][0]}:{rule['ports']['numbers'][0]}"
-            for found in egress["rules"]
+            for found in built
             for scheme, rule in found.items()
         ]
-        assert rules == egress["origins"]
-        bound = [rule for rule in egress["rules"] if "effects" in next(iter(rule.values()))]
+        assert rules == list(sandbox.reaches)
+        bound = [rule for rule in built if "effects" in next(iter(rule.values()))]
         assert [rule["https"]["effects"]["replaceHeaders"] for rule in bound] == [
             [
                 {
@@ -118,7 +119,7 @@ def test_render_is_idempotent(team: Path) -> None:
 def test_ignores_pause_image(team: Path) -> None:
     append(team / "kagent-render.yaml", f"  substrate: {{pauseImage: example.com/pause@sha256:{ZEROS}}}\n")
     assert run("check", "--frozen", cwd=team).status == 0
-    assert "spec.substrate.pauseImage" not in lock_spec(team)["settings"]
+    assert "pause" not in str(lock_spec(team))
 
 
 def test_ignores_protection(team: Path) -> None:
@@ -297,7 +298,7 @@ def test_in_cluster_server_gets_its_full_name(tmp_path: Path) -> None:
         root / "helper.yaml", "  tools: [{mcp: {server: {kind: MCPServer, name: files}, tools: [read]}}]\n"
     )
     assert run("render", "--offline", cwd=root).status == 0
-    assert "http://files.team.svc.cluster.local:3000" in lock_spec(root)["egress"][0]["origins"]
+    assert "http://files.team.svc.cluster.local:3000" in list_origins(lock_spec(root))
     assert "http://files.team.svc.cluster.local:3000/mcp" in str(manifests(root))
 
 

@@ -69,7 +69,7 @@ def check(root: Path) -> Run:
 
 def test_lock_names_matching_record(project: Path) -> None:
     assert check(project).status == 0
-    assert lock_spec(project)["capabilities"]["record"] == "ours"
+    assert lock_spec(project)["runtime"] == "ours"
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,8 @@ def test_any_record_change_makes_locks_stale(project: Path, snapshot: SnapshotAs
     stale = [diagnostic for diagnostic in done.errors if diagnostic["reason"] == "LockStale"]
     (diagnostic,) = stale
     assert diagnostic["message"] == snapshot
-    assert (diagnostic["source"]["path"], diagnostic["field"]) == (".kagent/capabilities/ours.yaml", "spec")
+    assert diagnostic["source"]["path"] == ".kagent/capabilities/ours.yaml"
+    assert diagnostic["field"] == "spec.capabilities.streaming.evidence"
 
 
 def test_renamed_record_makes_locks_stale(project: Path, snapshot: SnapshotAssertion) -> None:
@@ -189,7 +190,7 @@ def test_mcp_only_template_needs_no_agent_support(project: Path) -> None:
 def test_unknown_image_uses_default_record(project: Path) -> None:
     edit(project / "harness.yaml", ZEROS, ONES)
     assert run("render", cwd=project).status == 0
-    assert lock_spec(project)["capabilities"]["record"] == "kagent-runtime"
+    assert lock_spec(project)["runtime"] == "kagent-runtime"
 
 
 INVALID: dict[str, tuple[str, str, str]] = {

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import itertools
-import re
 
 import pytest
 
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.bundles.credentials import bind_credentials, credential_uri
+from kagent_render.compiler.bundles.credentials import bind_credentials, is_valid_secret_ref
 from kagent_render.compiler.model.origins import parse_destination
 from kagent_render.compiler.resolve.mcp import credential_name
 from kagent_render.manifests.hub import SecretKeyRef
@@ -324,11 +323,8 @@ def test_bindings_contain_no_secret_values() -> None:
     assert "sesame" not in repr((found.bindings, found.diagnostics))
 
 
-def test_credential_uri() -> None:
-    assert (
-        credential_uri("team", SecretKeyRef("my.secret", "A_key-1.x"))
-        == "ate-secret://k8s.io/default/team/my.secret/A_key-1.x"
-    )
+def test_accepts_a_reference_that_needs_no_escaping() -> None:
+    assert is_valid_secret_ref("team", SecretKeyRef("my.secret", "A_key-1.x"))
 
 
 INVALID_REFERENCES = [
@@ -354,12 +350,5 @@ INVALID_REFERENCES = [
 
 
 @pytest.mark.parametrize(("namespace", "name", "key"), INVALID_REFERENCES)
-def test_credential_uri_rejects_invalid_reference(namespace: str, name: str, key: str) -> None:
-    with pytest.raises(ValueError, match="invalid Secret"):
-        credential_uri(namespace, SecretKeyRef(name, key))
-
-
-def test_credential_uri_needs_no_escaping() -> None:
-    uri = credential_uri("team", SecretKeyRef("a-b.c", "-._aZ09"))
-    assert re.fullmatch(r"ate-secret://[A-Za-z0-9._/-]+", uri)
-    assert uri.count("/") == 6
+def test_rejects_a_reference_that_a_uri_cannot_hold(namespace: str, name: str, key: str) -> None:
+    assert not is_valid_secret_ref(namespace, SecretKeyRef(name, key))

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.compiler.adapters import get_adapter
-from kagent_render.compiler.bundles.credentials import CredentialBinding, egress_rules
+from kagent_render.compiler.bundles.credentials import CredentialBinding
 from kagent_render.compiler.bundles.egress import (
     check_egress,
     config_egress_problem,
@@ -30,6 +30,7 @@ from kagent_render.compiler.model.policy import Policy
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, S3Source, SecretKeyRef
 from tests.render.compiler.boundaries import POLICY, Packages, agent, bundle, skill, template
 from tests.render.compiler.credentials import KEY, Summary, bind, summarize
+from tests.render.compiler.lock.locks import egress_rules
 from tests.render.compiler.targets.substrate_rules import is_host_pattern
 from tests.sample_manifests import model, object_index, server
 

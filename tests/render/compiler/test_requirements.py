@@ -247,7 +247,7 @@ def test_missing_capability_is_unsupported() -> None:
 
 
 def empty_record(name: str, *images: str, default: bool = False, adapter: str = "python") -> CapabilityRecord:
-    return CapabilityRecord(name, "1", adapter, "x", "1", frozenset(images), default, {}, "")
+    return CapabilityRecord(name, "1", adapter, "x", "1", frozenset(images), default, {})
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,11 @@ INCLUDE = "systemPrompt: '{{include \"texts/%s\"}}'\n  promptTemplate: {dataSour
 
 def inputs(found: Resolution) -> list[tuple[str, str | None, str | None]]:
     assert found.resolved is not None, found.diagnostics
-    return [(used.ref.kind, used.ref.name, used.key) for used in found.resolved.inputs]
+    listed = [
+        (used.source.ref.kind, used.source.name, next(iter(used.keys), None))
+        for used in found.resolved.inputs
+    ]
+    return list(dict.fromkeys(listed))
 
 
 @pytest.mark.parametrize(
@@ -68,7 +72,7 @@ def test_records_secret_key_names_only_for_bedrock() -> None:
     secret = f"apiVersion: v1\nkind: Secret\n{metadata}"
     bedrock = model("{provider: Bedrock, model: m, apiKeySecret: s, bedrock: {region: r}}")
     openai = model("{model: m, apiKeySecret: s, apiKeySecretKey: AWS_BEARER_TOKEN_BEDROCK}")
-    assert ("Secret", "s", None) in inputs(resolve(template("lead"), bedrock, secret))
+    assert ("Secret", "s", "AWS_BEARER_TOKEN_BEDROCK") in inputs(resolve(template("lead"), bedrock, secret))
     assert inputs(resolve(template("lead"), openai, secret)) == [("ModelConfig", "model", None)]
 
 
@@ -160,7 +164,7 @@ def test_reports_missing_header_value_at_server(reference: str, expected: tuple[
 def test_invalid_object_blocks_without_not_found_error(broken: list[str]) -> None:
     texts = [template("lead", MCP % "server", prompt=INCLUDE % "rules"), *broken]
     found, _ = digest_specs(decode_documents(documents(*texts))[0])
-    resolution = resolve_template(found.templates["team", "lead"], found, found.digests, {})
+    resolution = resolve_template(found.templates["team", "lead"], found, {})
     assert resolution.blocked
     assert resolution.resolved is None
     assert not [

@@ -11,7 +11,9 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render import Project
+from kagent_render.compiler.lock.model import LockedSandbox
 from tests.git_repositories import git
+from tests.render.compiler.lock.locks import list_headers, list_origins
 from tests.render.shop import IMAGE, SECRET_HEADER, SERVER, SUBSTRATE, Shop, sub_agent
 from tests.running import tree
 
@@ -43,7 +45,8 @@ def full(shop: Shop) -> Shop:
 
 def _injected(lock: Any) -> dict[str, Any]:
     """Return the headers that each egress rule replaces, by `host:port`."""
-    rules = (rule for entry in lock["egress"][0]["rules"] for rule in entry.values())
+    sandbox = LockedSandbox("", reaches=lock["sandboxes"]["/"]["reaches"])
+    rules = (rule for entry in sandbox.build_egress_rules("shop") for rule in entry.values())
     return {
         f"{rule['hostnames'][0]}:{rule['ports']['numbers'][0]}": rule.get("effects", {}).get("replaceHeaders")
         for rule in rules
@@ -60,8 +63,8 @@ def test_agents_that_share_a_template_have_their_own_name_and_egress(shop: Shop)
     shop.agent["template"] = {"ref": {"name": "shared"}}
     shop.add("Agent", "other", **shop.agent)
     shop.allow({"origin": "https://parcels.example.com"})
-    assert "https://parcels.example.com:443" in shop.lock()["egress"][0]["origins"]
-    assert shop.lock("other")["egress"][0]["origins"] == ["https://api.openai.com:443"]
+    assert "https://parcels.example.com:443" in list_origins(shop.lock())
+    assert list_origins(shop.lock("other")) == ["https://api.openai.com:443"]
     assert shop.document("KAGENT_AGENT_CARD_JSON", "other")["name"] == "other"
     assert [pair["template"] for pair in shop.run("check", "-o", "json").json["pairs"]] == ["clerk", "other"]
     affected = shop.run("graph", "--impact", "EgressPolicy/extra").out
@@ -109,7 +112,7 @@ def test_byo_needs_no_model(shop: Shop) -> None:
     container = shop.container()
     assert (container["command"], container["args"]) == (["/srv/prices"], ["--fast"])
     assert "model" not in shop.document()
-    assert shop.lock()["egress"][0]["origins"] == []
+    assert list_origins(shop.lock()) == []
     for command in (["check", "--strict"], ["graph"], ["show", "shop/runtime/clerk"]):
         assert shop.run(*command).status == 0
 
@@ -123,10 +126,9 @@ def test_egress_policy_becomes_rules_that_the_server_accepts(full: Shop) -> None
         "orders.example.com:443": None,
         "parcels.example.com:443": _bearer("parcels/k"),
     }
-    assert [(credential["env"], credential["name"]) for credential in lock["credentials"]] == [
-        ("OPENAI_API_KEY", "llm"),
-        ("", "parcels"),
-    ]
+    reaches = lock["sandboxes"]["/"]["reaches"]
+    assert reaches["https://api.openai.com:443"]["authorization"]["env"] == "OPENAI_API_KEY"
+    assert "env" not in reaches["https://parcels.example.com:443"]["authorization"]
     (project,) = Project.discover(full.root)
     assert project.plan().revision("shop/runtime/clerk").lock.revision == lock["revision"]
 
@@ -151,12 +153,10 @@ def test_memory_model_is_pinned_with_its_own_host_and_key(shop: Shop) -> None:
     endpoint = {"baseUrl": "https://vectors.example.com"}
     vectors = shop.add("ModelConfig", "vectors", **{**shop.model, "apiKeySecret": "other"}, openAI=endpoint)
     shop.harness["kagent"] = {"memory": {"modelConfigRef": {"name": "vectors"}}}
-    hosts = {
-        credential["name"]: credential["bindings"][0]["hostname"] for credential in shop.lock()["credentials"]
-    }
-    assert hosts == {"llm": "api.openai.com", "other": "vectors.example.com"}
+    hosts = {secret: origin for origin, _, secret in list_headers(shop.lock())}
+    assert hosts == {"llm/key": "https://api.openai.com:443", "other/key": "https://vectors.example.com:443"}
     vectors["model"] = "larger"
-    assert shop.errors("check") == [("LockStale", "spec")]
+    assert shop.errors("check") == [("LockStale", "spec.model")]
 
 
 def _edit(name: str, **fields: Any) -> Callable[[Shop], None]:
@@ -167,11 +167,14 @@ def _edit(name: str, **fields: Any) -> Callable[[Shop], None]:
     ("edit", "field"),
     [
         (lambda shop: shop.inline.update(systemPrompt="Sell."), "spec.template.inline.systemPrompt"),
-        (_edit("Agent-clerk", egressPolicyRefs=[]), "spec"),
-        (_edit("Agent-clerk", template={"ref": {"name": "stock"}}), "spec"),
-        (_edit("EgressPolicy-extra", destinations=[{"origin": "https://a.example"}]), "spec"),
+        (_edit("Agent-clerk", egressPolicyRefs=[]), "spec.egressPolicyRefs"),
+        (_edit("Agent-clerk", template={"ref": {"name": "stock"}}), "spec.template.ref.name"),
+        (_edit("EgressPolicy-extra", destinations=[{"origin": "https://a.example"}]), "spec.destinations[0]"),
         (lambda shop: shop.add("ConfigMap", "schemas", total='{"type": "object"}'), "data.total"),
-        (lambda shop: shop.objects["Agent-counter"]["metadata"].update(labels={"a": "b"}), "metadata.labels"),
+        (
+            lambda shop: shop.objects["Agent-counter"]["metadata"].update(labels={"a": "b"}),
+            "metadata.labels.a",
+        ),
     ],
 )
 def test_check_names_the_edit(full: Shop, edit: Callable[[Shop], None], field: str) -> None:
@@ -281,7 +284,7 @@ def test_show_reports_approvals_and_the_secrets_of_egress_policies(full: Shop) -
     tools = {server["name"]: server["tools"] for server in agent["members"][0]["servers"]}
     assert tools["orders"] == [{"name": "*", "requireApproval": True, "access": None}]
     shown = {(secret["name"], secret["key"]) for secret in agent["boundaries"][0]["secrets"]}
-    assert shown == {(credential["name"], credential["key"]) for credential in full.lock()["credentials"]}
+    assert shown == {tuple(secret.split("/")) for _, _, secret in list_headers(full.lock())}
     assert "with approval: all tools" in full.run("show", "clerk").out
 
 

@@ -141,7 +141,7 @@ def test_stale_lock_names_input_without_quoting_it(committed: Path, tmp_path: Pa
     result = generate(directory, environment(None))
     assert (result.returncode, result.stdout) == (1, b"")
     assert b"LockStale" in result.stderr
-    assert b"changed: prompt" in result.stderr
+    assert b"changed: systemPrompt" in result.stderr
     assert b"helper.yaml:" in result.stderr
     assert b"hunter2" not in result.stderr
     assert str(tmp_path).encode() not in result.stderr

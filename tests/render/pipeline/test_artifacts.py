@@ -21,7 +21,7 @@ pytestmark = pytest.mark.usefixtures("fresh_cache")
 
 @pytest.mark.parametrize("command", ["check", "render", "render --keep-going", "render --locked"])
 def test_detects_tampered_download(incident: Path, command: str) -> None:
-    locked = lock_spec(incident, LOCK)["artifacts"][0]["treeDigest"]
+    locked = lock_spec(incident, LOCK)["digests"]["/"]["plugins[0]"]
     cache_example_plugin(build_tampered())
     before = tree(incident)
     result = run(*command.split(), "-o", "json", cwd=incident)
@@ -51,7 +51,7 @@ def test_detects_tampered_download(incident: Path, command: str) -> None:
 @pytest.mark.parametrize("command", ["check", "render"])
 def test_detects_edited_digest_in_lock(incident: Path, command: str) -> None:
     cache_example_plugin()
-    right = lock_spec(incident, LOCK)["artifacts"][0]["treeDigest"]
+    right = lock_spec(incident, LOCK)["digests"]["/"]["plugins[0]"]
     edit(incident / LOCK, right, f"sha256:{'0' * 64}")
     before = tree(incident)
     result = run(command, "-o", "json", cwd=incident)
@@ -85,7 +85,9 @@ def test_selecting_another_skill_makes_lock_stale(incident: Path) -> None:
         "    - code-review\n    - commit-messages",
     )
     result = run("check", "-o", "json", cwd=incident)
-    assert [(error["reason"], error["field"]) for error in result.errors] == [("LockStale", "spec.plugins")]
+    assert [(error["reason"], error["field"]) for error in result.errors] == [
+        ("LockStale", "spec.plugins[0]")
+    ]
     assert run("render", cwd=incident).status == 0
     assert run("check", cwd=incident).status == 0
 
@@ -144,7 +146,7 @@ def test_copy_does_not_cover_newly_selected_skills(incident: Path) -> None:
 
 
 def test_invalid_lock_is_not_used_as_fallback(incident: Path) -> None:
-    digest = lock_spec(incident, LOCK)["artifacts"][0]["treeDigest"]
+    digest = lock_spec(incident, LOCK)["digests"]["/"]["plugins[0]"]
     edit(incident / LOCK, digest, f"sha256:{'0' * 64}")
     result = run("check", "--offline", "-o", "json", cwd=incident)
     assert [error["reason"] for error in result.errors] == ["ArtifactUnavailableOffline"]

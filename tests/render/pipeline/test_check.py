@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import shutil
 from pathlib import Path
 from typing import Any
@@ -11,7 +10,6 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.compiler.adapters import python as python
-from kagent_render.compiler.capabilities.loader import load_catalog
 from tests.render.team import LOCK, ONES, PAIR_DIRECTORY, ZEROS, edit, lock_spec
 from tests.running import Run, run, tree
 
@@ -70,8 +68,14 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str | None], list[str]]] = {
         ("AgentTemplate/lead", "spec.systemPrompt"),
         [LEAD],
     ),
-    "a tool selection": ("lead.yaml", "[find, open]", "[find]", ("AgentTemplate/lead", "spec.tools"), [LEAD]),
-    "a binding": ("lead.yaml", "Doubts.", "Doubts it all.", ("AgentTemplate/lead", "spec.tools"), [LEAD]),
+    "a tool selection": (
+        "lead.yaml",
+        "[find, open]",
+        "[find]",
+        ("AgentTemplate/lead", "spec.tools[0]"),
+        [LEAD],
+    ),
+    "a binding": ("lead.yaml", "Doubts.", "Doubts it all.", ("AgentTemplate/lead", "spec.tools[2]"), [LEAD]),
     "a description": ("lead.yaml", "Leads.", "Leads us.", ("AgentTemplate/lead", "spec.description"), [LEAD]),
     "a deleted field": (
         "lead.yaml",
@@ -80,7 +84,6 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str | None], list[str]]] = {
         ("AgentTemplate/lead", "spec"),
         [LEAD],
     ),
-    "labels": ("lead.yaml", "tier: gold", "tier: lead", ("AgentTemplate/lead", "metadata.labels"), [LEAD]),
     "a shared child": (
         "helper.yaml",
         "You are",
@@ -99,7 +102,7 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str | None], list[str]]] = {
         "harness.yaml",
         "value: info",
         "value: debug",
-        ("Harness/runtime", "spec"),
+        ("Harness/runtime", "spec.env[0]"),
         [CRITIC, HELPER, LEAD],
     ),
     "the Harness's image": (
@@ -113,14 +116,14 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str | None], list[str]]] = {
         "inputs.yaml",
         "some-model",
         "another-model",
-        ("ModelConfig/aws", "spec"),
+        ("ModelConfig/aws", "spec.model"),
         [CRITIC, HELPER, LEAD],
     ),
     "an MCP server": (
         "inputs.yaml",
         "search.example.com",
         "find.example.com",
-        ("RemoteMCPServer/search", "spec"),
+        ("RemoteMCPServer/search", "spec.url"),
         [LEAD],
     ),
     "a ConfigMap key": (
@@ -134,7 +137,7 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str | None], list[str]]] = {
         "harness.yaml",
         "name: pool",
         "name: pond",
-        ("Harness/runtime", "spec"),
+        ("Harness/runtime", "spec.substrate.workerPoolRef.name"),
         [CRITIC, HELPER, LEAD],
     ),
     "the controller": (
@@ -190,11 +193,11 @@ def test_irrelevant_edit_keeps_locks_current(team: Path, file: str, old: str, ne
 
 
 def test_reports_each_edit_separately(team: Path) -> None:
-    edit(team / "lead.yaml", "You lead.", "You decide.")
+    edit(team / "lead.yaml", "Leads.", "Decides.")
     edit(team / "inputs.yaml", "Be brief.", "Be loud.")
     assert summarize_errors(check(team)) == [
         ("LockStale", "ConfigMap/texts", "data.rules"),
-        ("LockStale", "AgentTemplate/lead", "spec.systemPrompt"),
+        ("LockStale", "AgentTemplate/lead", "spec.description"),
     ]
 
 
@@ -205,7 +208,7 @@ def test_changed_model_reference_points_at_template(team: Path) -> None:
     )
     edit(team / "lead.yaml", "{name: aws}", "{name: other}")
     result = check(team)
-    assert ("LockStale", "AgentTemplate/lead", "spec.modelConfig") in summarize_errors(result)
+    assert ("LockStale", "AgentTemplate/lead", "spec.modelConfig.name") in summarize_errors(result)
 
 
 def test_version_conversion_points_at_api_version(team: Path) -> None:
@@ -214,23 +217,17 @@ def test_version_conversion_points_at_api_version(team: Path) -> None:
     assert ("LockStale", "AgentTemplate/helper", "apiVersion") in summarize_errors(check(team))
 
 
-def test_reports_changed_adapter_format(team: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(python, "FORMAT", 2)
+def test_reports_a_release_that_configures_the_runtime_differently(
+    team: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(python, "CARD_VARIABLE", "KAGENT_OTHER_JSON")
     result = check(team, "--no-cache")
     assert result.status == 1
     assert stale(result) == [CRITIC, HELPER, LEAD]
-    assert all("format 2" in error["message"] for error in result.errors)
+    assert all("this version of kagent-render" in error["message"] for error in result.errors)
     assert {error["source"]["path"] for error in result.errors} == {
         f"rendered/team/runtime/{name}/revision.lock.yaml" for name in (CRITIC, HELPER, LEAD)
     }
-
-
-def test_reports_changed_capability_record(team: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    changed = tuple(dataclasses.replace(record, version="changed") for record in load_catalog())
-    monkeypatch.setattr("kagent_render.pipeline.compile.load_catalog", lambda **_: changed)
-    result = check(team, "--no-cache")
-    assert stale(result) == [CRITIC, HELPER, LEAD]
-    assert all("capability record `kagent-runtime`" in error["message"] for error in result.errors)
 
 
 @pytest.mark.parametrize(
@@ -349,7 +346,7 @@ def test_unmanaged_file_is_drift(team: Path) -> None:
 
 def test_unreferenced_manifest_is_drift(team: Path) -> None:
     extra = f"{PAIR_DIRECTORY}/actortemplates/lead-runtime-{'0' * 12}.yaml"
-    (team / extra).write_text("kind: ActorTemplate\n")
+    (team / extra).write_text(f"metadata:\n  name: lead-runtime-{'0' * 12}\n")
     result = check(team)
     assert summarize_errors(result) == [("OutputDrift", None, None)]
     assert result.json["changed"] == [extra]
@@ -366,15 +363,15 @@ def test_lock_of_deleted_pair_is_stale(team: Path) -> None:
 
 LOCK_DAMAGE: dict[str, tuple[Any, str, int]] = {
     # edit to apply, expected reason, expected line
-    "not canonical": (lambda text: text.replace("name: runtime", "name:  runtime", 1), "LockInvalid", 136),
-    "conflict": (lambda text: text.replace("  target:", "<<<<<<< ours\n  target:", 1), "LockConflict", 126),
+    "not canonical": (lambda text: text.replace("name: runtime", "name:  runtime", 1), "LockInvalid", 12),
+    "conflict": (lambda text: text.replace("  target:", "<<<<<<< ours\n  target:", 1), "LockConflict", 8),
     "CRLF": (lambda text: text.replace("\n", "\r\n"), "LockInvalid", 1),
-    "newer schema": (
-        lambda text: text.replace("    version: 4\n", "    version: 5\n", 1),
+    "newer format": (
+        lambda text: text.replace("  format: 1\n", "  format: 2\n", 1),
         "LockInvalid",
-        227,
+        7,
     ),
-    "edited": (lambda text: text.replace("You are the helper", "You are the boss", 1), "LockInvalid", 229),
+    "edited": (lambda text: text.replace("You are the helper", "You are the boss", 1), "LockInvalid", 87),
     "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "LockInvalid", 8),
     "not a lock": (lambda text: "kind: Other\n", "LockInvalid", 1),
     "empty": (lambda text: "", "LockInvalid", 1),

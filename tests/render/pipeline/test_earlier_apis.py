@@ -48,7 +48,7 @@ def test_v1alpha2_binding_can_require_approval(tmp_path: Path) -> None:
 
 def test_v1alpha3_binding_needs_no_list_of_tools(tmp_path: Path) -> None:
     assert render(tmp_path, "v1alpha3", {}) == []
-    assert "allTools: allowed" in (tmp_path / "rendered/shop/a/a/revision.lock.yaml").read_text()
+    assert "/*: allowed" in (tmp_path / "rendered/shop/a/a/revision.lock.yaml").read_text()
 
 
 def test_targets_do_not_send_kagents_image_to_each_other(tmp_path: Path) -> None:

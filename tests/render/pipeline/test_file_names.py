@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
-from kagent_render import load_revision
 from tests.render.team import edit
 from tests.running import copy_example, run, tree
 
@@ -23,20 +21,3 @@ def test_prompt_edit_modifies_only_the_lock_and_one_actor_template(tmp_path: Pat
         f"{COORDINATOR}/revision.lock.yaml",
         f"{COORDINATOR}/actortemplates/_top.yaml",
     }
-
-
-def test_output_of_version_2_is_read_and_then_replaced(tmp_path: Path) -> None:
-    root = copy_example(tmp_path / "incident")
-    current, directory = tree(root), root / "rendered" / COORDINATOR
-    lock = directory / "revision.lock.yaml"
-    for name, path in re.findall(r"actorTemplate: (\S+)\n.*\n *manifest: (\S+)", lock.read_text()):
-        (directory / path).rename(directory / f"actortemplates/{name}.yaml")
-        edit(lock, path, f"actortemplates/{name}.yaml")
-    edit(lock, "    version: 4\n", "    version: 2\n")
-
-    assert len(load_revision(tree(root / "rendered").get, COORDINATOR).manifests) == 2
-    assert [error["reason"] for error in run("check", "--offline", "-o", "json", cwd=root).errors] == [
-        "LockStale"
-    ]
-    assert run("render", "--offline", cwd=root).status == 0
-    assert tree(root) == current

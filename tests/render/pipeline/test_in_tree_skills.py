@@ -89,6 +89,7 @@ def test_skill_cannot_contain_its_own_lock(root: Path) -> None:
 
 def test_runtime_that_clones_needs_a_real_commit(root: Path) -> None:
     edit(root / "team/kagent-render.yaml", "ateapi/v1", "kagent/v1")
+    edit(root / "team/agents/python-runtime.yaml", "location: default", "location: s3://snapshots/team")
     assert _errors(root, "render") == ["SourceNotImmutable"]
 
 

@@ -29,7 +29,7 @@ def test_each_line_of_a_prompt_is_one_line_of_the_lock(team: Path, awkward: str)
     prompt = f"{awkward}\nStep 1\n  Step 2\n\n{awkward}\nStep 3\n"
     edit(team / "helper.yaml", "You are the helper.", json.dumps(prompt))
     assert run("render", cwd=team).status == 0
-    assert prompt in [entry["text"] for entry in lock_spec(team)["prompts"]]
+    assert prompt in [entry["systemPrompt"] for entry in lock_spec(team)["agents"].values()]
     assert [line.count("Step") for line in (team / LOCK).read_text().split("\n") if "Step" in line] == [
         1,
         1,
@@ -58,7 +58,7 @@ def test_prettier_changes_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.process
-def test_detect_secrets_reports_only_the_previous_format() -> None:
-    old = "tests/render/pipeline/version_3/oncall/agent-team/python-runtime/assistant/revision.lock.yaml"
-    command = [sys.executable, "-m", "detect_secrets", "scan", old, *GENERATED]
-    assert list(json.loads(subprocess.check_output(command, cwd=REPOSITORY))["results"]) == [old]
+def test_detect_secrets_reports_only_a_source() -> None:
+    source = "examples/oncall/agents/assistant.yaml"  # Its `apiKeySecret` shows that the scan works.
+    command = [sys.executable, "-m", "detect_secrets", "scan", source, *GENERATED]
+    assert list(json.loads(subprocess.check_output(command, cwd=REPOSITORY))["results"]) == [source]

@@ -177,7 +177,9 @@ def test_hand_edits_are_replaced(team: Path) -> None:
     for path in before:
         if path.startswith("rendered/"):
             (team / path).write_bytes(before[path].replace(b"\n", b"\r\n"))
-    (team / f"{PAIR_DIRECTORY}/actortemplates/lead-runtime-{'0' * 12}.yaml").write_text("extra: true\n")
+    (team / f"{PAIR_DIRECTORY}/actortemplates/gone.yaml").write_text(
+        f"metadata:\n  name: lead-runtime-{'0' * 12}\n"
+    )
     assert run("render", cwd=team).status == 0
     assert tree(team) == before
 
@@ -192,7 +194,7 @@ def test_strict_turns_warnings_into_errors(team: Path) -> None:
     assert tree(team) == before
 
 
-NEWER = ("    version: 4\n", "    version: 5\n")
+NEWER = ("  format: 1\n", "  format: 2\n")
 
 
 def test_does_not_overwrite_lock_from_newer_release(team: Path) -> None:

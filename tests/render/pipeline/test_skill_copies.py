@@ -15,7 +15,7 @@ import pytest
 from kagent_render import load_revision, load_skills
 from kagent_render.common.errors import InvalidRevisionError
 from kagent_render.compiler.capabilities import CONFORMING_RUNTIME
-from kagent_render.compiler.lock.model import LockedArtifact, LockedPluginManifest, LockedSkill
+from kagent_render.compiler.lock.model import LockedArtifact, LockedSkill
 from kagent_render.compiler.output.copies import verify_skills
 from kagent_render.manifests.packages.package import Package, PackageFile, SkillFiles, tree_digest
 from kagent_render.manifests.packages.prepared import encode_skill
@@ -217,9 +217,9 @@ def test_nothing_is_served_under_another_skills_digest(is_plugin: bool) -> None:
         {},
         tree_digest(Package(smuggled) if is_plugin else evil),
         skills,
-        manifest=LockedPluginManifest("kit") if is_plugin else None,
+        manifest=("kit", None) if is_plugin else None,
     )
-    lock: Any = SimpleNamespace(pins=(), artifacts=[artifact], schema=SimpleNamespace(version=3))
+    lock: Any = SimpleNamespace(pins=(), artifacts=[artifact])
     with suppress(InvalidRevisionError):
         served = verify_skills(lock, lambda skill: encode_skill("a", skill.digest, copies[skill.path]))
         assert served[tree_digest(good)].contents == {"SKILL.md": b"Good."}

@@ -107,7 +107,7 @@ def test_review_only_configuration_reports_a_mistyped_chart(tmp_path: Path) -> N
 
 
 def test_review_only_project_can_adopt_locks(tmp_path: Path, fresh_cache: Path) -> None:
-    assert run("init", ".", cwd=tmp_path).status == 0
+    assert run("init", ".", "--target", "kagent/v1", cwd=tmp_path).status == 0
     complete = (tmp_path / "kagent-render.yaml").read_text()
     (tmp_path / "kagent-render.yaml").write_text(CONFIG)
     assert run("show", cwd=tmp_path).status == 0  # This must not cache the files as if they had no objects.

@@ -10,7 +10,7 @@ import jsonschema
 import pytest
 import yaml
 
-from kagent_render.manifests.toolpins import PinnedTool, ToolPin, parse_pin
+from kagent_render.manifests.toolpins import PinnedTool, ToolPin, digest_definitions, parse_pin
 from tests.git_repositories import git
 from tests.render.tool_pins import PIN, TOOLS, create_project, review, tool, write_pin
 from tests.running import run
@@ -68,9 +68,12 @@ def test_all_tools_expands_to_the_pinned_list(tmp_path: Path) -> None:
         for variable in yaml.safe_load(template.read_text())["spec"]["containers"][0]["env"]
     }
     (server,) = json.loads(variables["KAGENT_CONFIG_JSON"])["http_tools"]
-    (pin,) = yaml.safe_load(lock.read_text())["spec"]["pins"]
-    assert (server["tools"], server["pin"]) == (["get", "other"], pin["digest"])
-    assert [json.loads(line) for line in pin["tools"]] == TOOLS
+    (copied,) = yaml.safe_load(lock.read_text())["spec"]["servers"].values()
+    assert (server["tools"], server["pin"]) == (
+        ["get", "other"],
+        digest_definitions(copied["pinned"].values()),
+    )
+    assert [json.loads(line) for line in copied["pinned"].values()] == TOOLS
 
 
 def test_misspelled_tool_is_an_error(tmp_path: Path) -> None:

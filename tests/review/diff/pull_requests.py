@@ -5,7 +5,6 @@ Every image, Secret, host, tool and skill is named `<kind>-<word>`, so that `GRA
 
 from __future__ import annotations
 
-import dataclasses
 import re
 import shutil
 from collections.abc import Callable
@@ -18,6 +17,7 @@ from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cached import cache_package
 from tests.git_repositories import git
+from tests.render.compiler.lock.locks import reseal
 from tests.render.team import CONFIG, JUNE_CONFIG, LOCK, ZEROS
 from tests.review.cli.review_repository import commit, render
 from tests.running import run
@@ -127,10 +127,8 @@ class PullRequest:
         path = f"rendered/team/runtime/{template}/actortemplates"
         shutil.copytree(self.workspace / template / path, self.root / path, dirs_exist_ok=True)
 
-    def claim_newer_schema(self) -> None:
-        self._edit_lock(
-            lambda lock: dataclasses.replace(lock, schema=dataclasses.replace(lock.schema, revision=99))
-        )
+    def claim_other_renderer(self) -> None:
+        self._edit_lock(lambda lock: reseal(lock, lambda spec: spec.update(runtime="earlier")))
 
     def add_project(self, path: str) -> None:
         _write(self.repository / path / "kagent-render.yaml", CONFIG)
@@ -186,7 +184,7 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
     "edit lock": _replace(LOCK, "reviewed", "smuggled"),
     "delete lock": partial(PullRequest.delete, pattern=LOCK),
     "unlist lock": _replace(LOCK.replace("revision.lock", "kustomization"), "  - revision.lock.yaml\n", ""),
-    "claim newer schema": PullRequest.claim_newer_schema,
+    "claim another renderer": PullRequest.claim_other_renderer,
     # Roots
     "add top root": partial(PullRequest.add_project, path="."),
     "add nested root": partial(PullRequest.add_project, path=f"{ROOT}/inner"),

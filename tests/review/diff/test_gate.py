@@ -146,11 +146,13 @@ def test_undecodable_name_in_abandoned_output_widens(pull: PullRequest) -> None:
         assert "unexplained" in widening_topics(diff(pull, *head))
 
 
-@pytest.mark.parametrize("cover", ["add top root", "claim newer schema"])
-def test_check_finds_edited_output_and_render_repairs_it(pull: PullRequest, cover: str) -> None:
+@pytest.mark.parametrize(
+    ("cover", "reason"), [("add top root", "OutputDrift"), ("claim another renderer", "LockStale")]
+)
+def test_check_finds_edited_output_and_render_repairs_it(pull: PullRequest, cover: str, reason: str) -> None:
     pull.apply(cover, "edit output")
     result = run("check", "--frozen", "-o", "json", cwd=pull.repository)
-    assert [error["reason"] for error in result.errors] == ["OutputDrift"]
+    assert [error["reason"] for error in result.errors] == [reason]
     assert run("render", "--offline", cwd=pull.repository).status == 0
     assert run("check", "--frozen", cwd=pull.repository).status == 0
 

@@ -109,7 +109,8 @@ def test_shared_objects_use_the_secrets_of_their_own_namespace(tmp_path: Path, r
     assert run("render", cwd=write_shared(tmp_path, {"from": "All"}, runtime)).status == 0
     lock = (tmp_path / LOCK).read_text()
     assert all(
-        text in lock for text in ("name: platform/model", "/platform/llm/token", "/platform/orders/token")
+        text in lock
+        for text in ("platform/model:", "secret: platform/llm/token", "secret: platform/orders/token")
     )
     assert [run(command, cwd=tmp_path).status for command in ("check", "show", "graph")] == [0, 0, 0]
     commit(tmp_path, "base")

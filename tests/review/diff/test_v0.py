@@ -226,11 +226,12 @@ def test_lock_has_mutable_sources_as_written_and_no_literal_value(repo: Reposito
     run("init", cwd=repo.path)
     assert ("SourceNotImmutable", "clerk.yaml") in repo.findings("warning")
     lock = repo.render()
-    assert ("oci: ghcr.io/a/triage:latest" in lock, KEY in lock) == (True, False)
+    assert ("- ghcr.io/a/triage:latest" in lock, KEY in lock) == (True, False)
     assert KEY not in repo.run("show").out + repo.run("graph").out
     repo.write(clerk(skills))
     (stale,) = repo.run("check").errors
-    assert (stale["reason"], stale["field"]) == ("LockStale", "spec")
+    assert stale["reason"] == "LockStale"
+    assert stale["message"].endswith("changed: declarative.deployment.env.A")
 
 
 @pytest.mark.oracle

@@ -1,172 +1,154 @@
-"""Build the lock of a kagent 0.x agent. It has the usual lock format, but lists no sandboxes.
+"""Build the lock of a kagent 0.x agent. It has the usual format, but no sandboxes and no digests.
 
-`diff` skips an agent whose lock is unchanged, so the digests must cover everything that the review compares.
+We have no schemas for these objects, so every field that is written is copied, even one at its default.
 """
 
 from __future__ import annotations
 
-import json
-import re
-from collections import defaultdict
-from collections.abc import Iterator
-from itertools import chain
-from typing import Any
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.common.formats.json import text_digest
 from kagent_render.compiler.controller.v0.model import Member, Use, V0Agent, list_approvals
-from kagent_render.compiler.lock.members import OWN_IMAGE_NOTE, describe_model, describe_server
-from kagent_render.compiler.lock.model import (
-    Lock,
-    LockedArtifact,
-    LockedBinding,
-    LockedCapabilities,
-    LockedCredential,
-    LockedHarness,
-    LockedInput,
-    LockedMember,
-    LockedPrompt,
-    LockedSkill,
-    LockedTemplate,
-)
-from kagent_render.compiler.lock.pin import lock_pins
+from kagent_render.compiler.lock.fields import Fields, copy_fields, copy_metadata, copy_spec, format_key
+from kagent_render.compiler.lock.io import seal_lock
+from kagent_render.compiler.lock.model import IN_PROMPT, OBJECT_SECTIONS, Lock, object_key, tool_key
+from kagent_render.compiler.lock.write import MISSING_NOTE, OWN_IMAGE_NOTE, describe_approval, describe_pins
 from kagent_render.manifests import v0
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.decoding import check_variables
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.hub import Isolation
-from kagent_render.manifests.objects import get_field
-from kagent_render.manifests.providers import PROVIDERS
+from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.manifests.redaction.display import hide_with_digests
+from kagent_render.manifests.toolpins import ToolPin
+
+_RESOLVED_TOOL_FIELDS: Final = frozenset(
+    f"mcpServer.{name}" for name in ("kind", "name", "namespace", "toolNames", "requireApproval")
+)
 
 
-def pin_agent(agent: V0Agent) -> Lock:
-    """Build the lock of an agent that compiled. The caller adds the revision digest."""
-    members, top = agent.members, agent.members[0]
-    variant = "byo" if top.get("spec", "type") == "BYO" else "kagent"
-    return Lock(
-        agent.pair,
-        V0_TARGET,
-        LockedHarness(agent.document.ref.api_version, agent.pair.harness, variant, top.image, ""),
-        tuple(map(_pin_member, members)),
-        LockedCapabilities("kagent", "0.x", ""),
-        agents=tuple(map(_describe_member, members)),
-        bindings=tuple(
-            LockedBinding(member.path, Isolation.DEDICATED, member.path, "") for member in members[1:]
-        ),
-        prompts=tuple(_pin_prompt(member) for member in members if member.prompt),
-        inputs=tuple(_pin_inputs(agent)),
-        pins=lock_pins(
-            (member.path, use.name, use.pin) for member in members for use in member.uses if use.pin
-        ),
-        artifacts=tuple(chain.from_iterable(map(pin_skills, members))),
-        credentials=tuple(dict.fromkeys(chain.from_iterable(map(_pin_credentials, members)))),
-    )
+def build_lock(agent: V0Agent) -> Lock:
+    """Return the lock of an agent that compiled."""
+    version = agent.document.ref.api_version
+    members = sorted(agent.members, key=lambda member: member.path)
+    sections = {
+        "target": V0_TARGET,
+        "labels": dict(sorted(as_mapping(members[0].get("metadata", "labels")).items())),
+        "harness": {"name": agent.pair.harness, "apiVersion": version},
+        "agents": {f"/{member.path}": _describe_member(member, version) for member in members},
+        **_describe_inputs(agent, version),
+    }
+    return seal_lock(agent.pair, sections)
 
 
-def _pin_prompt(member: Member) -> LockedPrompt:
-    is_template = bool(member.get(*v0.DECLARATIVE, "promptTemplate", "dataSources"))
-    return LockedPrompt(member.path, is_template, text_digest(member.prompt), member.prompt)
+def _describe_header(document: Document, kind: str, version: str) -> Fields:
+    """Return what an object has besides its `spec`. The lock already implies `kind` and `version`."""
+    entry: Fields = {}
+    if document.ref.kind != kind:
+        entry["kind"] = document.ref.kind
+    if document.ref.api_version != version:
+        entry["apiVersion"] = document.ref.api_version
+    if is_external(document):
+        entry["external"] = True
+    if unresolved := [problem.field or "" for problem in check_variables(document)]:
+        entry["unresolved"] = unresolved
+    # kagent copies an agent's annotations to its ServiceAccount, and those of a Service choose its port.
+    return entry | copy_metadata({"annotations": get_field(document.value, "metadata", "annotations")})
 
 
-def _describe_member(member: Member) -> LockedMember:
-    """Describe an agent's models and tools. Every definition of one is listed, as any could be deployed."""
+def _describe_member(member: Member, version: str) -> Fields:
     if member.document is None:
-        return LockedMember(member.path, member.name, note="listed under another path, missing or invalid")
-    models, addresses = [], set()
-    for use in member.uses:
-        if use.kind == "ModelConfig":
-            purpose = next((feature for feature in ("memory", "compaction") if feature in use.field), "")
-            specs = [as_mapping(definition.value.get("spec")) for definition in use.definitions]
-            models += [describe_model(use.name, spec, purpose) for spec in specs or [{}]]
-        if use.is_server:
-            urls = list(map(_find_url, use.definitions))
-            addresses |= {(use.kind, use.name, url) for url in urls or [""]}
-    approvals = list_approvals(member)
-    servers = tuple(describe_server(kind, name, url, approvals) for kind, name, url in sorted(addresses))
-    note = OWN_IMAGE_NOTE if member.image or not member.get(*v0.DECLARATIVE) else ""
-    return LockedMember(member.path, member.name, tuple(models), servers, note)
+        return {"name": member.name, "note": "listed under another path, missing or invalid"}
+    entry = {"name": member.name, **_describe_header(member.document, "Agent", version)}
+    spec, declarative = dict(as_mapping(member.get("spec"))), as_mapping(member.get(*v0.DECLARATIVE))
+    if member.image or not declarative:
+        entry["note"] = OWN_IMAGE_NOTE
+    if spec.pop("description", None):  # Like the prompt, this text is never hidden, because a model reads it.
+        entry["description"] = member.description
+    if declarative:
+        spec["declarative"] = {
+            key: value for key, value in declarative.items() if key not in ("systemMessage", "tools")
+        }
+    entry |= copy_spec(spec)
+    if member.prompt:
+        entry["systemPrompt"] = member.prompt
+    if tools := list(_describe_tools(member)):
+        entry["tools"] = tools
+    return entry
 
 
-def _find_url(server: Document) -> str:
-    """Return the URL at which kagent reaches an MCP server, or "" if the manifest does not tell."""
-    ref, spec = server.ref, server.value.get("spec")
-    if ref.kind in ("MCPServer", "Service"):
-        spec = v0.service_server_spec(server, f"{ref.name}.{ref.namespace}")
-    elif ref.kind == "ToolServer":
-        spec = get_field(spec, "config", "sse") or get_field(spec, "config", "streamableHttp")
-    return str(get_field(spec, "url") or "")
+def _describe_tools(member: Member) -> Iterator[Fields]:
+    approvals, servers = list_approvals(member), {use.field: use for use in member.uses if use.is_server}
+    for index, tool in enumerate(get_list(member.get(*v0.DECLARATIVE), "tools")):
+        lines = copy_fields(tool)
+        use = servers.get((*v0.DECLARATIVE, "tools", index, "mcpServer", "name"))
+        if use is None:
+            yield lines
+            continue
+        server, guarded = (
+            object_key("servers", use.kind, use.name),
+            get_list(tool, "mcpServer", "requireApproval"),
+        )
+        entry = {}
+        # A binding without `toolNames` gives all tools, and may still require approval for some.
+        for name in get_list(tool, "mcpServer", "toolNames") or [None, *guarded]:
+            entry[tool_key(server, name)] = describe_approval(name in guarded, approvals[use.label, name])
+        yield entry | {key: value for key, value in lines.items() if key not in _RESOLVED_TOOL_FIELDS}
 
 
-def _digest(value: Any) -> str:
-    return text_digest(json.dumps(value, sort_keys=True))
-
-
-def _describe(document: Document) -> list[Any]:
-    """Return the parts of an object to hash, including annotations: kagent copies them to ServiceAccounts."""
-    variables = [problem.message for problem in check_variables(document)]
-    return [document.value.get("spec"), get_field(document.value, "metadata", "annotations"), variables]
-
-
-def _pin_member(member: Member) -> LockedTemplate:
-    if (document := member.document) is None:
-        return LockedTemplate(member.path, member.name, "", "", inline=True)
-    return LockedTemplate(
-        member.path,
-        member.name,
-        document.ref.api_version,
-        _digest(_describe(document)),
-        as_mapping(member.get("metadata", "labels")),
-        member.description,
-        inline=True,
-        external=is_external(document),
-    )
-
-
-def _pin_inputs(agent: V0Agent) -> Iterator[LockedInput]:
-    """List the objects that the agents use. An object without a manifest gets a name but no digest."""
-    users: defaultdict[tuple[str, str, str, str, bool], dict[str, None]] = defaultdict(dict)
+def _describe_inputs(agent: V0Agent, version: str) -> dict[str, Fields]:
+    """Describe the objects that the agents use. Each definition is copied, as any could be deployed."""
+    sections: dict[str, Fields] = {section: {} for section in OBJECT_SECTIONS}
+    pins: dict[str, list[ToolPin]] = {}
+    described = [member.document for member in agent.members]
     for member in agent.members:
-        for use in (use for use in member.uses if use.kind != "Secret"):
-            version = use.definitions[0].ref.api_version if use.definitions else ""
-            content = [
-                use.data(definition) if use.kind == "ConfigMap" else _describe(definition)
-                for definition in use.definitions
-            ]
-            digest = _digest(content) if content else ""
-            users[version, use.kind, use.name, digest, not use.is_deployed][member.path] = None
-    for (version, kind, name, digest, external), paths in users.items():
-        yield LockedInput(version, kind, name, digest, tuple(paths), external=external)
+        for use in member.uses:
+            is_missing_agent = "agent" in use.tool and not use.definitions  # It has an entry in `agents`.
+            if use.kind == "Secret" or is_missing_agent:
+                continue
+            section = _choose_section(use)
+            key, entries = object_key(section, use.kind, use.name), sections[section]
+            if not use.definitions:
+                entries[key] = {"external": True, "note": MISSING_NOTE}
+            if use.pin:
+                pins.setdefault(key, []).append(use.pin)
+            for number, document in enumerate(use.definitions, start=1):
+                if document in described:
+                    continue
+                name = key if number == 1 else f"{key} (definition {number})"
+                if use.kind == "ConfigMap":
+                    entries[name] = _describe_config_map(member, use, document, entries.get(name, {}))
+                else:
+                    spec = copy_spec(as_mapping(document.value.get("spec")))
+                    entries[name] = _describe_header(document, use.kind, version) | spec
+    for key, selections in pins.items():
+        sections["servers"].setdefault(key, {})["pinned"] = describe_pins(selections)
+    return {section: dict(sorted(entries.items())) for section, entries in sections.items()}
 
 
-def pin_skills(member: Member) -> Iterator[LockedArtifact]:
-    """List a kagent 0.x agent's skills for its lock, without downloading them or computing digests."""
-    if not member.document:
-        return
-    for field, name, skill in v0.list_skills(member.document):
-        source: dict[str, Any] = {"oci": skill}
-        if field[2] == "gitRefs":
-            url = re.sub(r"(?<=://)[^/]*@", "", skill.get("url") or "")
-            git = {"url": url, "commit": skill.get("ref") or "main"}
-            source = {"git": git, **({"path": skill["path"]} if skill.get("path") else {})}
-        elif field[2] == "s3Refs":
-            bucket, _, key = (skill.get("uri") or "").removeprefix("s3://").partition("/")
-            region = {"region": skill["region"]} if skill.get("region") else {}
-            source = {"s3": {"bucket": bucket, "key": key, "versionId": "", **region}}
-        yield LockedArtifact(source, "", (LockedSkill(name, member.path, ""),))
+def _choose_section(use: Use) -> str:
+    if use.is_server or use.kind in ("RemoteMCPServer", "MCPServer"):
+        return "servers"
+    return {"ModelConfig": "models", "ConfigMap": "configMaps"}.get(use.kind, "objects")
 
 
-def _pin_credentials(member: Member) -> Iterator[LockedCredential]:
-    for use in member.uses:
-        if use.kind == "Secret":
-            yield LockedCredential(
-                member.path, _find_variable(use), use.name, use.keys[0] if use.keys else "*"
-            )
+def _describe_config_map(member: Member, use: Use, document: Document, known: Mapping[str, Any]) -> Fields:
+    """Add the keys that one reference reads to those that are `known` from other references."""
+    lines = {key: value for key, value in known.items() if key != "external"}
+    is_prompt = v0.is_prompt_source(use.field) and document is use.definitions[0]
+    # The name of a header or variable says whether its value is a credential.
+    setting = _find_setting(use)
+    for key, value in use.data(document).items():
+        name, text = format_key(("data", key)), str(value)
+        if is_prompt and ("systemMessageFrom" in use.field or text in member.prompt):
+            lines.setdefault(name, IN_PROMPT)
+        else:
+            lines[name] = hide_with_digests(text, (setting or key,))
+    return ({"external": True} if is_external(document) else {}) | dict(sorted(lines.items()))
 
 
-def _find_variable(secret: Use) -> str:
-    """Return the name of the environment variable that gets a Secret's value, or "" if there is none."""
-    value, field = secret.referrer.value, secret.field
-    if field[-1] == "apiKeySecret":
-        provider = PROVIDERS.get(str(get_field(value, "spec", "provider") or "OpenAI"))
-        return provider.key_variable if provider else ""
-    return str(get_field(value, *field[:-3], "name")) if field[-5:-4] == ("env",) else ""
+def _find_setting(use: Use) -> str:
+    """Return the name of the header or variable that gets one key of a ConfigMap, or "" if there is none."""
+    if "valueFrom" not in use.field:
+        return ""
+    return str(get_field(use.referrer.value, *use.field[: use.field.index("valueFrom")], "name") or "")

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef
@@ -15,8 +16,11 @@ from kagent_render.compiler.resolve.approvals import (
     PinnedTools,
     expand_pinned,
 )
+from kagent_render.manifests import v0
 from kagent_render.manifests.external import is_external
+from kagent_render.manifests.hub import ArtifactSource
 from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.manifests.source_identity import parse_safe_identity
 from kagent_render.manifests.toolpins import ToolPin
 
 
@@ -150,3 +154,20 @@ def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
 def list_pinned(member: Member) -> PinnedTools:
     """Return the pinned definitions of the tools that a kagent 0.x agent uses."""
     return {(use.label, name): tool for use in member.uses if use.pin for name, tool in use.pin.tools.items()}
+
+
+def list_skill_sources(member: Member) -> Iterator[tuple[str, ArtifactSource | None]]:
+    """Yield the name and source of each skill of a kagent 0.x agent. A source with a password is None."""
+    if member.document is None:
+        return
+    for field, name, skill in v0.list_skills(member.document):
+        source: dict[str, Any] = {"oci": skill}
+        if field[2] == "gitRefs":
+            url = re.sub(r"(?<=://)[^/]*@", "", skill.get("url") or "")
+            git = {"url": url, "commit": skill.get("ref") or "main"}
+            source = {"git": git, **({"path": skill["path"]} if skill.get("path") else {})}
+        elif field[2] == "s3Refs":
+            bucket, _, key = (skill.get("uri") or "").removeprefix("s3://").partition("/")
+            region = {"region": skill["region"]} if skill.get("region") else {}
+            source = {"s3": {"bucket": bucket, "key": key, "versionId": "", **region}}
+        yield name, parse_safe_identity(source)

@@ -155,7 +155,7 @@ class _Builder:
         ref = replace(agent.ref, kind="AgentTemplate")
         self.templates[namespace, member.name] = AgentTemplate(
             ref,
-            {**agent.value["spec"], "bindings": repr(tools)},  # The revision must change with them.
+            {"modelConfig": {"name": name}},
             agent,
             labels={},
             description=member.description,

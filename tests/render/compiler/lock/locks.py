@@ -1,152 +1,88 @@
-"""A sample pair lock."""
+"""A sample lock, and ways to forge or read one."""
 
 from __future__ import annotations
 
 import copy
+from collections.abc import Callable, Iterable
 from typing import Any
 
-from kagent_render.agentplugin.lock import document_revision as platform_revision
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.formats.json import json_digest
-from kagent_render.compiler.lock.io import document_revision, seal_with_document
-from kagent_render.compiler.lock.model import (
-    Lock,
-    LockedAdapter,
-    LockedArtifact,
-    LockedBinding,
-    LockedBoundary,
-    LockedCapabilities,
-    LockedCredential,
-    LockedEgress,
-    LockedHarness,
-    LockedInput,
-    LockedMember,
-    LockedModel,
-    LockedPluginManifest,
-    LockedPrompt,
-    LockedServer,
-    LockedSkill,
-    LockedTemplate,
-)
-from kagent_render.manifests.paths import manifest_path
-
-HARNESS_SPEC = {"python": {}, "env": [{"name": "A", "value": "1"}]}
-TEMPLATE_SPEC = {"modelConfig": {"name": "gpt"}, "systemPrompt": "You plan.\n"}
-
-
-def seal_lock(lock: Lock) -> Lock:
-    """Return a copy of the lock with `revision` set to the digest of its contents."""
-    return seal_with_document(lock)[0]
-
-
-def to_version_1(document: Any) -> Any:
-    """Return the lock of an agent or PlatformAgent as the first version of the format had it."""
-    spec = {"schema": {}, "revision": "", **copy.deepcopy(document["spec"])}
-    spec["schema"] = {"version": 1, "revision": 1}
-    if spec.pop("summary", None):
-        return {**document, "spec": {**spec, "revision": platform_revision({**document, "spec": spec})}}
-    del spec["agents"]
-    config = {"apiVersion": document["apiVersion"], "kind": "RenderConfig", "name": "kagent-render"}
-    for key, value in spec.pop("settings", {}).items():
-        spec["inputs"].append({**config, "key": key, "digest": json_digest(value or None)})
-    for entry in (*spec["inputs"], *spec.get("pins", ())):
-        entry.setdefault("usedBy", [""])
-    return {**document, "spec": {**spec, "revision": document_revision(spec)}}
+from kagent_render.compiler.bundles.credentials import CredentialBinding
+from kagent_render.compiler.lock.io import compute_revision, seal_lock
+from kagent_render.compiler.lock.model import Lock, LockedSandbox
+from kagent_render.compiler.lock.write import describe_egress
 
 
 def full_lock() -> Lock:
-    """Build a lock that uses the optional fields and has unsorted lists."""
-    return seal_lock(
-        Lock(
-            pair=PairRef("team", "py", "planner"),
-            target="ate.dev/v1alpha1",
-            agents=(
-                LockedMember(
-                    "",
-                    "planner",
-                    (LockedModel("OpenAI", "gpt-5", "gpt"),),
-                    (
-                        LockedServer(
-                            "RemoteMCPServer", "docs", "https://a.example/mcp", tools={"docs/read": "allowed"}
-                        ),
-                    ),
-                ),
-            ),
-            settings={"spec.substrate.workerPool": "default"},
-            harness=LockedHarness(
-                api_version="kagent.dev/v1alpha2",
-                name="py",
-                variant="python",
-                image="r.example/py@sha256:" + "a" * 64,
-                spec_digest=json_digest(HARNESS_SPEC),
-            ),
-            templates=(
-                template("critic", "critic"),
-                template("", "planner", labels={"team": "a", "app.example/tier": "on"}, description="Plans"),
-                template("coder", "coder"),
-            ),
-            bindings=(
-                LockedBinding("critic", "Dedicated", "critic", "Finds faults"),
-                LockedBinding("coder", "Shared", "", "Writes code"),
-            ),
-            prompts=(
-                LockedPrompt("critic", False, json_digest("no"), "no"),
-                LockedPrompt("", True, json_digest("You plan.\n\n  Well\n"), "You plan.\n\n  Well\n"),
-                LockedPrompt("coder", False, json_digest(""), ""),
-            ),
-            inputs=(
-                LockedInput("v1", "Secret", "openai", json_digest(["key"]), ("critic", "")),
-                LockedInput("v1", "ConfigMap", "texts", json_digest("b"), ("",), key="b"),
-                LockedInput("v1", "ConfigMap", "texts", json_digest("a"), ("",), key="a"),
-                LockedInput("kagent.dev/v1alpha2", "ModelConfig", "gpt", json_digest({}), ("",)),
-            ),
-            artifacts=(
-                LockedArtifact(
-                    {"oci": "r.example/plugin@sha256:" + "b" * 64, "path": "x"},
-                    json_digest("tree"),
-                    (LockedSkill("two", "", json_digest("2")), LockedSkill("one", "", json_digest("1"))),
-                    manifest=LockedPluginManifest("acme", "1.10"),
-                ),
-                LockedArtifact(
-                    {"git": {"url": "https://git.example/a.git", "commit": "c" * 40}}, json_digest("t"), ()
-                ),
-            ),
-            credentials=(
-                LockedCredential("critic", "OPENAI_API_KEY", "openai", "key"),
-                LockedCredential("", "TOKEN", "z", "k", optional=True),
-            ),
-            egress=(
-                LockedEgress("critic", ("https://b.example:443", "https://a.example:443")),
-                LockedEgress("", ()),
-            ),
-            capabilities=LockedCapabilities("python", "1", json_digest("r")),
-            boundaries=(
-                boundary("critic", "planner-py-critic-" + "1" * 12),
-                boundary("", "planner-py-" + "0" * 12),
-            ),
-        )
-    )
+    """Build a lock that uses every section."""
+    key = {"authorization": {"prefix": "Bearer ", "secret": "openai/key", "env": "OPENAI_API_KEY"}}
+    sections = {
+        "target": "ateapi/v1",
+        "labels": {"app.example/tier": "on", "team": "a"},
+        "harness": {"name": "py", "python": {}, "workload.image": "r.example/py@sha256:" + "a" * 64},
+        "settings": {"substrate.workerPool": "default"},
+        "runtime": "ours",
+        "capabilityRecord": {"sameAs": "kagent-runtime"},
+        "skillDelivery": "download",
+        "agent": {"name": "planner"},
+        "agents": {
+            "/": {
+                "template": "planner",
+                "systemPrompt": "You plan.\n\n  Well\n",
+                "tools": [{"docs/read": "allowed"}, {"agent": "critic", "isolation": "Dedicated"}],
+                "plugins": [
+                    {"name": "acme", "oci": "r.example/plugin@sha256:" + "b" * 64, "skills": ["one"]}
+                ],
+            },
+            "/critic": {"template": "critic"},
+            "/second": {"template": "critic", "sameAs": "/critic"},
+        },
+        "models": {"gpt": {"provider": "OpenAI", "model": "gpt-5"}},
+        "servers": {"docs": {"url": "https://a.example/mcp", "pinned": {"read": '{"name":"read"}'}}},
+        "egressPolicies": {"extra": {"destinations": [{"origin": "https://b.example"}]}},
+        "configMaps": {"texts": {"data.a": "A"}},
+        "secretKeys": {"aws": {"keys": ["AWS_BEARER_TOKEN_BEDROCK"]}},
+        "objects": {"Memory:notes": {"provider": "Pinecone"}},
+        "sandboxes": {
+            "/": {"secrets": [{"env": "TOKEN", "secret": "z/k", "optional": True}]},
+            "/critic": {"reaches": {"https://a.example:443": key}},
+        },
+        "digests": {
+            "/": {
+                "actorTemplate": f"planner-py-{'0' * 12}@{json_digest('top')}",
+                "plugins[0]": json_digest("tree"),
+                "skills.one": json_digest("1"),
+            },
+            "/critic": {"actorTemplate": f"planner-py-critic-{'1' * 12}@{json_digest('critic')}"},
+        },
+    }
+    return seal_lock(PairRef("team", "py", "planner"), sections)
 
 
-def template(
-    path: str, name: str, labels: dict[str, str] | None = None, description: str = ""
-) -> LockedTemplate:
-    return LockedTemplate(
-        path=path,
-        name=name,
-        api_version="kagent.dev/v1alpha2",
-        spec_digest=json_digest(TEMPLATE_SPEC),
-        labels=labels or {},
-        description=description,
-    )
+def reseal(lock: Lock, change: Callable[[Any], object]) -> Lock:
+    """Return a lock whose `spec` was modified by `change`, with a valid revision, as a forger would."""
+    spec = copy.deepcopy(dict(lock.spec))
+    change(spec)
+    return Lock(lock.pair, spec | {"revision": compute_revision(spec)})
 
 
-def boundary(path: str, name: str) -> LockedBoundary:
-    return LockedBoundary(
-        path,
-        LockedAdapter("python", "adk/1"),
-        ("skills", "mcpInjection"),
-        name,
-        json_digest(name),
-        manifest=manifest_path(path),
-    )
+def egress_rules(
+    namespace: str, origins: Iterable[str], bindings: Iterable[CredentialBinding]
+) -> list[dict[str, Any]]:
+    """Return the rules that the applier derives from the lock of a sandbox, for the seed's API."""
+    reaches = describe_egress(origins, list(bindings), lambda destination: destination.host, {})
+    return list(LockedSandbox("", reaches=reaches).build_egress_rules(namespace))
+
+
+def list_origins(spec: Any, sandbox: str = "/") -> list[str]:
+    """Return what a sandbox can reach, given a lock's `spec`."""
+    return list(spec["sandboxes"][sandbox].get("reaches", ()))
+
+
+def list_headers(spec: Any, sandbox: str = "/") -> list[tuple[str, str, str]]:
+    """Return the origin, header and `NAME/KEY` of each Secret that the gateway adds for a sandbox."""
+    found = []
+    for origin, headers in spec["sandboxes"][sandbox].get("reaches", {}).items():
+        found += [(origin, name, header["secret"]) for name, header in headers.items() if "secret" in header]
+    return found

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import dataclasses
-import random
+import re
 from typing import Any
 
 import pytest
@@ -13,33 +12,15 @@ from hypothesis import strategies as st
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.json import json_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.compiler.lock.io import (
     LockProblem,
     LockProblemKind,
-    document_revision,
     dump_lock,
     read_lock,
-    to_document,
 )
-from kagent_render.compiler.lock.model import Lock, LockedCapabilities, LockedPrompt, LockSchema
-from tests.render.compiler.lock.locks import full_lock, seal_lock
-
-HASHED = (
-    "agents",
-    "settings",
-    "target",
-    "harness",
-    "templates",
-    "bindings",
-    "prompts",
-    "inputs",
-    "artifacts",
-    "credentials",
-    "egress",
-)
-
+from kagent_render.compiler.lock.model import SECTIONS, Lock
+from tests.render.compiler.lock.locks import full_lock, reseal
 
 LOCK = full_lock()
 
@@ -47,140 +28,22 @@ TEXT = dump_lock(full_lock())
 PATH = "rendered/team/py/planner/revision.lock.yaml"
 
 
-def test_top_level_key_order() -> None:
-    document = to_document(full_lock())
-    assert list(document) == ["apiVersion", "kind", "metadata", "spec"]
-    assert document["metadata"] == {"namespace": "team", "name": "planner-py"}
-    assert list(document["spec"]) == [
-        *("agents", "bindings", "artifacts", "credentials", "egress", "prompts", "target", "settings"),
-        *("harness", "templates", "inputs", "capabilities", "boundaries", "schema", "revision"),
-    ]
+def to_document(lock: Lock) -> Any:
+    return yaml.safe_load(dump_lock(lock))
 
 
-@pytest.mark.parametrize(
-    ("field", "keys"),
-    [
-        ("templates", ["path", "name", "apiVersion", "specDigest", "labels", "description"]),
-        ("bindings", ["path", "isolation", "boundary", "description"]),
-        ("prompts", ["path", "template", "digest", "text"]),
-        ("inputs", ["apiVersion", "kind", "name", "key", "digest"]),
-        ("artifacts", ["source", "treeDigest", "manifest", "skills"]),
-        ("credentials", ["boundary", "env", "name", "key", "optional"]),
-        ("egress", ["boundary", "origins"]),
-        ("boundaries", ["path", "adapter", "requirements", "actorTemplate", "specDigest", "manifest"]),
-    ],
-)
-def test_list_item_key_order(field: str, keys: list[str]) -> None:
-    items = to_document(full_lock())["spec"][field]
-    assert max(map(list, items), key=len) == keys
+def with_prompt(text: str) -> Lock:
+    return reseal(LOCK, lambda spec: spec["agents"]["/"].update(systemPrompt=text))
 
 
-def test_lists_start_with_the_root_and_are_sorted() -> None:
-    spec = to_document(full_lock())["spec"]
-    for field in ("templates", "prompts", "boundaries"):
-        paths = [item["path"] for item in spec[field]]
-        assert paths[0] == ""
-        assert paths == sorted(paths)
-    named = [(used["kind"], used["name"], used.get("key")) for used in spec["inputs"]]
-    assert named == [
-        ("ConfigMap", "texts", "a"),
-        ("ConfigMap", "texts", "b"),
-        ("ModelConfig", "gpt", None),
-        ("Secret", "openai", None),
-    ]
-    assert spec["inputs"][3]["usedBy"] == ["", "critic"]
-    assert spec["egress"][1]["origins"] == ["https://a.example:443", "https://b.example:443"]
-    assert [skill["name"] for skill in spec["artifacts"][1]["skills"]] == ["one", "two"]
+def test_sections_are_written_in_one_order() -> None:
+    assert list(to_document(LOCK)["spec"]) == list(SECTIONS)
+    assert dump_lock(Lock(LOCK.pair, dict(reversed([*LOCK.spec.items()])))) == TEXT
 
 
-def test_defaults_are_omitted_but_empty_lists_are_kept() -> None:
-    lock = dataclasses.replace(full_lock(), artifacts=())
-    spec = to_document(lock)["spec"]
-    assert spec["artifacts"] == []
-    assert "labels" not in spec["templates"][1]
-    assert "description" not in spec["templates"][1]
-    assert "key" not in spec["inputs"][3]
-    assert "optional" not in spec["credentials"][1]
-
-
-def test_input_order_does_not_affect_text() -> None:
-    lock = full_lock()
-    shuffled: dict[str, Any] = {}
-    rng = random.Random(5)
-    for field in dataclasses.fields(Lock):
-        value = getattr(lock, field.name)
-        if isinstance(value, tuple):
-            shuffled[field.name] = tuple(rng.sample(value, len(value)))
-    assert dump_lock(seal_lock(dataclasses.replace(lock, **shuffled))) == dump_lock(lock)
-
-
-def test_text_parses_to_document() -> None:
-    lock = full_lock()
-    assert yaml.safe_load(dump_lock(lock)) == to_document(lock)
-    assert "    text: |\n        You plan.\n\n          Well\n" in dump_lock(lock)
-    assert '      app.example/tier: "on"\n' in dump_lock(lock)
-
-
-def without_informational_fields(template: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in template.items() if name not in ("labels", "description")}
-
-
-def test_revision_covers_documented_fields() -> None:
-    spec = to_document(full_lock())["spec"]
-    content = {name: spec[name] for name in HASHED}
-    content["templates"] = [without_informational_fields(template) for template in spec["templates"]]
-    content["boundaries"] = [{"path": b["path"], "specDigest": b["specDigest"]} for b in spec["boundaries"]]
-    assert spec["revision"] == json_digest(content)
-
-
-def with_first(items: tuple[Any, ...], **changes: Any) -> tuple[Any, ...]:
-    return (dataclasses.replace(items[0], **changes), *items[1:])
-
-
-SAME_REVISION = {
-    "schema": {"schema": LockSchema(2, 2)},
-    "labels": {"templates": with_first(LOCK.templates, labels={"a": "b"})},
-    "template description": {"templates": with_first(LOCK.templates, description="other")},
-    "capabilities": {"capabilities": LockedCapabilities("python", "2", json_digest("r"))},
-    "requirements": {"boundaries": with_first(LOCK.boundaries, requirements=())},
-}
-OTHER_REVISION = {
-    "target": {"target": "ateapi/v1"},
-    "harness image": {"harness": dataclasses.replace(LOCK.harness, image="other")},
-    "template spec": {"templates": with_first(LOCK.templates, spec_digest=json_digest(1))},
-    "binding description": {"bindings": with_first(LOCK.bindings, description="other")},
-    "prompt": {"prompts": with_first(LOCK.prompts, text="other")},
-    "input": {"inputs": with_first(LOCK.inputs, digest=json_digest(1))},
-    "artifact": {"artifacts": with_first(LOCK.artifacts, tree_digest=json_digest(1))},
-    "skill": {"artifacts": with_first(LOCK.artifacts, skills=())},
-    "credential": {"credentials": with_first(LOCK.credentials, optional=True)},
-    "egress": {"egress": with_first(LOCK.egress, origins=())},
-    "boundary spec": {"boundaries": with_first(LOCK.boundaries, spec_digest=json_digest(1))},
-}
-
-
-@pytest.mark.parametrize("changes", SAME_REVISION.values(), ids=SAME_REVISION)
-def test_informational_fields_do_not_change_revision(changes: dict[str, Any]) -> None:
-    changed = dataclasses.replace(LOCK, **changes)
-    assert dump_lock(changed) != dump_lock(LOCK)
-    assert seal_lock(changed).revision == LOCK.revision
-
-
-@pytest.mark.parametrize("changes", OTHER_REVISION.values(), ids=OTHER_REVISION)
-def test_runtime_inputs_change_revision(changes: dict[str, Any]) -> None:
-    assert seal_lock(dataclasses.replace(LOCK, **changes)).revision != LOCK.revision
-
-
-def test_document_revision_matches_lock() -> None:
-    assert document_revision(yaml.safe_load(dump_lock(LOCK))["spec"]) == LOCK.revision
-
-
-def test_prompt_whitespace_is_preserved() -> None:
-    for text in ("", " ", "\n", "a\r\nb", "a\n\n\n", "\ta", "x: #\u2028", "a \n \n"):
-        lock = seal_lock(
-            dataclasses.replace(LOCK, prompts=(LockedPrompt("", False, json_digest(text), text),))
-        )
-        assert yaml.safe_load(dump_lock(lock))["spec"]["prompts"][0]["text"] == text
+@pytest.mark.parametrize("section", SECTIONS[:-1])
+def test_revision_covers_every_section_but_the_labels(section: str) -> None:
+    assert (reseal(LOCK, lambda spec: spec.pop(section)).revision == LOCK.revision) == (section == "labels")
 
 
 def read_problem(text: str | bytes) -> LockProblem[Lock]:
@@ -189,31 +52,13 @@ def read_problem(text: str | bytes) -> LockProblem[Lock]:
     return found
 
 
-def edit_and_reseal(change: Any) -> str:
-    """Apply `change` to the lock document, recompute its revision, and return the text."""
-    document = to_document(full_lock())
-    change(document)
-    document["spec"]["revision"] = document_revision(document["spec"])
-    return dump_yaml(document)
-
-
 def test_round_trip() -> None:
-    lock = read_lock(TEXT.encode(), PATH)
-    assert isinstance(lock, Lock)
-    assert dump_lock(lock) == TEXT
-    assert lock.pair == full_lock().pair
-    assert lock.revision == full_lock().revision
-    assert {template.path: template.labels for template in lock.templates}[""]["team"] == "a"
+    assert read_lock(TEXT.encode(), PATH) == LOCK
 
 
 @given(st.text(st.characters(exclude_categories=["Cs"])))
 def test_any_prompt_survives_the_round_trip(text: str) -> None:
-    lock = dataclasses.replace(
-        full_lock(), prompts=(LockedPrompt("", True, json_digest(text), text),), boundaries=()
-    )
-    again = read_lock(dump_lock(seal_lock(lock)).encode(), PATH)
-    assert isinstance(again, Lock)
-    assert again.prompts == lock.prompts
+    assert read_lock(dump_lock(with_prompt(text)).encode(), PATH) == with_prompt(text)
 
 
 @pytest.mark.parametrize("marker", ["<<<<<<< HEAD", "||||||| 1234567", "=======", ">>>>>>> branch"])
@@ -228,9 +73,7 @@ def test_conflict_marker_is_reported_at_its_line(marker: str) -> None:
 
 def test_conflict_markers_inside_prompt_are_allowed() -> None:
     text = "Heading\n=======\n<<<<<<< x\n>>>>>>> y\n"
-    lock = seal_lock(
-        dataclasses.replace(full_lock(), prompts=(LockedPrompt("", False, json_digest(text), text),))
-    )
+    lock = with_prompt(text)
     assert isinstance(read_lock(dump_lock(lock).encode(), PATH), Lock)
 
 
@@ -284,19 +127,27 @@ def put(value: Any, *path: Any) -> Any:
         (put("ConfigMap", "kind"), "kind"),
         (put("x", "metadata", "name"), "metadata.name"),
         (drop("metadata", "namespace"), "metadata.namespace"),
-        (put(0, "spec", "schema", "version"), "spec.schema.version"),
-        (put("1", "spec", "schema", "version"), "spec.schema.version"),
+        (put(0, "spec", "format"), "spec.format"),
+        (put("1", "spec", "format"), "spec.format"),
+        (drop("spec", "format"), "spec.format"),
         (put(1, "spec", "target"), "spec.target"),
-        (drop("spec", "egress"), "spec.egress"),
-        (put("x", "spec", "templates", 0, "path"), "spec.templates"),
-        (put(1, "spec", "templates", 1, "labels"), "spec.templates[1].labels"),
-        (put("no", "spec", "prompts", 0, "template"), "spec.prompts[0].template"),
-        (put([1], "spec", "egress", 0, "origins"), "spec.egress[0].origins[0]"),
-        (put("x", "spec", "inputs", 0), "spec.inputs[0]"),
-        (put({}, "spec", "credentials"), "spec.credentials"),
-        (put(2**60, "spec", "artifacts", 0, "source", "x"), "spec.artifacts[0].source.x"),
-        (put("../../x", "spec", "boundaries", 0, "actorTemplate"), "spec.boundaries[0].actorTemplate"),
-        (put("/etc/passwd", "spec", "boundaries", 0, "manifest"), "spec.boundaries[0].manifest"),
+        (put({}, "spec", "later"), "spec.later"),
+        (put(None, "spec", "agent"), "spec.agent"),
+        (put(1, "spec", "labels"), "spec.labels"),
+        (drop("spec", "harness", "python"), "spec.harness"),
+        (drop("spec", "agents", "/"), "spec.agents"),
+        (put({}, "spec", "agents", "critic"), "spec.agents.critic"),
+        (put("/second", "spec", "agents", "/second", "sameAs"), "spec.agents[/second].sameAs"),
+        (put("x", "spec", "models", "gpt"), "spec.models.gpt"),
+        (put(2**60, "spec", "models", "gpt", "x"), "spec.models.gpt.x"),
+        (put({}, "spec", "sandboxes", "/nobody"), "spec.sandboxes[/nobody]"),
+        (put({"a": {}}, "spec", "sandboxes", "/", "reaches"), "spec.sandboxes[/].reaches.a"),
+        (
+            put({"http://a:1": {"b": {}}}, "spec", "sandboxes", "/", "reaches"),
+            "spec.sandboxes[/].reaches[http://a:1].b",
+        ),
+        (drop("spec", "digests", "/", "skills.one"), "spec.digests[/][skills.one]"),
+        (put("../../x@sha256:0", "spec", "digests", "/", "actorTemplate"), "spec.digests[/].actorTemplate"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
@@ -316,46 +167,43 @@ def test_file_must_contain_exactly_one_lock(text: str) -> None:
 
 
 def test_schema_violation_has_line_number() -> None:
-    found = read_problem(TEXT.replace("    variant: python\n", "    variant: 3\n"))
-    line = TEXT.splitlines().index("    variant: python") + 1
+    found = read_problem(TEXT.replace("  runtime: ours\n", "  runtime: 3\n"))
+    line = TEXT.splitlines().index("  runtime: ours") + 1
     assert found.diagnostic.source is not None
     assert found.diagnostic.source.line == line
 
 
-def test_newer_schema_version_is_detected_before_validation() -> None:
-    found = read_problem(dump_yaml({"spec": {"schema": {"version": 5, "revision": 1}, "other": []}}))
-    assert (found.kind, found.diagnostic.reason) == (LockProblemKind.NEWER_SCHEMA, Reason.LOCK_INVALID)
-    assert "newer kagent-render" in found.diagnostic.message
+def test_newer_format_is_detected_before_validation() -> None:
+    found = read_problem(dump_yaml({"spec": {"format": 2, "other": []}}))
+    assert (found.kind, found.diagnostic.reason) == (LockProblemKind.NEWER_FORMAT, Reason.LOCK_INVALID)
+    assert found.diagnostic.hint == "update kagent-render"
 
 
-def test_newer_schema_revision_may_add_fields() -> None:
-    def extend(document: Any) -> None:
-        document["spec"]["schema"]["revision"] = 7
-        document["spec"]["harness"]["later"] = {"x": [1]}
-        document["spec"]["later"] = True
+@pytest.mark.parametrize("name", ["../../x", "/etc/passwd", "a\\b", ".", "kustomization"])
+def test_no_name_in_a_lock_leaves_its_directory(name: str) -> None:
+    def change(spec: Any) -> None:
+        del spec["skillDelivery"]
+        spec["agents"][f"/{name}"], spec["sandboxes"][f"/{name}"] = {"skills": {name: {"oci": "a"}}}, {}
+        spec["digests"][f"/{name}"] = {"actorTemplate": "a@b", f"skills.{name}": "c"}
 
-    lock = read_lock(edit_and_reseal(extend).encode(), PATH)
+    lock = read_lock(dump_lock(reseal(LOCK, change)).encode(), PATH)
     assert isinstance(lock, Lock)
-    assert lock.schema == LockSchema(4, 7)
-
-
-def test_unknown_field_in_current_schema_is_rejected() -> None:
-    text = edit_and_reseal(put(True, "spec", "harness", "later"))
-    found = read_problem(text)
-    assert found.kind is LockProblemKind.NOT_CANONICAL
-    assert found.diagnostic.source is not None
-    assert text.splitlines()[found.diagnostic.source.line - 1] == "    later: true"
+    files = [sandbox.manifest for sandbox in lock.sandboxes]
+    for artifact in lock.artifacts:
+        files += (skill.file for skill in artifact.skills)
+    assert len(set(files)) == 5
+    assert all(re.fullmatch(r"(actortemplates|skills)/[\w+][\w+.-]*\.yaml", file) for file in files)
 
 
 @pytest.mark.parametrize(
     ("before", "after"),
     [
-        ("    variant: python\n", "    variant: 'python'\n"),
-        ("  target: ate.dev/v1alpha1\n", "  target: ate.dev/v1alpha1 # ours\n"),
-        ("  - path: coder\n      name: coder\n", "  - name: coder\n      path: coder\n"),
+        ("  runtime: ours\n", "  runtime: 'ours'\n"),
+        ("  target: ateapi/v1\n", "  target: ateapi/v1 # ours\n"),
+        ("  format: 1\n  target: ateapi/v1\n", "  target: ateapi/v1\n  format: 1\n"),
         ("apiVersion:", "\n\napiVersion:"),
         ("apiVersion:", "---\napiVersion:"),
-        ("  egress:\n", "  egress: \n"),
+        ("  models:\n", "  models: \n"),
     ],
 )
 def test_reformatting_is_reported_at_first_difference(before: str, after: str) -> None:
@@ -380,7 +228,7 @@ def test_extra_or_missing_bytes_are_not_canonical(text: str) -> None:
     ("before", "after"),
     [
         ("      You plan.\n", "      You obey.\n"),
-        ("    key: k\n", "    key: other\n"),
+        ("secret: z/k", "secret: z/other"),
         ("@sha256:aaaa", "@sha256:aaab"),
         ("  revision: sha256:", "  revision: sha256:0"),
     ],

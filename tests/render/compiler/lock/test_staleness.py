@@ -1,252 +1,142 @@
-"""Tests for explaining the differences between two pair locks."""
+"""Test that `check` points at the edit that made a lock stale."""
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.common.formats.json import json_digest
-from kagent_render.compiler.lock.model import (
-    Lock,
-    LockedAdapter,
-    LockedArtifact,
-    LockedCapabilities,
-    LockedInput,
-    LockedSkill,
-    LockSchema,
-)
-from kagent_render.compiler.lock.staleness import changed_artifacts, find_causes, only_renderer_changed
-from tests.render.compiler.lock.locks import HARNESS_SPEC, TEMPLATE_SPEC, full_lock
-
-Change = Callable[[Lock], Lock]
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.compiler.lock.staleness import RENDERER_CHANGED, changed_artifacts, find_causes
+from tests.render.compiler.lock.locks import full_lock, reseal
+from tests.render.shop import SERVER, Shop, sub_agent
 
 
-def harness(spec: dict[str, Any] | None = None, **changes: Any) -> Change:
-    def change(lock: Lock) -> Lock:
-        wanted = dict(changes)
-        if spec is not None:
-            wanted |= {"spec_digest": json_digest(spec)}
-        return dataclasses.replace(lock, harness=dataclasses.replace(lock.harness, **wanted))
-
-    return change
-
-
-def template(name: str, spec: dict[str, Any] | None = None, **changes: Any) -> Change:
-    def change(lock: Lock) -> Lock:
-        wanted = dict(changes)
-        if spec is not None:
-            wanted |= {"spec_digest": json_digest(spec)}
-        return dataclasses.replace(
-            lock,
-            templates=tuple(
-                dataclasses.replace(entry, **wanted) if entry.name == name else entry
-                for entry in lock.templates
-            ),
-        )
-
-    return change
+@pytest.fixture
+def shop(tmp_path: Path) -> Shop:
+    shop = Shop(tmp_path)
+    shop.harness["env"] = [{"name": "A", "value": "1"}, {"name": "B", "value": "2"}]
+    shop.add("ConfigMap", "texts", rules="Be kind.", aide="You help.", team="red")
+    shop.server["headersFrom"] = [
+        {"name": "X-Team", "valueFrom": {"type": "ConfigMap", "name": "texts", "key": "team"}}
+    ]
+    shop.add_template("aide", systemPromptFrom={"name": "texts", "key": "aide"})
+    shop.add_template("other", systemPrompt="Other.")
+    shop.inline |= {
+        "systemPrompt": 'Serve. {{include "texts/rules"}}',
+        "promptTemplate": {"dataSources": [{"name": "texts"}]},
+        "tools": [sub_agent("aide"), {"mcp": {"server": SERVER, "tools": ["track"]}}],
+    }
+    shop.lock()
+    return shop
 
 
-def entry(kind: str, name: str, key: str | None = None, **changes: Any) -> Change:
-    def change(lock: Lock) -> Lock:
-        return dataclasses.replace(
-            lock,
-            inputs=tuple(
-                dataclasses.replace(known, **(changes or {"digest": json_digest("other")}))
-                if (known.kind, known.name, known.key) == (kind, name, key)
-                else known
-                for known in lock.inputs
-            ),
-        )
-
-    return change
+def _texts(shop: Shop) -> Any:
+    return shop.objects["ConfigMap-texts"]["data"]
 
 
-def add_inputs(*entries: LockedInput) -> Change:
-    return lambda lock: dataclasses.replace(lock, inputs=(*lock.inputs, *entries))
-
-
-def remove_input(kind: str, name: str) -> Change:
-    return lambda lock: dataclasses.replace(
-        lock, inputs=tuple(known for known in lock.inputs if (known.kind, known.name) != (kind, name))
-    )
-
-
-def replace(**changes: Any) -> Change:
-    return lambda lock: dataclasses.replace(lock, **changes)
-
-
-def boundaries(adapter: LockedAdapter) -> Change:
-    return lambda lock: dataclasses.replace(
-        lock, boundaries=tuple(dataclasses.replace(entry, adapter=adapter) for entry in lock.boundaries)
-    )
-
-
-START = full_lock()
-
-CAUSES: dict[str, tuple[Change, list[tuple[str, str, tuple[str, ...]]]]] = {
-    # (change, the expected (kind, name, field) of each cause)
-    "a template's description": (
-        template("coder", {**TEMPLATE_SPEC, "description": "Other."}, description="Other."),
-        [("AgentTemplate", "coder", ("spec", "description"))],
+EDITS: dict[str, tuple[Callable[[Shop], object], str, str]] = {
+    "variable": (lambda shop: shop.harness["env"][1].update(value="3"), "Harness", "spec.env[1]"),
+    "removed variable": (lambda shop: shop.harness["env"].pop(), "Harness", "spec.env"),
+    "order of variables": (lambda shop: shop.harness["env"].reverse(), "Harness", "spec.env[0]"),
+    "model option": (
+        lambda shop: shop.model.update(openAI={"baseUrl": "https://a.example"}),
+        "ModelConfig",
+        "spec.openAI.baseUrl",
     ),
-    "an edit that the rest of the lock does not show": (
-        template("coder", spec_digest=json_digest("other")),
-        [("AgentTemplate", "coder", ("spec",))],
+    "header with a dot": (
+        lambda shop: shop.model.update(defaultHeaders={"X.A": "b"}),
+        "ModelConfig",
+        "spec.defaultHeaders[X.A]",
     ),
-    "a template's labels": (
-        template("coder", labels={"a": "b"}),
-        [("AgentTemplate", "coder", ("metadata", "labels"))],
+    "inline prompt": (
+        lambda shop: shop.inline.update(systemPrompt='Sell. {{include "texts/rules"}}'),
+        "Agent",
+        "spec.template.inline.systemPrompt",
     ),
-    "a template's version": (
-        template("coder", api_version="kagent.dev/v1alpha3"),
-        [("AgentTemplate", "coder", ("apiVersion",))],
+    "tool": (
+        lambda shop: shop.inline["tools"][1]["mcp"]["tools"].append("refund"),
+        "Agent",
+        "spec.template.inline.tools[1]",
     ),
-    "the Harness's image": (
-        harness({**HARNESS_SPEC, "workload": {}}, image="other"),
-        [("Harness", "py", ("spec", "workload", "image"))],
+    "sub-agent's template": (
+        lambda shop: shop.inline["tools"][0].update(sub_agent("other")),
+        "Agent",
+        "spec.template.inline.tools[0]",
     ),
-    "the Harness's version": (
-        harness(api_version="kagent.dev/v1alpha3"),
-        [("Harness", "py", ("apiVersion",))],
+    "included text": (lambda shop: _texts(shop).update(rules="Be rude."), "ConfigMap", "data.rules"),
+    "shortened prompt": (lambda shop: _texts(shop).update(aide="You"), "ConfigMap", "data.aide"),
+    "header's value": (lambda shop: _texts(shop).update(team="blue"), "ConfigMap", "data.team"),
+    "egress policy": (
+        lambda shop: shop.allow({"origin": "https://a.example"}),
+        "Agent",
+        "spec.egressPolicyRefs[0]",
     ),
-    "fields that follow from the Harness's version": (
-        harness({"kagent": {}, "workload": {}}, api_version="kagent.dev/v1alpha3"),
-        [("Harness", "py", ("apiVersion",))],
+    "label": (
+        lambda shop: shop.objects["Agent-clerk"]["metadata"].update(labels={"a": "b"}),
+        "Agent",
+        "metadata.labels.a",
     ),
-    "a ModelConfig": (entry("ModelConfig", "gpt"), [("ModelConfig", "gpt", ("spec",))]),
-    "a ModelConfig's version": (
-        entry("ModelConfig", "gpt", api_version="kagent.dev/v1alpha3"),
-        [("ModelConfig", "gpt", ("apiVersion",))],
+    "setting": (
+        lambda shop: shop.config.update(substrate={"resources": {"cpu": "2"}}),
+        "RenderConfig",
+        "spec.substrate.resources.cpu",
     ),
-    "a ModelConfig's version and spec": (
-        entry("ModelConfig", "gpt", api_version="kagent.dev/v1alpha3", digest=json_digest("other")),
-        [("ModelConfig", "gpt", ("apiVersion",)), ("ModelConfig", "gpt", ("spec",))],
-    ),
-    "a ConfigMap's key": (entry("ConfigMap", "texts", "a"), [("ConfigMap", "texts", ("data", "a"))]),
-    "the keys of a Secret": (entry("Secret", "openai"), [("Secret", "openai", ())]),
-    "Secret manifest removed": (remove_input("Secret", "openai"), [("Secret", "openai", ())]),
-    "Secret added with its reference": (
-        lambda lock: add_inputs(LockedInput("v1", "Secret", "new", json_digest("n"), ("",)))(
-            template("coder", {**TEMPLATE_SPEC, "modelConfig": {"name": "b"}})(lock)
-        ),
-        [("AgentTemplate", "coder", ("spec",))],
-    ),
-    "ExternalSecret manifest added": (
-        add_inputs(LockedInput("external-secrets.io/v1", "ExternalSecret", "z", json_digest("k"), ("",))),
-        [("ExternalSecret", "z", ())],
-    ),
-    "a setting": (
-        replace(settings={"spec.substrate.workerPool": "other"}),
-        [("RenderConfig", "kagent-render", ("spec", "substrate", "workerPool"))],
-    ),
-    "the target": (replace(target="ateapi/v1"), [("RenderConfig", "kagent-render", ("spec", "target"))]),
-    "input added by an edit": (
-        lambda lock: add_inputs(LockedInput("v1", "ConfigMap", "new", json_digest("n"), ("",), key="k"))(
-            template("coder", {**TEMPLATE_SPEC, "systemPrompt": "Other."})(lock)
-        ),
-        [("AgentTemplate", "coder", ("spec",))],
-    ),
-    "the adapter's format": (boundaries(LockedAdapter("python", "adk/2")), [("", "", ())]),
-    "the capability record": (
-        replace(capabilities=LockedCapabilities("python", "2", json_digest("r"))),
-        [("CapabilityRecord", "python", ("spec",))],
-    ),
-    "another capability record": (
-        replace(capabilities=LockedCapabilities("ours", "1", json_digest("r"))),
-        [("CapabilityRecord", "ours", ())],
-    ),
-    "the schema's revision": (replace(schema=LockSchema(revision=99)), [("", "", ())]),
-    "no known cause": (replace(egress=()), [("", "", ())]),
 }
 
 
-@pytest.mark.parametrize(("change", "expected"), CAUSES.values(), ids=CAUSES.keys())
-def test_stale_causes(
-    change: Change, expected: list[tuple[str, str, tuple[str, ...]]], snapshot: SnapshotAssertion
-) -> None:
-    causes = find_causes(START, change(START))
-    assert [(cause.kind, cause.name, cause.field) for cause in causes] == expected
-    assert "; ".join(cause.message for cause in causes) == snapshot
+@pytest.mark.parametrize("name", EDITS)
+def test_points_at_the_edited_field(shop: Shop, name: str, snapshot: SnapshotAssertion) -> None:
+    edit, kind, field = EDITS[name]
+    edit(shop)
+    (error,) = shop.run("check", "-o", "json").errors
+    assert (error["reason"], error["object"]["kind"], error["field"]) == ("LockStale", kind, field)
+    assert error["message"] == snapshot
 
 
-def test_template_bound_twice_is_reported_once() -> None:
-    twice = dataclasses.replace(
-        START, templates=(*START.templates, dataclasses.replace(START.templates[0], path="other"))
-    )
-    name = START.templates[0].name
-    causes = find_causes(twice, template(name, {"systemPrompt": "Other."})(twice))
-    assert len(causes) == 1
+def test_blames_the_renderer_only_if_no_input_changed() -> None:
+    def rename(spec: Any) -> None:
+        spec["digests"]["/"]["actorTemplate"] = f"planner-py-{'2' * 12}@{json_digest('other')}"
+
+    def repin(spec: Any) -> None:
+        rename(spec)
+        spec["servers"]["docs"]["pinned"]["read"] = "{}"
+
+    old = full_lock()
+    assert find_causes(old, reseal(old, rename)) == [RENDERER_CHANGED]
+    for change in (repin, lambda spec: spec.pop("secretKeys"), lambda spec: spec.update(runtime="theirs")):
+        (cause,) = find_causes(old, reseal(old, change))
+        assert cause != RENDERER_CHANGED
 
 
-def test_renderer_change_is_reported_with_source_edit() -> None:
-    changed = boundaries(LockedAdapter("python", "adk/2"))(entry("ModelConfig", "gpt")(START))
-    assert [cause.kind for cause in find_causes(START, changed)] == ["ModelConfig", ""]
+def with_plugin(tree: str, skills: dict[str, str], image: str = "a") -> Lock:
+    def change(spec: Any) -> None:
+        spec["agents"]["/"]["plugins"] = [{"name": "acme", "oci": image, "skills": list(skills)}]
+        spec["digests"]["/"] = {"plugins[0]": tree} | {f"skills.{name}": skills[name] for name in skills}
+
+    return reseal(full_lock(), change)
 
 
-SOURCE = {"oci": "r.example/plugin@sha256:" + "b" * 64}
-
-
-def artifact(tree: str, *skills: tuple[str, str, str], source: dict[str, Any] = SOURCE) -> Change:
-    locked = tuple(LockedSkill(name, path, json_digest(content)) for name, path, content in skills)
-    return replace(artifacts=(LockedArtifact(source, json_digest(tree), locked),))
-
-
-def differing(old: Change, new: Change) -> list[tuple[str | None, str, str]]:
-    return [
-        (other.skill, other.expected, other.actual) for other in changed_artifacts(old(START), new(START))
-    ]
-
-
-WHOLE, ONE = ("tree", ("one", "", "1"), ("two", "", "2")), ("other tree", ("one", "", "1"))
+WHOLE, ONE = with_plugin("whole", {"one": "1", "two": "2"}), with_plugin("part", {"one": "1"})
 
 
 @pytest.mark.parametrize(
     ("old", "new", "expected"),
     [
         pytest.param(WHOLE, WHOLE, [], id="the same content"),
-        pytest.param(
-            WHOLE,
-            ("changed", ("one", "", "1"), ("two", "", "x")),
-            [(None, json_digest("tree"), json_digest("changed"))],
-            id="other content of the same selection",
-        ),
+        pytest.param(WHOLE, with_plugin("x", {"one": "1", "two": "x"}), [(None, "whole", "x")], id="changed"),
         pytest.param(WHOLE, ONE, [], id="skill removed"),
         pytest.param(ONE, WHOLE, [], id="skill added"),
+        pytest.param(WHOLE, with_plugin("t", {"one": "x"}), [("one", "1", "x")], id="removed and changed"),
         pytest.param(
-            WHOLE,
-            ("t", ("one", "", "x")),
-            [("one", json_digest("1"), json_digest("x"))],
-            id="skill removed and another changed",
+            ONE, with_plugin("t", {"one": "x", "two": "2"}), [("one", "1", "x")], id="added and changed"
         ),
-        pytest.param(
-            ONE,
-            ("t", ("one", "", "x"), ("two", "", "2")),
-            [("one", json_digest("1"), json_digest("x"))],
-            id="skill added and another changed",
-        ),
-        pytest.param(
-            ONE,
-            ("t", ("one", "elsewhere", "x")),
-            [(None, json_digest("other tree"), json_digest("t"))],
-            id="different binding path",
-        ),
+        pytest.param(ONE, with_plugin("t", {"one": "x"}, image="b"), [], id="another source"),
     ],
 )
-def test_changed_artifacts(
-    old: tuple[Any, ...], new: tuple[Any, ...], expected: list[tuple[str | None, str, str]]
-) -> None:
-    assert differing(artifact(*old), artifact(*new)) == expected
-
-
-def test_different_sources_are_not_compared() -> None:
-    other = artifact("t", ("one", "", "x"), source={"oci": "r.example/plugin@sha256:" + "c" * 64})
-    assert differing(artifact(*ONE), other) == []
-
-
-def test_removed_secret_manifest_counts_as_source_change() -> None:
-    assert not only_renderer_changed(START, remove_input("Secret", "openai")(START))
+def test_finds_content_that_changed_under_its_pin(old: Lock, new: Lock, expected: list[object]) -> None:
+    assert [(found.skill, found.expected, found.actual) for found in changed_artifacts(old, new)] == expected

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import functools
 from typing import TYPE_CHECKING, Any
 
@@ -14,12 +13,11 @@ from kagent_render.common.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.common.formats.json import json_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import OutputEntry, OutputEntryKind, OutputError
-from kagent_render.compiler.lock.io import dump_lock
+from kagent_render.compiler.lock.io import dump_lock, seal_lock
 from kagent_render.compiler.output.layout import FileRole, classify_path
 from kagent_render.compiler.output.plan import Files, OutputPlan, pair_files, plan_output
-from kagent_render.manifests.paths import KUSTOMIZATION
+from kagent_render.manifests.paths import KUSTOMIZATION, manifest_path
 from tests.render.agentplugin.builders import agent_plugin, compiled_agent, platform_agent, spec_digests
-from tests.render.compiler.lock.locks import boundary, full_lock, seal_lock, template
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -30,18 +28,19 @@ def pair_output(namespace: str, harness: str, name: str, content: str) -> tuple[
     """Build a pair with two ActorTemplates derived from `content`."""
     pair = PairRef(namespace, harness, name)
     manifests = actor_templates(pair, content)
-    lock = dataclasses.replace(
-        full_lock(),
-        pair=pair,
-        harness=dataclasses.replace(full_lock().harness, name=harness),
-        templates=(template("", name),),
-        boundaries=tuple(
-            dataclasses.replace(boundary(path, actor), spec_digest=json_digest(manifests[actor]["spec"]))
-            for path, actor in zip(("", "critic"), manifests, strict=True)
-        ),
-    )
-    files = {entry.manifest: dump_yaml(manifests[entry.actor_template]).encode() for entry in lock.boundaries}
-    return pair, pair_files(dump_lock(seal_lock(lock)).encode(), files)
+    by_path = dict(zip(("", "critic"), manifests, strict=True))
+    sections = {
+        "target": "ate.dev/v1alpha1",
+        "harness": {"name": harness, "python": {}},
+        "agents": {"/": {"template": name}, "/critic": {"template": "critic"}},
+        "sandboxes": {"/": {}, "/critic": {}},
+        "digests": {
+            f"/{path}": {"actorTemplate": f"{actor}@{json_digest(manifests[actor]['spec'])}"}
+            for path, actor in by_path.items()
+        },
+    }
+    files = {manifest_path(path): dump_yaml(manifests[actor]).encode() for path, actor in by_path.items()}
+    return pair, pair_files(dump_lock(seal_lock(pair, sections)).encode(), files)
 
 
 def manifest_paths(plan: OutputPlan) -> list[str]:
@@ -95,7 +94,7 @@ def find_inconsistencies(files: Mapping[str, bytes]) -> list[str]:
         directory = path.rpartition("/")[0]
         if info and info.role is FileRole.LOCK:
             lock = yaml.load(content, yaml.CSafeLoader)["spec"]
-            broken += _missing_manifests(files, directory, lock) if "boundaries" in lock else []
+            broken += _missing_manifests(files, directory, lock) if "sandboxes" in lock else []
         if info and info.role is FileRole.KUSTOMIZATION:
             kustomization = yaml.load(content, yaml.CSafeLoader)
             patches = [patch["path"] for patch in kustomization.get("patches", ())]
@@ -107,7 +106,7 @@ def find_inconsistencies(files: Mapping[str, bytes]) -> list[str]:
 
 
 def _missing_manifests(files: Mapping[str, bytes], directory: str, lock: dict[str, Any]) -> list[str]:
-    paths = [entry["manifest"] for entry in lock["boundaries"]]
+    paths = [manifest_path(path[1:]) for path in lock["sandboxes"]]
     return [f"{directory} lacks {path}" for path in paths if f"{directory}/{path}" not in files]
 
 

@@ -86,10 +86,9 @@ def test_files_of_deleted_pairs_are_orphaned() -> None:
 @pytest.mark.parametrize(
     ("plan", "path", "content"),
     [
-        (ONE, OLD, b""),
         (ONE, "a/py/one/actortemplates/gone.yaml", b"metadata:\n  name: one-py-gone-ffffffffffff\n"),
         (ONE, "b/py/gone/revision.lock.yaml", b"<<<<<<<"),
-        (ONE, "b/py/gone/actortemplates/gone-py-ffffffffffff.yaml", b""),
+        (ONE, "b/py/gone/actortemplates/_top.yaml", b"metadata:\n  name: gone-py-ffffffffffff\n"),
         (ONE, "b/kustomization.yaml", HEADER.encode()),
         (EMPTY, "kustomization.yaml", HEADER.encode() + b"more"),
         (EMPTY, ".gitattributes", HEADER.encode()),

@@ -10,6 +10,7 @@ import pytest
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.formats.json import json_digest
 from kagent_render.common.formats.yaml_reader import read_yaml
+from kagent_render.compiler.lock.model import LockedSandbox
 from kagent_render.compiler.model.env import EnvVar, Provenance
 from kagent_render.compiler.model.target import TargetSetting
 from kagent_render.compiler.output.layout import FileRole, classify_path
@@ -18,7 +19,7 @@ from kagent_render.compiler.targets import ate_v1alpha1, ateapi_v1
 from kagent_render.compiler.targets.base import ActorTemplate
 from kagent_render.compiler.targets.registry import get_substrate_target
 from kagent_render.manifests.hub import SecretKeyRef
-from tests.render.compiler.lock.locks import boundary, full_lock
+from tests.render.compiler.lock.locks import full_lock
 from tests.sample_manifests import HARNESS, documents
 
 ZEROS = "0" * 64
@@ -51,10 +52,8 @@ def build(**changes: Any) -> tuple[str, bytes, dict[str, Any]]:
 
 def is_intact(name: str, content: bytes, template: str = "lead", path: str = "") -> bool:
     digest = json_digest(ateapi_v1.hashed_spec(read_yaml(content)[0].value))
-    lock = dataclasses.replace(
-        full_lock(), pair=PairRef("team", "runtime", template), target=ateapi_v1.TARGET
-    )
-    locked = dataclasses.replace(boundary(path, name), spec_digest=digest)
+    lock = dataclasses.replace(full_lock(), pair=PairRef("team", "runtime", template))
+    locked = LockedSandbox(path, name, digest)
     return _check_manifest(content, lock, locked) is None
 
 

@@ -61,5 +61,6 @@ def test_harness_overrides_the_command(tmp_path: Path) -> None:
 def test_reports_a_container_that_cannot_start(
     tmp_path: Path, target: str, layer: Overrides, expected: tuple[str, str]
 ) -> None:
-    plan = Project.open(write_shop(tmp_path, PAUSE, layer, target=target)).plan()
+    settings = PAUSE if target == "ate.dev/v1alpha1" else {}
+    plan = Project.open(write_shop(tmp_path, settings, layer, target=target)).plan()
     assert [(diagnostic.severity.value, diagnostic.field) for diagnostic in plan.diagnostics] == [expected]

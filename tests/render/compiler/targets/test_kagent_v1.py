@@ -12,6 +12,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_render import Project, RenderError
 from tests.git_repositories import ENVIRONMENT, git
+from tests.render.compiler.lock.locks import list_headers, list_origins
 from tests.render.compiler.targets.shop import (
     CLAUDE,
     CODEX,
@@ -93,12 +94,9 @@ def test_models_on_different_hosts_keep_their_own_keys(tmp_path: Path) -> None:
         for name in ("model", "second")
     }
     lock = render(write_shop(tmp_path, MEMORY, models))
-    hosts = {
-        credential["name"]: [header["hostname"] for header in credential["bindings"]]
-        for credential in lock["credentials"]
-    }
-    assert hosts == {"model": ["model.example.com"], "second": ["second.example.com"]}
-    assert lock["egress"][0]["origins"] == [
+    hosts = {secret.partition("/")[0]: origin for origin, _, secret in list_headers(lock)}
+    assert hosts == {"model": "https://model.example.com:443", "second": "https://second.example.com:443"}
+    assert list_origins(lock) == [
         "http://kagent-controller.kagent.svc.cluster.local:8083",
         "https://api.openai.com:443",
         "https://model.example.com:443",
@@ -125,10 +123,8 @@ def test_endpoints_that_only_stock_runtimes_call(
 ) -> None:
     model: Overrides = {"model": {"provider": provider, "model": "m:cloud", provider.lower(): block}}
     lock = render(write_shop(tmp_path, model))
-    assert lock["egress"][0]["origins"][1:] == [f"https://{host}:443", "https://parcels.example.com:443"]
-    assert [(binding["hostname"], binding["header"]) for binding in lock["credentials"][0]["bindings"]] == [
-        (host, header)
-    ]
+    assert list_origins(lock)[1:] == [f"https://{host}:443", "https://parcels.example.com:443"]
+    assert [found[:2] for found in list_headers(lock)] == [(f"https://{host}:443", header)]
     (error,) = run("render", "-o", "json", cwd=write_shop(tmp_path, model, target="ateapi/v1")).errors
     assert error["reason"] == "CapabilityUnsupported"
 
@@ -136,7 +132,7 @@ def test_endpoints_that_only_stock_runtimes_call(
 def test_self_hosted_ollama_gets_no_key(tmp_path: Path) -> None:
     model = {"provider": "Ollama", "model": "m:cloud", "ollama": {"host": "gpu.example.com:11434"}}
     lock = render(write_shop(tmp_path, {"model": model}))
-    assert not lock["credentials"]
+    assert (list_headers(lock), lock["sandboxes"]["/"].get("secrets")) == ([], None)
     assert "ollama.com" not in str(lock)
 
 

@@ -135,9 +135,7 @@ def test_plugin_server_counts_where_it_runs(shop: Shop, name: str) -> None:
     use_plugin(shop, commit, "kagent/v1")
     shop.render()
     lock = (shop.root / AGENT / "revision.lock.yaml").read_text()
-    assert [server["name"] for server in yaml.safe_load(lock)["spec"]["agents"][0]["servers"]] == [
-        f"kit/{name}"
-    ]
+    assert list(yaml.safe_load(lock)["spec"]["agents"]["/"]["plugins"][0]["servers"]) == [name]
     assert shop.reasons("check", "--frozen", "--no-cache") == []
     review, shown = run("diff", "--fail-on", "risk", cwd=shop.root), run("show", "clerk", cwd=shop.root)
     assert (review.status, name in review.out, name in shown.out) == (1, True, True)

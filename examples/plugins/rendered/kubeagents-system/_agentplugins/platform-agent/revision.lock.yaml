@@ -4,6 +4,7 @@ metadata:
   namespace: kubeagents-system
   name: platform-agent
 spec:
+  format: 1
   summary:
     - name: pubsubadapter
       image: registry.example.com/plugins/pubsub-adapter:2.0.1@sha256:2222222222222222222222222222222222222222222222222222222222222222
@@ -87,7 +88,4 @@ spec:
       digest: sha256:4125c6d5cb34bad9a5f719099c474fb641d9f8aa93d9891e0429a1fc0186195f
     - name: status.yaml
       digest: sha256:602877d2f3cc48571328eff8ede842a1193130ae938125d9e30ed4a457209707
-  schema:
-    version: 3
-    revision: 1
-  revision: sha256:e0cef9445b0001e116209cb9f6b8aec541a3b995372e94658e538b09c1305017
+  revision: sha256:18971ebc09500066ebce073066d50b9d50a1c2c5992241d5f03ebac2fc26cca6

@@ -4,96 +4,43 @@ metadata:
   namespace: shop-staging
   name: clerk-runtime
 spec:
-  agents:
-    - path: ""
-      name: clerk
-      models:
-        - provider: OpenAI
-          model: gpt-5-mini
-          config: model
-  bindings: []
-  artifacts: []
-  credentials:
-    - boundary: ""
-      env: OPENAI_API_KEY
-      name: openai
-      key: token
-      bindings:
-        - hostname: api.openai.com
-          header: authorization
-          prefix: "Bearer "
-  egress:
-    - boundary: ""
-      origins:
-        - https://api.openai.com:443
-      rules:
-        - https:
-            hostnames:
-              - api.openai.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  prefix: "Bearer "
-                  credentialUri: ate-secret://k8s.io/default/shop-staging/openai/token
-  prompts:
-    - path: ""
-      template: false
-      digest: sha256:d6d3910deb82ad974ec2965a019a2f59033626d14352bb1dbdeafee6dcf60d12
-      text: |
-        Help with orders.
+  format: 1
   target: ateapi/v1
-  settings:
-    spec.controller.name: kagent-controller
-    spec.controller.namespace: kagent
-    spec.substrate.previewGates: PerTemplateSnapshotLocation
-    spec.substrate.resources: 1000m 1073741824
-    spec.substrate.workerPoolNamespace: ""
   harness:
-    apiVersion: api.kagent.dev/v1alpha3
     name: runtime
-    variant: kagent
-    image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-    specDigest: sha256:a5b49ded69b8fef821cba938c0e075875c65b6919b70c2dad6b9990c4a527d9c
-  agent:
     apiVersion: api.kagent.dev/v1alpha3
+    kagent: {}
+    workload.image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    substrate.workerPoolRef.name: agents
+    substrate.snapshotPolicy.location: s3://snapshots/agents
+  runtime: kagent-runtime
+  agent:
     name: clerk
-    specDigest: sha256:1250097721dbe307abdd021e7cacabf052687ddb87bb3d24d3b9a6a3ed9fac67
-  templates:
-    - path: ""
-      name: clerk
-      apiVersion: api.kagent.dev/v1alpha3
-      specDigest: sha256:a8aacdf3ab815b5932fd126b9abbc28e7dc0f5bc5621fc505e440d46cdbb5153
-      inline: true
-  inputs:
-    - apiVersion: v1
-      kind: ConfigMap
-      name: prompts
-      key: prompt.md
-      digest: sha256:d6d3910deb82ad974ec2965a019a2f59033626d14352bb1dbdeafee6dcf60d12
-    - apiVersion: api.kagent.dev/v1alpha3
-      kind: ModelConfig
-      name: model
-      digest: sha256:02a2ef92bd68b74a891abc67ff1ff4bfe51252cf61c3acbc77b644c35f5768d4
-  capabilities:
-    record: kagent-runtime
-    version: "1"
-    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
-  boundaries:
-    - path: ""
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - inputModalities=text
-        - modelProviders=OpenAI
-        - outputModalities=text
-      actorTemplate: clerk-runtime-d43235847190
-      specDigest: sha256:e140fe0e1ec000c56fc00bda80338118640522d8db709296f5277cb6d3d2a3c6
-      manifest: actortemplates/_top.yaml
-  schema:
-    version: 4
-    revision: 1
-  revision: sha256:8c93726c88378faa555697fa013c200c66868e06d503358a0f210249a565f2c5
+  agents:
+    /:
+      systemPromptFrom.name: prompts
+      systemPromptFrom.key: prompt.md
+      modelConfig.name: model
+      systemPrompt: |
+        Help with orders.
+  models:
+    model:
+      provider: OpenAI
+      model: gpt-5-mini
+      apiKeySecret: openai # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  configMaps:
+    prompts:
+      data[prompt.md]: (in the prompt)
+  sandboxes:
+    /:
+      reaches:
+        https://api.openai.com:443:
+          authorization:
+            prefix: "Bearer "
+            secret: openai/token # pragma: allowlist secret
+            env: OPENAI_API_KEY
+  digests:
+    /:
+      actorTemplate: clerk-runtime-d43235847190@sha256:e140fe0e1ec000c56fc00bda80338118640522d8db709296f5277cb6d3d2a3c6
+  revision: sha256:506d80d72ae2b9d3ead77ffe3c6316cbc0bade010b6e410d9619cf8f2dd67627

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-python-runtime-df0c156dd15d
+  name: assistant-python-runtime-ede9ab2b4e69
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-python-runtime-df0c156dd15d
+    name: assistant-python-runtime-ede9ab2b4e69
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: default
@@ -81,7 +81,6 @@ spec:
                 - egress-mitm.ate.dev
               path: trust-bundle.pem
   snapshotConfig:
-    storageLocation: s3://agent-snapshots/agent-team
     preferredFidelity: SNAPSHOT_FIDELITY_MEMORY
     goldenSnapshotConfig:
       mode: GOLDEN_SNAPSHOT_MODE_ENABLED

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-python-runtime-writer-418d749cdfea
+  name: assistant-python-runtime-writer-33d921a47cfa
   namespace: agent-team
   annotations:
     render.kagent.dev/binding-path: writer
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-python-runtime-writer-418d749cdfea
+    name: assistant-python-runtime-writer-33d921a47cfa
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: default
@@ -81,7 +81,6 @@ spec:
                 - egress-mitm.ate.dev
               path: trust-bundle.pem
   snapshotConfig:
-    storageLocation: s3://agent-snapshots/agent-team
     preferredFidelity: SNAPSHOT_FIDELITY_MEMORY
     goldenSnapshotConfig:
       mode: GOLDEN_SNAPSHOT_MODE_ENABLED

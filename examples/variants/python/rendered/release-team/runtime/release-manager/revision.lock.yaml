@@ -4,247 +4,92 @@ metadata:
   namespace: release-team
   name: release-manager-runtime
 spec:
+  format: 1
+  target: ateapi/v1
+  harness:
+    name: runtime
+    apiVersion: api.kagent.dev/v1alpha3
+    kagent: {}
+    workload.image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    substrate.workerPoolRef.name: shared-pool
+    substrate.snapshotPolicy.location: s3://agent-snapshots/release-team
+  runtime: kagent-runtime
+  agent:
+    name: release-manager
   agents:
-    - path: ""
-      name: release-manager
-      models:
-        - provider: OpenAI
-          model: gpt-6.1-terra
-          config: default-model
-      servers:
-        - kind: RemoteMCPServer
-          name: repository
-          url: https://repository-tools.example.com/mcp
-          tools:
-            repository/list_commits: allowed
-            repository/read_file: allowed
-    - path: assessor
-      name: risk-assessor
-      models:
-        - provider: OpenAI
-          model: gpt-6.1-terra
-          config: default-model
-      servers:
-        - kind: RemoteMCPServer
-          name: repository
-          url: https://repository-tools.example.com/mcp
-          tools:
-            repository/list_commits: allowed
-            repository/read_file: allowed
-    - path: reviewer
-      name: conclusion-reviewer
-      models:
-        - provider: OpenAI
-          model: gpt-6.1-terra
-          config: default-model
-    - path: summarizer
-      name: change-summarizer
-      models:
-        - provider: OpenAI
-          model: gpt-6.1-terra
-          config: default-model
-      servers:
-        - kind: RemoteMCPServer
-          name: repository
-          url: https://repository-tools.example.com/mcp
-          tools:
-            repository/list_commits: allowed
-            repository/read_file: allowed
-  bindings:
-    - path: assessor
-      isolation: Shared
-      boundary: ""
-      description: Assess what a set of changes may break.
-    - path: reviewer
-      isolation: Dedicated
-      boundary: reviewer
-      description: Review a conclusion for claims that the evidence does not support.
-    - path: summarizer
-      isolation: Shared
-      boundary: ""
-      description: Summarize what changed since the last release.
-  artifacts: []
-  credentials:
-    - boundary: ""
-      env: OPENAI_API_KEY
-      name: model-credentials
-      key: token
-      bindings:
-        - hostname: api.openai.com
-          header: authorization
-          prefix: "Bearer "
-    - boundary: ""
-      env: KAGENT_CREDENTIAL_74079E65FEE32ADD
-      name: repository-tools
-      key: authorization
-      bindings:
-        - hostname: repository-tools.example.com
-          header: authorization
-    - boundary: reviewer
-      env: OPENAI_API_KEY
-      name: model-credentials
-      key: token
-      bindings:
-        - hostname: api.openai.com
-          header: authorization
-          prefix: "Bearer "
-  egress:
-    - boundary: ""
-      origins:
-        - http://kagent-apply.kagent.svc.cluster.local:8085
-        - https://api.openai.com:443
-        - https://repository-tools.example.com:443
-      rules:
-        - http:
-            hostnames:
-              - kagent-apply.kagent.svc.cluster.local
-            ports:
-              numbers:
-                - 8085
-        - https:
-            hostnames:
-              - api.openai.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  prefix: "Bearer "
-                  credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
-        - https:
-            hostnames:
-              - repository-tools.example.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  credentialUri: ate-secret://k8s.io/default/release-team/repository-tools/authorization
-    - boundary: reviewer
-      origins:
-        - https://api.openai.com:443
-      rules:
-        - https:
-            hostnames:
-              - api.openai.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  prefix: "Bearer "
-                  credentialUri: ate-secret://k8s.io/default/release-team/model-credentials/token
-  prompts:
-    - path: ""
-      template: false
-      digest: sha256:d5c374c5ab4dc108a444b87e63acebaa087c5b051acef569ad935a0973ef2cd4
-      text: |
+    /:
+      template: release-manager
+      description: Decides whether a release may go out.
+      modelConfig.name: default-model
+      systemPrompt: |
         You decide whether a release may go out. Have the changes summarized and the risks assessed,
         then let the conclusion be reviewed before you answer.
-    - path: assessor
-      template: false
-      digest: sha256:da68cafbec3627d2eb1d3b1c6709142524f5323fac1490a45b3cd0636b70bada
-      text: Say what the changes may break, and how one would notice.
-    - path: reviewer
-      template: false
-      digest: sha256:14e0bee5d0d6b6577db5ad188cc9fbf9afdd34faad89a0a804aeee678f8e07eb
-      text: Name every claim that the evidence does not support.
-    - path: summarizer
-      template: false
-      digest: sha256:c33b60930838efaed84af54bccd644616ac54bc272117efd5512bbdb9b4f340c
-      text: Summarize changes for somebody who did not write them.
-  target: ateapi/v1
-  settings:
-    spec.controller.name: kagent-controller
-    spec.controller.namespace: kagent
-    spec.substrate.previewGates: PerTemplateSnapshotLocation
-    spec.substrate.resources: 1000m 1073741824
-    spec.substrate.workerPoolNamespace: ""
-    spec.tools.url: http://kagent-apply.kagent.svc.cluster.local:8085
-  harness:
-    apiVersion: api.kagent.dev/v1alpha3
-    name: runtime
-    variant: kagent
-    image: registry.example.com/python-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-    specDigest: sha256:d5539ffa04e8812199d9868052a862f8fa8207a97ad734bf111f07298b1c248c
-  agent:
-    apiVersion: api.kagent.dev/v1alpha3
-    name: release-manager
-    specDigest: sha256:a7738b79c6602143b161cd5e02d0594c01f8713862f9ff194b57e3edea9b590d
-  templates:
-    - path: ""
-      name: release-manager
-      apiVersion: api.kagent.dev/v1alpha3
-      specDigest: sha256:e9fcefc0e3a979dbfd5c7eed2cf081c7a0e61955c56021eb91cb0a323e902cdd
-      description: Decides whether a release may go out.
-    - path: assessor
-      name: risk-assessor
-      apiVersion: api.kagent.dev/v1alpha3
-      specDigest: sha256:ec2c5aa5f94c3291414a53f0674b471c3d034cc7fe0eee1664d9d3ee1f97b663
-    - path: reviewer
-      name: conclusion-reviewer
-      apiVersion: api.kagent.dev/v1alpha3
-      specDigest: sha256:3d3157ee5a85f7964c8cc8c0b073f80b4a67443142833f0185d7bd5eaf2159f9
-    - path: summarizer
-      name: change-summarizer
-      apiVersion: api.kagent.dev/v1alpha3
-      specDigest: sha256:278c48af3a33243c1e5787e28f0d0dd8980b2b59618ad78d83f7db9f2ef7b366
-  inputs:
-    - apiVersion: api.kagent.dev/v1alpha3
-      kind: ModelConfig
-      name: default-model
-      digest: sha256:0ced1647b2c37a430fc614b04a844fc074569ad8827f7221359bd79c890e4eb6
-      usedBy:
-        - ""
-        - assessor
-        - reviewer
-        - summarizer
-    - apiVersion: api.kagent.dev/v1alpha3
-      kind: RemoteMCPServer
-      name: repository
-      digest: sha256:144e59fca207d921b26653cb15878be7de0313f5df20da838697956cc6ad3dc2
-      usedBy:
-        - ""
-        - assessor
-        - summarizer
-  capabilities:
-    record: kagent-runtime
-    version: "1"
-    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
-  boundaries:
-    - path: ""
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - dedicatedAgentTools
-        - inputModalities=text
-        - maxNativeAgentDepth>=1
-        - mcpCredentials
-        - mcpInjection
-        - mcpTransports=streamable-http
-        - modelProviders=OpenAI
-        - nativeAgentTools
-        - outputModalities=text
-        - privateDedicatedTools
-      actorTemplate: release-manager-runtime-3e1344ebc687
-      specDigest: sha256:5e14a1e9291afbdd20f8a51943d630a92b0ae01ca62555c64a04a298c4228233
-      manifest: actortemplates/_top.yaml
-    - path: reviewer
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - inputModalities=text
-        - modelProviders=OpenAI
-        - outputModalities=text
-      actorTemplate: release-manager-runtime-reviewer-d50b378c9793
-      specDigest: sha256:93c996afeb78b33ff9cf17c37f6692972e288f9eec443523fba0474d4ba4a311
-      manifest: actortemplates/reviewer.yaml
-  schema:
-    version: 4
-    revision: 1
-  revision: sha256:929670ef4efa777d811496c687b06a248f2be5f2da9463d863c2e912ee01113b
+      tools:
+        - repository/list_commits: allowed
+          repository/read_file: allowed
+        - agent: summarizer
+          isolation: Shared
+          description: Summarize what changed since the last release.
+        - agent: assessor
+          isolation: Shared
+          description: Assess what a set of changes may break.
+        - agent: reviewer
+          isolation: Dedicated
+          description: Review a conclusion for claims that the evidence does not support.
+    /assessor:
+      template: risk-assessor
+      modelConfig.name: default-model
+      systemPrompt: Say what the changes may break, and how one would notice.
+      tools:
+        - repository/list_commits: allowed
+          repository/read_file: allowed
+    /reviewer:
+      template: conclusion-reviewer
+      modelConfig.name: default-model
+      systemPrompt: Name every claim that the evidence does not support.
+    /summarizer:
+      template: change-summarizer
+      modelConfig.name: default-model
+      systemPrompt: Summarize changes for somebody who did not write them.
+      tools:
+        - repository/list_commits: allowed
+          repository/read_file: allowed
+  models:
+    default-model:
+      provider: OpenAI
+      model: gpt-6.1-terra
+      apiKeySecret: model-credentials # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  servers:
+    repository:
+      description: Reads the team's Git repository.
+      url: https://repository-tools.example.com/mcp
+      headersFrom.Authorization.valueFrom.type: Secret
+      headersFrom.Authorization.valueFrom.name: repository-tools
+      headersFrom.Authorization.valueFrom.key: authorization
+  sandboxes:
+    /:
+      reaches:
+        http://kagent-apply.kagent.svc.cluster.local:8085: {}
+        https://api.openai.com:443:
+          authorization:
+            prefix: "Bearer "
+            secret: model-credentials/token # pragma: allowlist secret
+            env: OPENAI_API_KEY
+        https://repository-tools.example.com:443:
+          authorization:
+            secret: repository-tools/authorization # pragma: allowlist secret
+            env: KAGENT_CREDENTIAL_74079E65FEE32ADD
+    /reviewer:
+      reaches:
+        https://api.openai.com:443:
+          authorization:
+            prefix: "Bearer "
+            secret: model-credentials/token # pragma: allowlist secret
+            env: OPENAI_API_KEY
+  digests:
+    /:
+      actorTemplate: release-manager-runtime-3e1344ebc687@sha256:5e14a1e9291afbdd20f8a51943d630a92b0ae01ca62555c64a04a298c4228233
+    /reviewer:
+      actorTemplate: release-manager-runtime-reviewer-d50b378c9793@sha256:93c996afeb78b33ff9cf17c37f6692972e288f9eec443523fba0474d4ba4a311
+  revision: sha256:09d0cd7b0eaa32e87c6c39cd60b2281e58aec5a984028f6de9b10d157613bcd5

@@ -4,160 +4,78 @@ metadata:
   namespace: agent-team
   name: incident-coordinator-python-runtime
 spec:
-  agents:
-    - path: ""
-      name: incident-coordinator
-      models:
-        - provider: OpenAI
-          model: gpt-6.1-terra
-          config: default-model
-    - path: researcher
-      name: incident-researcher
-      models:
-        - provider: OpenAI
-          model: gpt-6.1-terra
-          config: default-model
-    - path: reviewer
-      name: incident-reviewer
-      models:
-        - provider: OpenAI
-          model: gpt-6.1-terra
-          config: default-model
-  bindings:
-    - path: researcher
-      isolation: Shared
-      boundary: ""
-      description: Research the available evidence before conclusions are drawn.
-    - path: reviewer
-      isolation: Dedicated
-      boundary: reviewer
-      description: Review a proposed conclusion for unsupported claims.
-  artifacts:
-    - source:
-        s3:
-          bucket: agent-content
-          key: plugins/repository-practices.zip
-          versionId: 3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY
-      treeDigest: sha256:c3ce78add943399ba267745b05464261a2926b6f0878202b8737234c54556ff7
-      manifest:
-        name: repository-practices
-        version: "1.2.0"
-      skills:
-        - name: code-review
-          path: ""
-          digest: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
-          file: skills/code-review.yaml
-  credentials:
-    - boundary: ""
-      env: OPENAI_API_KEY
-      name: model-credentials
-      key: token
-    - boundary: reviewer
-      env: OPENAI_API_KEY
-      name: model-credentials
-      key: token
-  egress:
-    - boundary: ""
-      origins:
-        - http://kagent-apply.kagent:8085
-        - https://api.openai.com:443
-    - boundary: reviewer
-      origins:
-        - https://api.openai.com:443
-  prompts:
-    - path: ""
-      template: false
-      digest: sha256:2adffee873bb92e28e41f560ad8b878421bd7b75dd9d1176480394c803e86a39
-      text: Coordinate the incident investigation.
-    - path: researcher
-      template: false
-      digest: sha256:476a6d3495c415b553208e55f7a57256e900885bf9edfa5003e8be8b5a2c8ab5
-      text: Investigate the available evidence.
-    - path: reviewer
-      template: false
-      digest: sha256:32fd6bbf3a9365079694b895122d0e26e0073d68ce6d464ac655cef6261ed1d2
-      text: Review the investigation for unsupported conclusions.
+  format: 1
   target: ate.dev/v1alpha1
-  settings:
-    spec.artifacts.s3.endpoint: ""
-    spec.artifacts.s3.region: eu-central-1
-    spec.controller.name: kagent-controller
-    spec.controller.namespace: kagent
-    spec.substrate.pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
-    spec.substrate.snapshotLocation: s3://agent-snapshots/agent-team
-    spec.substrate.workerPool: shared-pool
-    spec.tools.url: http://kagent-apply.kagent:8085
+  labels:
+    example.com/context: operations
+    example.com/purpose: incident
+    example.com/runtime: python
   harness:
-    apiVersion: kagent.dev/v1alpha2
     name: python-runtime
-    variant: python
-    image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-    specDigest: sha256:c94dc02ab7cf526044bbf7d5f82f77767a239e008626d52de3049f23da5716e2
-  templates:
-    - path: ""
-      name: incident-coordinator
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:2f2478bdcdba5c7e6a079ecf7849cc1b2796d9183de783c2698a34f7bb79f6ed
-      labels:
-        example.com/context: operations
-        example.com/purpose: incident
-        example.com/runtime: python
-    - path: researcher
-      name: incident-researcher
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:b430ab57b0c10dadfa2278811e53a6409e1a22cca682aebc492f143fc46a8053
-      labels:
-        example.com/runtime: python
-    - path: reviewer
-      name: incident-reviewer
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:3e9e81ef2af0ac35a7656642c8916e5297852ef87098c68284382a1daaf7f373
-      labels:
-        example.com/runtime: python
-  inputs:
-    - apiVersion: kagent.dev/v1alpha2
-      kind: ModelConfig
-      name: default-model
-      digest: sha256:ce4887757470334c2c427f0b1c7eaa08a8f7000948579959dda928b60f055da6
-      usedBy:
-        - ""
-        - researcher
-        - reviewer
-  capabilities:
-    record: kagent-runtime
-    version: "1"
-    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
-  boundaries:
-    - path: ""
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - dedicatedAgentTools
-        - inputModalities=text
-        - maxNativeAgentDepth>=1
-        - mcpInjection
-        - mcpTransports=streamable-http
-        - modelProviders=OpenAI
-        - nativeAgentTools
-        - outputModalities=text
-        - privateDedicatedTools
-        - skills
-      actorTemplate: incident-coordinator-python-runtime-b492bd2b5381
-      specDigest: sha256:ada764ba5a2e07801fd36510bd6ada04e74a580a4f58ee63f937cca5ec8baa49
-      manifest: actortemplates/_top.yaml
-    - path: reviewer
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - inputModalities=text
-        - modelProviders=OpenAI
-        - outputModalities=text
-      actorTemplate: incident-coordinator-python-runtime-reviewer-0b88f95d822f
-      specDigest: sha256:b4bb64d82e4d868a6f1f28368c69b7f3df419ff82a874482294eddb816fee510
-      manifest: actortemplates/reviewer.yaml
-  schema:
-    version: 4
-    revision: 1
-  revision: sha256:d7dc7a14ac033b15dae9d48e3538e47007414b87769261f6ec323796be6e4c85
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
+    workload.image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
+  settings:
+    substrate.workerPool: shared-pool
+    substrate.snapshotLocation: s3://agent-snapshots/agent-team
+    substrate.pauseImage: registry.k8s.io/pause:3.10.2@sha256:f548e0e8e3dc1896ca956272154dde3314e8cc4fde0a57577ee9fa1c63f5baf4
+    artifacts.s3.region: eu-central-1
+  runtime: kagent-runtime
+  agents:
+    /:
+      template: incident-coordinator
+      modelConfig.name: default-model
+      systemPrompt: Coordinate the incident investigation.
+      tools:
+        - agent: researcher
+          isolation: Shared
+          description: Research the available evidence before conclusions are drawn.
+        - agent: reviewer
+          isolation: Dedicated
+          description: Review a proposed conclusion for unsupported claims.
+      plugins:
+        - name: repository-practices
+          version: "1.2.0"
+          s3:
+            bucket: agent-content
+            key: plugins/repository-practices.zip
+            versionId: 3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY
+          skills:
+            - code-review
+    /researcher:
+      template: incident-researcher
+      modelConfig.name: default-model
+      systemPrompt: Investigate the available evidence.
+    /reviewer:
+      template: incident-reviewer
+      modelConfig.name: default-model
+      systemPrompt: Review the investigation for unsupported conclusions.
+  models:
+    default-model:
+      provider: OpenAI
+      model: gpt-6.1-terra
+      apiKeySecret: model-credentials # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  sandboxes:
+    /:
+      reaches:
+        http://kagent-apply.kagent:8085: {}
+        https://api.openai.com:443: {}
+      secrets:
+        - env: OPENAI_API_KEY
+          secret: model-credentials/token # pragma: allowlist secret
+    /reviewer:
+      reaches:
+        https://api.openai.com:443: {}
+      secrets:
+        - env: OPENAI_API_KEY
+          secret: model-credentials/token # pragma: allowlist secret
+  digests:
+    /:
+      actorTemplate: incident-coordinator-python-runtime-b492bd2b5381@sha256:ada764ba5a2e07801fd36510bd6ada04e74a580a4f58ee63f937cca5ec8baa49
+      plugins[0]: sha256:c3ce78add943399ba267745b05464261a2926b6f0878202b8737234c54556ff7
+      skills.code-review: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
+    /reviewer:
+      actorTemplate: incident-coordinator-python-runtime-reviewer-0b88f95d822f@sha256:b4bb64d82e4d868a6f1f28368c69b7f3df419ff82a874482294eddb816fee510
+  revision: sha256:eab95c2634071680ef37a4efd178c404697843c8f5ac1b2271cfc8a74c81ebac

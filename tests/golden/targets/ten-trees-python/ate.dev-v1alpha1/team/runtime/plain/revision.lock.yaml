@@ -4,70 +4,40 @@ metadata:
   namespace: team
   name: plain-runtime
 spec:
-  agents:
-    - path: ""
-      name: plain
-      models:
-        - provider: OpenAI
-          model: gpt-5-mini
-          config: main
-  bindings: []
-  artifacts: []
-  credentials:
-    - boundary: ""
-      env: OPENAI_API_KEY
-      name: llm
-      key: token
-  egress:
-    - boundary: ""
-      origins:
-        - https://api.openai.com:443
-  prompts:
-    - path: ""
-      template: false
-      digest: sha256:8c43ee703c1305029cc6b17a20be4fe123571104a9739c2ce40bdb9b74ac47ce
-      text: You are plain.
+  format: 1
   target: ate.dev/v1alpha1
-  settings:
-    spec.controller.name: kagent-controller
-    spec.controller.namespace: kagent
-    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    spec.substrate.snapshotLocation: s3://snapshots/golden
-    spec.substrate.workerPool: shared
   harness:
-    apiVersion: kagent.dev/v1alpha2
     name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-  templates:
-    - path: ""
-      name: plain
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:9c915885e655c0abad9629c827387dc01b85eea76e8b769d8e1de3884b31bf8c
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
+    workload.image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    env.LOG_LEVEL: info
+    allowedAgentTemplates.selector: {}
+  settings:
+    substrate.workerPool: shared
+    substrate.snapshotLocation: s3://snapshots/golden
+    substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+  runtime: kagent-runtime
+  agents:
+    /:
+      template: plain
       description: Answers.
-  inputs:
-    - apiVersion: kagent.dev/v1alpha2
-      kind: ModelConfig
-      name: main
-      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-  capabilities:
-    record: kagent-runtime
-    version: "1"
-    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
-  boundaries:
-    - path: ""
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - inputModalities=text
-        - modelProviders=OpenAI
-        - outputModalities=text
-      actorTemplate: plain-runtime-4e044d69df40
-      specDigest: sha256:e589d3101a9761e92b1eb60820759fb93feefe08ef302d570106c30441f95b04
-      manifest: actortemplates/_top.yaml
-  schema:
-    version: 4
-    revision: 1
-  revision: sha256:77f3c4f47b18161ee4251e5981523d8b868d22e76b8729a7997baaba6464f8d1
+      modelConfig.name: main
+      systemPrompt: You are plain.
+  models:
+    main:
+      provider: OpenAI
+      model: gpt-5-mini
+      apiKeySecret: llm # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  sandboxes:
+    /:
+      reaches:
+        https://api.openai.com:443: {}
+      secrets:
+        - env: OPENAI_API_KEY
+          secret: llm/token # pragma: allowlist secret
+  digests:
+    /:
+      actorTemplate: plain-runtime-4e044d69df40@sha256:e589d3101a9761e92b1eb60820759fb93feefe08ef302d570106c30441f95b04
+  revision: sha256:9e4e0fbfc4e94ea6ebcdf18dcf0f965c4148bf7ff510bcd97061447f967886b2

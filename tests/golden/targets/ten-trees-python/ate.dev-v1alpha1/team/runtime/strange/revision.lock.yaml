@@ -6,72 +6,42 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
+  format: 1
+  target: ate.dev/v1alpha1
+  harness:
+    name: runtime
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
+    workload.image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    env.LOG_LEVEL: info
+    allowedAgentTemplates.selector: {}
+  settings:
+    substrate.workerPool: shared
+    substrate.snapshotLocation: s3://snapshots/golden
+    substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
+  runtime: kagent-runtime
   agents:
-    - path: ""
-      name: strange
-      models:
-        - provider: OpenAI
-          model: gpt-5-mini
-          config: main
-  bindings: []
-  artifacts: []
-  credentials:
-    - boundary: ""
-      env: OPENAI_API_KEY
-      name: llm
-      key: token
-  egress:
-    - boundary: ""
-      origins:
-        - https://api.openai.com:443
-  prompts:
-    - path: ""
-      template: false
-      digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
-      text: |
+    /:
+      template: strange
+      modelConfig.name: main
+      systemPrompt: |
         Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
 
         Größe 大小 🚀
-  target: ate.dev/v1alpha1
-  settings:
-    spec.controller.name: kagent-controller
-    spec.controller.namespace: kagent
-    spec.substrate.pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    spec.substrate.snapshotLocation: s3://snapshots/golden
-    spec.substrate.workerPool: shared
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-  templates:
-    - path: ""
-      name: strange
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:0182e2868561b1b14eddaf24060927fa45bc60be28b148b2df6c2fb299b2469b
-  inputs:
-    - apiVersion: kagent.dev/v1alpha2
-      kind: ModelConfig
-      name: main
-      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-  capabilities:
-    record: kagent-runtime
-    version: "1"
-    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
-  boundaries:
-    - path: ""
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - inputModalities=text
-        - modelProviders=OpenAI
-        - outputModalities=text
-      actorTemplate: strange-runtime-3fc23bdd96c4
-      specDigest: sha256:065f6b76d76758d01be64abf45c637015c6153a06cc6838d9d3ee96a087e3214
-      manifest: actortemplates/_top.yaml
-  schema:
-    version: 4
-    revision: 1
-  revision: sha256:6c5bdb504dd4d9dbfeba45c012a402e5407b01e590ce5efe4fe20d407671b1af
+  models:
+    main:
+      provider: OpenAI
+      model: gpt-5-mini
+      apiKeySecret: llm # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  sandboxes:
+    /:
+      reaches:
+        https://api.openai.com:443: {}
+      secrets:
+        - env: OPENAI_API_KEY
+          secret: llm/token # pragma: allowlist secret
+  digests:
+    /:
+      actorTemplate: strange-runtime-3fc23bdd96c4@sha256:065f6b76d76758d01be64abf45c637015c6153a06cc6838d9d3ee96a087e3214
+  revision: sha256:a6749d3ee1556d03841fda7ff89501622cdfb3f9835c9ce6fc3d506533105b92

@@ -4,131 +4,54 @@ metadata:
   namespace: team
   name: crew-runtime
 spec:
-  agents:
-    - path: ""
-      name: crew
-      models:
-        - provider: OpenAI
-          model: gpt-5-mini
-          config: main
-      servers:
-        - kind: RemoteMCPServer
-          name: search
-          url: https://search.example.com/mcp
-          tools:
-            search/find: allowed
-    - path: hand
-      name: helper
-      models:
-        - provider: OpenAI
-          model: gpt-5-mini
-          config: main
-  bindings:
-    - path: hand
-      isolation: Shared
-      boundary: ""
-      description: Helps.
-  artifacts: []
-  credentials:
-    - boundary: ""
-      env: OPENAI_API_KEY
-      name: llm
-      key: token
-      bindings:
-        - hostname: api.openai.com
-          header: authorization
-          prefix: "Bearer "
-  egress:
-    - boundary: ""
-      origins:
-        - https://api.openai.com:443
-        - https://search.example.com:443
-      rules:
-        - https:
-            hostnames:
-              - api.openai.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  prefix: "Bearer "
-                  credentialUri: ate-secret://k8s.io/default/team/llm/token
-        - https:
-            hostnames:
-              - search.example.com
-            ports:
-              numbers:
-                - 443
-  prompts:
-    - path: ""
-      template: false
-      digest: sha256:3df9fe519a73940255e9d2c233fac256a3883f68075b1243d41d298eed7c7127
-      text: You are crew.
-    - path: hand
-      template: false
-      digest: sha256:be0396627f6177b5534457749cabec3fd423bb74642c700c01b140b9bc1f945e
-      text: You are helper.
+  format: 1
   target: ateapi/v1
-  settings:
-    spec.controller.name: kagent-controller
-    spec.controller.namespace: kagent
-    spec.substrate.previewGates: PerTemplateSnapshotLocation
-    spec.substrate.resources: 1000m 1073741824
-    spec.substrate.snapshotLocation: s3://snapshots/golden
-    spec.substrate.workerPool: shared
-    spec.substrate.workerPoolNamespace: ""
   harness:
-    apiVersion: kagent.dev/v1alpha2
     name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-  templates:
-    - path: ""
-      name: crew
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:923274de8b79d9c7549e9031d95d7799347e8539f47458606f53d3b7ab9a3a72
-    - path: hand
-      name: helper
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:62d3f71bb48766ccb2453662e3bcb9d0fb621a5b94985dffb6e1505c0414b1f2
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
+    workload.image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    env.LOG_LEVEL: info
+    allowedAgentTemplates.selector: {}
+  settings:
+    substrate.workerPool: shared
+    substrate.snapshotLocation: s3://snapshots/golden
+  runtime: kagent-runtime
+  agents:
+    /:
+      template: crew
+      modelConfig.name: main
+      systemPrompt: You are crew.
+      tools:
+        - search/find: allowed
+        - agent: hand
+          isolation: Shared
+          description: Helps.
+    /hand:
+      template: helper
       description: Not what its bindings say.
-  inputs:
-    - apiVersion: kagent.dev/v1alpha2
-      kind: ModelConfig
-      name: main
-      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-      usedBy:
-        - ""
-        - hand
-    - apiVersion: kagent.dev/v1alpha2
-      kind: RemoteMCPServer
-      name: search
-      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-  capabilities:
-    record: kagent-runtime
-    version: "1"
-    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
-  boundaries:
-    - path: ""
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - childTools=fewer
-        - inputModalities=text
-        - maxNativeAgentDepth>=1
-        - mcpInjection
-        - mcpTransports=streamable-http
-        - modelProviders=OpenAI
-        - nativeAgentTools
-        - outputModalities=text
-      actorTemplate: crew-runtime-5367d87c3144
-      specDigest: sha256:a645e8172ee0d1803d3d20ef30a455f2e24fe57aac16c1f2bb9c4252bc72b7e0
-      manifest: actortemplates/_top.yaml
-  schema:
-    version: 4
-    revision: 1
-  revision: sha256:a13f4b863d44627a7ac5ae10ce82d031492a343a89193ada01b325f157f22f5a
+      modelConfig.name: main
+      systemPrompt: You are helper.
+  models:
+    main:
+      provider: OpenAI
+      model: gpt-5-mini
+      apiKeySecret: llm # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  servers:
+    search:
+      description: Searches.
+      url: https://search.example.com/mcp
+  sandboxes:
+    /:
+      reaches:
+        https://api.openai.com:443:
+          authorization:
+            prefix: "Bearer "
+            secret: llm/token # pragma: allowlist secret
+            env: OPENAI_API_KEY
+        https://search.example.com:443: {}
+  digests:
+    /:
+      actorTemplate: crew-runtime-5367d87c3144@sha256:a645e8172ee0d1803d3d20ef30a455f2e24fe57aac16c1f2bb9c4252bc72b7e0
+  revision: sha256:8345ac81b6f0fc67b138514c2d153edaa4127b7eef794fac6e1addb7b3c2b1c6

@@ -4,123 +4,59 @@ metadata:
   namespace: team
   name: headers-runtime
 spec:
-  agents:
-    - path: ""
-      name: headers
-      models:
-        - provider: OpenAI
-          model: gpt-5-mini
-          config: main
-      servers:
-        - kind: RemoteMCPServer
-          name: tickets.v2
-          url: https://tickets.example.com/mcp
-          tools:
-            tickets.v2/get_ticket: allowed
-  bindings: []
-  artifacts: []
-  credentials:
-    - boundary: ""
-      env: OPENAI_API_KEY
-      name: llm
-      key: token
-      bindings:
-        - hostname: api.openai.com
-          header: authorization
-          prefix: "Bearer "
-    - boundary: ""
-      env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
-      name: tickets
-      key: token
-      bindings:
-        - hostname: tickets.example.com
-          header: authorization
-  egress:
-    - boundary: ""
-      origins:
-        - https://api.openai.com:443
-        - https://tickets.example.com:443
-      rules:
-        - https:
-            hostnames:
-              - api.openai.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  prefix: "Bearer "
-                  credentialUri: ate-secret://k8s.io/default/team/llm/token
-        - https:
-            hostnames:
-              - tickets.example.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  credentialUri: ate-secret://k8s.io/default/team/tickets/token
-  prompts:
-    - path: ""
-      template: false
-      digest: sha256:bd4657af3d55ce3ef23dadcfebb04499b945ab2bdffab9f2439bf390e6342c58
-      text: You are headers.
+  format: 1
   target: ateapi/v1
-  settings:
-    spec.controller.name: kagent-controller
-    spec.controller.namespace: kagent
-    spec.substrate.previewGates: PerTemplateSnapshotLocation
-    spec.substrate.resources: 1000m 1073741824
-    spec.substrate.snapshotLocation: s3://snapshots/golden
-    spec.substrate.workerPool: shared
-    spec.substrate.workerPoolNamespace: ""
   harness:
-    apiVersion: kagent.dev/v1alpha2
     name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-  templates:
-    - path: ""
-      name: headers
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:1219c3a14821ecb18042f1482d6e425742be318e05bf2bc55931658cde3a77ef
-  inputs:
-    - apiVersion: v1
-      kind: ConfigMap
-      name: settings
-      key: region
-      digest: sha256:4d0282941aaf2d694ddaa24fca75e503c73ab16fff3884cac12f39f882bc60cb
-    - apiVersion: kagent.dev/v1alpha2
-      kind: ModelConfig
-      name: main
-      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    - apiVersion: kagent.dev/v1alpha2
-      kind: RemoteMCPServer
-      name: tickets.v2
-      digest: sha256:ea86d99da98eceb7de034b7c0497dbd22ada49f1966ff54b608ec7139469a2ed
-  capabilities:
-    record: kagent-runtime
-    version: "1"
-    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
-  boundaries:
-    - path: ""
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - inputModalities=text
-        - mcpCredentials
-        - mcpInjection
-        - mcpTransports=streamable-http
-        - modelProviders=OpenAI
-        - outputModalities=text
-      actorTemplate: headers-runtime-37fcda7a1cf6
-      specDigest: sha256:335860af4e6bc964b8c7a62e7ac084ad103ec4276551a2998c4ab4a699e6190c
-      manifest: actortemplates/_top.yaml
-  schema:
-    version: 4
-    revision: 1
-  revision: sha256:af0e92ab278f3589f0447ac44e754e22ddf28d7f58db3a60bf3233f198bdd3a3
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
+    workload.image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    env.LOG_LEVEL: info
+    allowedAgentTemplates.selector: {}
+  settings:
+    substrate.workerPool: shared
+    substrate.snapshotLocation: s3://snapshots/golden
+  runtime: kagent-runtime
+  agents:
+    /:
+      template: headers
+      modelConfig.name: main
+      systemPrompt: You are headers.
+      tools:
+        - tickets.v2/get_ticket: allowed
+  models:
+    main:
+      provider: OpenAI
+      model: gpt-5-mini
+      apiKeySecret: llm # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  servers:
+    tickets.v2:
+      description: Tickets.
+      url: https://tickets.example.com/mcp
+      headersFrom.X-Team: platform
+      headersFrom.X-Region.valueFrom.type: ConfigMap
+      headersFrom.X-Region.valueFrom.name: settings
+      headersFrom.X-Region.valueFrom.key: region
+      headersFrom.Authorization.valueFrom.type: Secret
+      headersFrom.Authorization.valueFrom.name: tickets
+      headersFrom.Authorization.valueFrom.key: token
+  configMaps:
+    settings:
+      data.region: eu
+  sandboxes:
+    /:
+      reaches:
+        https://api.openai.com:443:
+          authorization:
+            prefix: "Bearer "
+            secret: llm/token # pragma: allowlist secret
+            env: OPENAI_API_KEY
+        https://tickets.example.com:443:
+          authorization:
+            secret: tickets/token # pragma: allowlist secret
+            env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
+  digests:
+    /:
+      actorTemplate: headers-runtime-37fcda7a1cf6@sha256:335860af4e6bc964b8c7a62e7ac084ad103ec4276551a2998c4ab4a699e6190c
+  revision: sha256:84288b71e57fca49220643c1146560c7eba109603a143245e1383105cd2ac3d5

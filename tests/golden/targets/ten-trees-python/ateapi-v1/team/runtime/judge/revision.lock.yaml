@@ -4,106 +4,46 @@ metadata:
   namespace: team
   name: judge-runtime
 spec:
-  agents:
-    - path: ""
-      name: judge
-      models:
-        - provider: OpenAI
-          model: gpt-5-mini
-          config: main
-      servers:
-        - kind: RemoteMCPServer
-          name: search
-          url: https://search.example.com/mcp
-          tools:
-            search/find: allowed
-  bindings: []
-  artifacts: []
-  credentials:
-    - boundary: ""
-      env: OPENAI_API_KEY
-      name: llm
-      key: token
-      bindings:
-        - hostname: api.openai.com
-          header: authorization
-          prefix: "Bearer "
-  egress:
-    - boundary: ""
-      origins:
-        - https://api.openai.com:443
-        - https://search.example.com:443
-      rules:
-        - https:
-            hostnames:
-              - api.openai.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  prefix: "Bearer "
-                  credentialUri: ate-secret://k8s.io/default/team/llm/token
-        - https:
-            hostnames:
-              - search.example.com
-            ports:
-              numbers:
-                - 443
-  prompts:
-    - path: ""
-      template: false
-      digest: sha256:b8284c2222e84e3031b779b8f1004074f79b84800b9c2de95dcef55f9ebfdcb9
-      text: You are judge.
+  format: 1
   target: ateapi/v1
-  settings:
-    spec.controller.name: kagent-controller
-    spec.controller.namespace: kagent
-    spec.substrate.previewGates: PerTemplateSnapshotLocation
-    spec.substrate.resources: 1000m 1073741824
-    spec.substrate.snapshotLocation: s3://snapshots/golden
-    spec.substrate.workerPool: shared
-    spec.substrate.workerPoolNamespace: ""
   harness:
-    apiVersion: kagent.dev/v1alpha2
     name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-  templates:
-    - path: ""
-      name: judge
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:9baf7d7528a3586240907cae348cd163757a6f4c79d4cee14f68609ba381a8d3
-  inputs:
-    - apiVersion: kagent.dev/v1alpha2
-      kind: ModelConfig
-      name: main
-      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    - apiVersion: kagent.dev/v1alpha2
-      kind: RemoteMCPServer
-      name: search
-      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-  capabilities:
-    record: kagent-runtime
-    version: "1"
-    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
-  boundaries:
-    - path: ""
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - inputModalities=text
-        - mcpInjection
-        - mcpTransports=streamable-http
-        - modelProviders=OpenAI
-        - outputModalities=text
-      actorTemplate: judge-runtime-45f217c2748b
-      specDigest: sha256:8baeeaf130b42aed48d402764bee528bc7536ce9f7ee224bced88911a1cbf660
-      manifest: actortemplates/_top.yaml
-  schema:
-    version: 4
-    revision: 1
-  revision: sha256:2f2e1aaaf7b126c3cb7f8dee4c9ea6b3bb2e31123088d2060b13df872c0fceaa
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
+    workload.image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    env.LOG_LEVEL: info
+    allowedAgentTemplates.selector: {}
+  settings:
+    substrate.workerPool: shared
+    substrate.snapshotLocation: s3://snapshots/golden
+  runtime: kagent-runtime
+  agents:
+    /:
+      template: judge
+      modelConfig.name: main
+      systemPrompt: You are judge.
+      tools:
+        - search/find: allowed
+  models:
+    main:
+      provider: OpenAI
+      model: gpt-5-mini
+      apiKeySecret: llm # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  servers:
+    search:
+      description: Searches.
+      url: https://search.example.com/mcp
+  sandboxes:
+    /:
+      reaches:
+        https://api.openai.com:443:
+          authorization:
+            prefix: "Bearer "
+            secret: llm/token # pragma: allowlist secret
+            env: OPENAI_API_KEY
+        https://search.example.com:443: {}
+  digests:
+    /:
+      actorTemplate: judge-runtime-45f217c2748b@sha256:8baeeaf130b42aed48d402764bee528bc7536ce9f7ee224bced88911a1cbf660
+  revision: sha256:3bdc790fa9352d68fd96845797ff67d45c4e0d425bde21320878f45759c7a516

@@ -4,114 +4,53 @@ metadata:
   namespace: team
   name: templated-runtime
 spec:
+  format: 1
+  target: ateapi/v1
+  harness:
+    name: runtime
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
+    workload.image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    env.LOG_LEVEL: info
+    allowedAgentTemplates.selector: {}
+  settings:
+    substrate.workerPool: shared
+    substrate.snapshotLocation: s3://snapshots/golden
+  runtime: kagent-runtime
   agents:
-    - path: ""
-      name: templated
-      models:
-        - provider: OpenAI
-          model: gpt-5-mini
-          config: main
-      servers:
-        - kind: RemoteMCPServer
-          name: search
-          url: https://search.example.com/mcp
-          tools:
-            search/find: allowed
-            search/open: allowed
-  bindings: []
-  artifacts: []
-  credentials:
-    - boundary: ""
-      env: OPENAI_API_KEY
-      name: llm
-      key: token
-      bindings:
-        - hostname: api.openai.com
-          header: authorization
-          prefix: "Bearer "
-  egress:
-    - boundary: ""
-      origins:
-        - https://api.openai.com:443
-        - https://search.example.com:443
-      rules:
-        - https:
-            hostnames:
-              - api.openai.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  prefix: "Bearer "
-                  credentialUri: ate-secret://k8s.io/default/team/llm/token
-        - https:
-            hostnames:
-              - search.example.com
-            ports:
-              numbers:
-                - 443
-  prompts:
-    - path: ""
-      template: true
-      digest: sha256:e3c51f67949df68fb273c435d9fb58cb55ace5eb1006253586dd8ea7dc24cd4e
-      text: "\
+    /:
+      template: templated
+      modelConfig.name: main
+      promptTemplate.dataSources.settings: {}
+      systemPrompt: "\
         You are templated with <find> <open> \n\
         Be brief.\n"
-  target: ateapi/v1
-  settings:
-    spec.controller.name: kagent-controller
-    spec.controller.namespace: kagent
-    spec.substrate.previewGates: PerTemplateSnapshotLocation
-    spec.substrate.resources: 1000m 1073741824
-    spec.substrate.snapshotLocation: s3://snapshots/golden
-    spec.substrate.workerPool: shared
-    spec.substrate.workerPoolNamespace: ""
-  harness:
-    apiVersion: kagent.dev/v1alpha2
-    name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-  templates:
-    - path: ""
-      name: templated
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:18b19a7f3e95d1a078c48dec319d8df19199dd008abb331d988392313815a6d7
-  inputs:
-    - apiVersion: v1
-      kind: ConfigMap
-      name: settings
-      key: tone
-      digest: sha256:213c22ed7234eb11116e1e88f314c73cb3a019b5c87fe224b6ce5665bd9ec50e
-    - apiVersion: kagent.dev/v1alpha2
-      kind: ModelConfig
-      name: main
-      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-    - apiVersion: kagent.dev/v1alpha2
-      kind: RemoteMCPServer
-      name: search
-      digest: sha256:a3c98ac63f77005d41e1725e230abd3e59529f73b5aed8201b4fc9aba447c04a
-  capabilities:
-    record: kagent-runtime
-    version: "1"
-    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
-  boundaries:
-    - path: ""
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - inputModalities=text
-        - mcpInjection
-        - mcpTransports=streamable-http
-        - modelProviders=OpenAI
-        - outputModalities=text
-      actorTemplate: templated-runtime-b6cf410d7555
-      specDigest: sha256:513bd16b9031442d3279d177cd7e8bdaa12c748ae4205282fdfe3777bfdd84d7
-      manifest: actortemplates/_top.yaml
-  schema:
-    version: 4
-    revision: 1
-  revision: sha256:fa2c56da8e67f895ea3a4c5c05ac73f7318dda4fb2b3322be1264b61a8d9b293
+      tools:
+        - search/find: allowed
+          search/open: allowed
+  models:
+    main:
+      provider: OpenAI
+      model: gpt-5-mini
+      apiKeySecret: llm # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  servers:
+    search:
+      description: Searches.
+      url: https://search.example.com/mcp
+  configMaps:
+    settings:
+      data.tone: (in the prompt)
+  sandboxes:
+    /:
+      reaches:
+        https://api.openai.com:443:
+          authorization:
+            prefix: "Bearer "
+            secret: llm/token # pragma: allowlist secret
+            env: OPENAI_API_KEY
+        https://search.example.com:443: {}
+  digests:
+    /:
+      actorTemplate: templated-runtime-b6cf410d7555@sha256:513bd16b9031442d3279d177cd7e8bdaa12c748ae4205282fdfe3777bfdd84d7
+  revision: sha256:7eb16af24b133c637042045a0f3da653be0b43b4cc69176c207fef1fa28a11c8

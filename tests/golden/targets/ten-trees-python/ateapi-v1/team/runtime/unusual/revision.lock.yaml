@@ -6,116 +6,53 @@ metadata:
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
-  agents:
-    - path: ""
-      name: unusual
-      models:
-        - provider: OpenAI
-          model: gpt-5-mini
-          config: main
-    - path: teller
-      name: strange
-      models:
-        - provider: OpenAI
-          model: gpt-5-mini
-          config: main
-  bindings:
-    - path: teller
-      isolation: Shared
-      boundary: ""
-      description: 'Says: "Größe" \ ${HOME}'
-  artifacts: []
-  credentials:
-    - boundary: ""
-      env: OPENAI_API_KEY
-      name: llm
-      key: token
-      bindings:
-        - hostname: api.openai.com
-          header: authorization
-          prefix: "Bearer "
-  egress:
-    - boundary: ""
-      origins:
-        - https://api.openai.com:443
-      rules:
-        - https:
-            hostnames:
-              - api.openai.com
-            ports:
-              numbers:
-                - 443
-            effects:
-              replaceHeaders:
-                - header: authorization
-                  prefix: "Bearer "
-                  credentialUri: ate-secret://k8s.io/default/team/llm/token
-  prompts:
-    - path: ""
-      template: false
-      digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
-      text: |
-        Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
-
-        Größe 大小 🚀
-    - path: teller
-      template: false
-      digest: sha256:6e386397c7682d1f6fb228dedb154bbf4e571db93da7f79785176d70bc212176
-      text: |
-        Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
-
-        Größe 大小 🚀
+  format: 1
   target: ateapi/v1
-  settings:
-    spec.controller.name: kagent-controller
-    spec.controller.namespace: kagent
-    spec.substrate.previewGates: PerTemplateSnapshotLocation
-    spec.substrate.resources: 1000m 1073741824
-    spec.substrate.snapshotLocation: s3://snapshots/golden
-    spec.substrate.workerPool: shared
-    spec.substrate.workerPoolNamespace: ""
   harness:
-    apiVersion: kagent.dev/v1alpha2
     name: runtime
-    variant: python
-    image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
-    specDigest: sha256:1b6bcbd7576b6d8e8168fc88e750e72d4c143cc6b28c52f98bfe4ea97400a8c5
-  templates:
-    - path: ""
-      name: unusual
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:9e925e335fa86cb34937f82221dfca4d407a0d4323b4c1b84c6c799a3db882d7
-    - path: teller
-      name: strange
-      apiVersion: kagent.dev/v1alpha2
-      specDigest: sha256:0182e2868561b1b14eddaf24060927fa45bc60be28b148b2df6c2fb299b2469b
-  inputs:
-    - apiVersion: kagent.dev/v1alpha2
-      kind: ModelConfig
-      name: main
-      digest: sha256:17c83cf15790d447849ae79529065e2475fb981a6746f02658fd3fc4f049c9c3
-      usedBy:
-        - ""
-        - teller
-  capabilities:
-    record: kagent-runtime
-    version: "1"
-    digest: sha256:bdee5bd31cfd15da78c1e0baf6d0bf5adac8d5f6cdd19f9bbeaf3b7e43d5f67e
-  boundaries:
-    - path: ""
-      adapter:
-        name: python
-        format: "1"
-      requirements:
-        - inputModalities=text
-        - maxNativeAgentDepth>=1
-        - modelProviders=OpenAI
-        - nativeAgentTools
-        - outputModalities=text
-      actorTemplate: unusual-runtime-8868ce3894c7
-      specDigest: sha256:0ef8775fa45d14a636f71df181bf1dcad52f888186771264c6019b2766ff97ac
-      manifest: actortemplates/_top.yaml
-  schema:
-    version: 4
-    revision: 1
-  revision: sha256:1b9505d3fc759119e36f7e480c5c2c4e642dca4b0d488a48292b568d71e3028c
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
+    workload.image: registry.example.com/python@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    env.LOG_LEVEL: info
+    allowedAgentTemplates.selector: {}
+  settings:
+    substrate.workerPool: shared
+    substrate.snapshotLocation: s3://snapshots/golden
+  runtime: kagent-runtime
+  agents:
+    /:
+      template: unusual
+      modelConfig.name: main
+      systemPrompt: |
+        Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
+
+        Größe 大小 🚀
+      tools:
+        - agent: teller
+          isolation: Shared
+          description: 'Says: "Größe" \ ${HOME}'
+    /teller:
+      template: strange
+      modelConfig.name: main
+      systemPrompt: |
+        Quote "this", and '''that''' and """those"""; a back\\slash, a tab\there, $HOME, ${HOME}, `ls`, %s.
+
+        Größe 大小 🚀
+  models:
+    main:
+      provider: OpenAI
+      model: gpt-5-mini
+      apiKeySecret: llm # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  sandboxes:
+    /:
+      reaches:
+        https://api.openai.com:443:
+          authorization:
+            prefix: "Bearer "
+            secret: llm/token # pragma: allowlist secret
+            env: OPENAI_API_KEY
+  digests:
+    /:
+      actorTemplate: unusual-runtime-8868ce3894c7@sha256:0ef8775fa45d14a636f71df181bf1dcad52f888186771264c6019b2766ff97ac
+  revision: sha256:99ab27632ead92fb51f677f9b9af8bc3a27e5d58247fe8016992c9f8fc7297c9

@@ -1,0 +1,188 @@
+"""Copy an object for a lock, with one line for each field that is not at its default.
+
+This module names no field of any schema, so a field that is added to one appears in the lock by itself.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import FieldPath, format_field
+from kagent_render.common.formats.json import MAX_SAFE_INTEGER
+from kagent_render.manifests.redaction.display import hide_with_digests
+from kagent_render.manifests.schemas.base import StrictModel
+from kagent_render.manifests.shape import FieldShape, get_shape
+
+Fields = dict[str, Any]
+"""Values by the names of their fields, such as `openAI.baseUrl` or `env.HTTPS_PROXY`."""
+
+IGNORED: Final = "(ignored)"
+"""Replaces a value that has no effect, so that nobody approves it believing that it works."""
+
+OWN_KEYS: Final = frozenset(
+    {
+        *("name", "kind", "apiVersion", "external", "note", "unresolved", "template", "sameAs"),
+        *("systemPrompt", "tools", "skills", "plugins", "pinned", "predicted"),
+    }
+)
+"""The keys that a lock adds to a copy. A field with such a name is written as `spec.NAME`."""
+
+_NO_SCHEMA: Final = FieldShape()
+_PLAIN_STEP: Final = re.compile(r"[A-Za-z0-9_-]+")
+_BRACKETED_STEP: Final = re.compile(r'(?!\d+\Z)[^\[\]"\\\s]+')
+_STEP: Final = re.compile(r'\[(?P<json>"(?:[^"\\]|\\.)*"|\d+)\]|\[(?P<bracketed>[^\]]*)\]|(?P<plain>[^.\[]+)')
+
+
+def copy_spec(
+    spec: Mapping[str, Any], model: type[StrictModel] | None = None, ignored: Collection[str] = ()
+) -> Fields:
+    """Return the lines of an object's `spec`, in the order of its schema, with credentials hidden.
+
+    Args:
+        spec: The value to copy. It may be invalid if there is no `model`.
+        model: Its schema, which supplies the defaults.
+        ignored: The fields that have no effect, as diagnostics name them: `spec.headersFrom[0]`.
+    """
+    lines = {}
+    for key, value in copy_fields(spec, FieldShape(model=model), ignored).items():
+        # An object without a schema can have any field, but must not pass for what the lock says about it.
+        is_taken = key in OWN_KEYS or key.startswith(("metadata.", "spec.", "spec["))
+        lines[f"spec.{key}" if is_taken else key] = value
+    return lines
+
+
+def copy_fields(
+    value: Mapping[str, Any], shape: FieldShape = _NO_SCHEMA, ignored: Collection[str] = ()
+) -> Fields:
+    """Do the same as `copy_spec` for a part of an object, which has the given `shape`."""
+    shown = hide_with_digests(dict(value), ("spec",))
+    return dict(_Copier(ignored).walk(shown, shape, (), ("spec",)))
+
+
+def copy_metadata(metadata: Mapping[str, Any]) -> Fields:
+    """Return the lines of some fields of an object's `metadata`, such as its annotations."""
+    used = {key: value for key, value in metadata.items() if value}
+    return copy_fields({"metadata": used}) if used else {}
+
+
+def copy_unknown_fields(written: Any, kept: Any, namespace: str, path: FieldPath = ()) -> Fields:
+    """Return the lines of the fields that were `written`, but that validation did not know and keep.
+
+    kagent's controller may be newer than we are, and act on them.
+    """
+    lines: Fields = {}
+    if isinstance(written, list) and isinstance(kept, list):
+        for index, (item, kept_item) in enumerate(zip(written, kept, strict=False)):
+            lines |= copy_unknown_fields(item, kept_item, namespace, (*path, index))
+    elif isinstance(written, dict) and isinstance(kept, dict):
+        for key, item in sorted(written.items()):
+            if key in kept:
+                lines |= copy_unknown_fields(item, kept[key], namespace, (*path, key))
+            elif (key, item) != ("namespace", namespace):  # A reference to its own namespace says nothing.
+                shown = hide_with_digests(item, ("spec", *map(str, path), key))
+                lines |= _Copier(()).walk(shown, _NO_SCHEMA, ("spec", *path, key), ())
+    return lines
+
+
+class _Copier:
+    def __init__(self, ignored: Collection[str]) -> None:
+        self._ignored = ignored
+
+    def walk(
+        self, value: Any, shape: FieldShape, name: FieldPath, source: FieldPath
+    ) -> Iterator[tuple[str, Any]]:
+        """Yield the lines of `value`. Its `name` gives a list's items by their names, `source` by index."""
+        if value is None:
+            return
+        if self._is_ignored(source):
+            yield format_key(name), IGNORED
+        elif isinstance(value, dict) and not shape.free_form:
+            yield from self._walk_mapping(value, shape, name, source)
+        elif isinstance(value, list) and value and not shape.free_form and all(map(_is_mapping, value)):
+            yield from self._walk_items(value, shape.items or _NO_SCHEMA, name, source)
+        elif _is_scalar(value) or (isinstance(value, list) and all(map(_is_scalar, value))):
+            yield format_key(name), value
+        else:
+            # `kubectl apply` drops nulls, which a JSON Schema can have, and text survives it.
+            yield format_key(name), json.dumps(value, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
+
+    def _walk_mapping(
+        self, value: dict[str, Any], shape: FieldShape, name: FieldPath, source: FieldPath
+    ) -> Iterator[tuple[str, Any]]:
+        known: Mapping[str, FieldShape] = {}
+        defaults: Mapping[str, Any] = {}
+        if shape.model:
+            known, defaults = get_shape(shape.model).fields, get_shape(shape.model).defaults
+        is_empty = True
+        for key in (*known, *sorted(value.keys() - known.keys())):
+            item = value.get(key)
+            if item is None or (key in known and item == defaults.get(key, [])):
+                continue
+            is_empty = False
+            yield from self.walk(
+                item, known.get(key) or shape.values or _NO_SCHEMA, (*name, key), (*source, key)
+            )
+        if is_empty and name:  # An empty block can turn a feature on.
+            yield format_key(name), {}
+
+    def _walk_items(
+        self, items: list[dict[str, Any]], shape: FieldShape, name: FieldPath, source: FieldPath
+    ) -> Iterator[tuple[str, Any]]:
+        names = [item.get("name") for item in items]
+        if all(isinstance(found, str) for found in names) and len(set(names)) == len(names):
+            for index, item in enumerate(items):
+                rest = {key: part for key, part in item.items() if key != "name"}
+                is_literal = list(rest) == ["value"] and isinstance(rest["value"], str)
+                value = rest["value"] if is_literal else rest
+                yield from self.walk(value, shape, (*name, item["name"]), (*source, index))
+            return
+        # Numbered lines would all change when an item is inserted, so this remains a list.
+        copies: list[Fields | str] = []
+        for index, item in enumerate(items):
+            at = (*source, index)
+            copies.append(IGNORED if self._is_ignored(at) else dict(self.walk(item, shape, (), at)))
+        yield format_key(name), copies
+
+    def _is_ignored(self, source: FieldPath) -> bool:
+        return bool(self._ignored) and format_field(source) in self._ignored
+
+
+def _is_mapping(value: object) -> bool:
+    return isinstance(value, dict)
+
+
+def _is_scalar(value: object) -> bool:
+    # Canonical JSON has no NaN and no very large numbers.
+    return isinstance(value, str) or (isinstance(value, int | float) and abs(value) <= MAX_SAFE_INTEGER)
+
+
+def format_key(path: FieldPath) -> str:
+    """Return the name of a line, such as `defaultHeaders.X-Team` or `matchLabels[example.com/team]`.
+
+    Authors choose the keys of maps, so no two paths may get the same name: one value would hide the other.
+    """
+    key = ""
+    for step in path:
+        if isinstance(step, str) and _PLAIN_STEP.fullmatch(step):
+            key += f".{step}" if key else step
+        elif isinstance(step, str) and step.isascii() and _BRACKETED_STEP.fullmatch(step):
+            key += f"[{step}]"
+        else:
+            key += f"[{json.dumps(step)}]"
+    return key
+
+
+def parse_key(key: str) -> FieldPath:
+    """Return the path that `format_key` wrote as `key`, or as much of it as is well formed."""
+    path: list[str | int] = []
+    for step in _STEP.finditer(key):
+        try:
+            path.append(
+                json.loads(step["json"]) if step["json"] else step["bracketed"] or step["plain"] or ""
+            )
+        except ValueError:
+            break
+    return tuple(path)

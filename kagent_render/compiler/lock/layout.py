@@ -1,0 +1,208 @@
+"""Check the parts of a lock that programs rely on. The rest is for people, and may hold anything."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Final, Self
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic.alias_generators import to_camel
+
+from kagent_render.common.diagnostics.model import FieldPath, PairRef, format_field
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.errors import RenderError
+from kagent_render.compiler.lock.model import Entry, Lock
+from kagent_render.manifests.config import LOCK_ONLY_TARGETS
+from kagent_render.manifests.paths import NAME_PATTERN
+
+_VALIDATION_MESSAGES: Final = {
+    "missing": "is missing",
+    "extra_forbidden": "is an unknown field",
+    "string_type": "must be a string",
+    "bool_type": "must be true or false",
+    "int_type": "must be an integer",
+    "list_type": "must be a list",
+    **dict.fromkeys(("dict_type", "model_type"), "must be a mapping"),
+}
+
+_Path = Annotated[str, Field(pattern="^/")]
+_Origin = Annotated[str, Field(pattern=r"^https?://[^\s/]+:[0-9]{1,5}$")]
+
+
+class LockSchemaError(RenderError):
+    """The field at `path` does not match the lock's format."""
+
+    def __init__(self, path: FieldPath, problem: str) -> None:
+        subject = f"`{sanitize_text(format_field(path))}`" if path else "the lock"
+        super().__init__(f"{subject} {problem}")
+        self.path = path
+
+
+class LockSection(BaseModel):
+    """A part of a lock in which every field is known."""
+
+    model_config = ConfigDict(alias_generator=to_camel, strict=True, extra="forbid", defer_build=True)
+
+    @classmethod
+    def decode(cls, value: Any, path: FieldPath) -> Self:
+        """Parse `value`, the part of a lock at field `path`. Raise LockSchemaError if it is invalid."""
+        try:
+            return cls.model_validate(value)
+        except ValidationError as error:
+            first = error.errors()[0]
+            field = tuple(step for step in first["loc"] if step != "[key]")
+            raise LockSchemaError(
+                (*path, *field), _VALIDATION_MESSAGES.get(first["type"], "is invalid")
+            ) from None
+
+
+class Copy(LockSection):
+    """A part of a lock that also has the fields of an object."""
+
+    model_config = ConfigDict(extra="ignore")
+
+
+class Named(Copy):
+    """The copy of an object, or the metadata of a lock."""
+
+    name: str
+
+
+class _Metadata(Named):
+    namespace: str
+
+
+class Header(Copy):
+    """The fields that the locks of agents and of PlatformAgents have in common."""
+
+    api_version: str
+    kind: str
+    metadata: _Metadata
+    spec: dict[str, Any]
+
+
+class _PluginServer(LockSection):
+    url: str = ""
+    command: str = ""
+
+
+class _Plugin(Named):
+    version: str = ""
+    skills: list[str] = []
+    servers: dict[str, _PluginServer] = {}
+
+
+class _Agent(Copy):
+    template: str = ""
+    name: str = ""
+    kind: str = ""
+    same_as: str = ""
+    system_prompt: str = ""
+    tools: list[dict[str, Any]] = []
+    skills: dict[str, dict[str, Any]] = {}
+    plugins: list[_Plugin] = []
+
+
+class _Server(Copy):
+    pinned: dict[str, str] = {}
+
+
+class _Token(LockSection):
+    audiences: list[str]
+    expiration_seconds: int
+
+
+class _Header(LockSection):
+    prefix: str = ""
+    secret: str = ""
+    env: str = ""
+    actor_jwt: _Token | None = None
+
+
+class _Variable(LockSection):
+    env: str
+    secret: str
+    optional: bool = False
+
+
+class _Sandbox(LockSection):
+    reaches: dict[_Origin, dict[str, _Header]] = {}
+    secrets: list[_Variable] = []
+    builtin_tools: list[str] = []
+
+
+class _Spec(LockSection):
+    format: int
+    target: str
+    labels: dict[str, str] = {}
+    harness: Named
+    settings: dict[str, Any] = {}
+    runtime: str = ""
+    capability_record: dict[str, Any] = {}
+    skill_delivery: str = ""
+    agent: Named = Field(default=None)  # type: ignore[assignment]
+    agents: dict[_Path, _Agent]
+    models: dict[str, Copy] = {}
+    servers: dict[str, _Server] = {}
+    egress_policies: dict[str, Copy] = {}
+    config_maps: dict[str, Copy] = {}
+    secret_keys: dict[str, Copy] = {}
+    objects: dict[str, Copy] = {}
+    sandboxes: dict[_Path, _Sandbox] = {}
+    digests: dict[_Path, dict[str, str]] = {}
+    revision: str
+
+
+def check_object_name(name: str, path: FieldPath) -> None:
+    """Raise LockSchemaError unless `name` is a Kubernetes object name, and so safe in a file path or URL."""
+    if not NAME_PATTERN.fullmatch(name):
+        raise LockSchemaError(path, "must be a valid object name")
+
+
+def parse_lock(header: Header) -> Lock:
+    """Return an agent's lock, without verifying its digest. Raises LockSchemaError."""
+    spec = _Spec.decode(header.spec, ("spec",))
+    if "/" not in spec.agents:
+        raise LockSchemaError(("spec", "agents"), "has no entry for the top agent")
+    name = spec.agent.name if spec.agent else spec.agents["/"].template or spec.agents["/"].name
+    if not name or header.metadata.name != f"{name}-{spec.harness.name}":
+        raise LockSchemaError(("metadata", "name"), "must be the agent's name, `-` and the Harness's name")
+    for path in spec.agents:
+        _check_agent(spec, path, header.spec["agents"][path])
+    for path in spec.sandboxes:
+        _check_sandbox(spec, path, header.spec["sandboxes"][path])
+    lock = Lock(PairRef(header.metadata.namespace, spec.harness.name, name), header.spec)
+    if spec.sandboxes and lock.variant is None:
+        raise LockSchemaError(("spec", "harness"), "must select a runtime")
+    return lock
+
+
+def _check_agent(spec: _Spec, path: str, entry: Entry) -> None:
+    if "sameAs" in entry:
+        original = spec.agents.get(entry["sameAs"])
+        if original is None or original.same_as or path == "/":
+            raise LockSchemaError(("spec", "agents", path, "sameAs"), "must be the path of a complete entry")
+        return
+    agent = spec.agents[path]
+    needed = [f"skills.{name}" for name in agent.skills]
+    for index, plugin in enumerate(agent.plugins):
+        needed.append(f"plugins[{index}]")
+        needed += (f"plugins[{index}].servers.{name}" for name in plugin.servers)
+        needed += (f"skills.{name}" for name in plugin.skills)
+    for key in needed:
+        if key not in spec.digests.get(path, ()):
+            raise LockSchemaError(("spec", "digests", path, key), "is missing")
+
+
+def _check_sandbox(spec: _Spec, path: str, entry: Entry) -> None:
+    if path not in spec.agents:
+        raise LockSchemaError(("spec", "sandboxes", path), "must be the path of an agent")
+    if spec.target not in LOCK_ONLY_TARGETS:
+        name = spec.digests.get(path, {}).get("actorTemplate", "").partition("@")[0]
+        check_object_name(name, ("spec", "digests", path, "actorTemplate"))
+    for origin, headers in entry.get("reaches", {}).items():
+        for name, header in headers.items():
+            is_secret = "secret" in header and "actorJwt" not in header
+            is_token = bool(header.get("actorJwt")) and not header.keys() & {"secret", "env"}
+            if not is_secret and not is_token:
+                field = ("spec", "sandboxes", path, "reaches", origin, name)
+                raise LockSchemaError(field, "must have either `secret` or `actorJwt`")

@@ -1,0 +1,288 @@
+"""Test that a lock's own diff names what changed."""
+
+from __future__ import annotations
+
+import difflib
+import shutil
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from hypothesis import given
+from hypothesis import strategies as st
+
+from kagent_render.compiler.capabilities import Capability
+from kagent_render.compiler.capabilities.loader import load_catalog
+from kagent_render.compiler.lock.fields import format_key, parse_key
+from kagent_render.compiler.lock.io import compute_revision
+from tests.git_repositories import git
+from tests.render.shop import IMAGE, SERVER, Shop, sub_agent
+from tests.review.inventory.repository import Repository
+from tests.running import run
+from tests.support import REPOSITORY
+
+V0 = "kagent.dev/v1alpha2"
+TARGETS = ["ateapi/v1", "ate.dev/v1alpha1", "kagent/v1", "kagent/v0"]
+
+
+def make_shop(root: Path, target: str, tools: list[str]) -> Shop:
+    """Build an agent with `tools`, and with `refund`, which needs approval."""
+    shop = Shop(root)
+    shop.config |= {"target": target}
+    if target == "ate.dev/v1alpha1":
+        shop.config["substrate"] = {"pauseImage": IMAGE}
+    guarded = {"server": SERVER, "tools": ["refund"], "requireApproval": True}
+    shop.inline["tools"] = [{"mcp": {"server": {**SERVER}, "tools": tools}}, {"mcp": guarded}]
+    if target == "kagent/v0":
+        del shop.objects["Harness-runtime"]
+        for value in shop.objects.values():
+            value["apiVersion"] = V0
+        bindings = [
+            {"mcpServer": {**SERVER, "toolNames": tools}},
+            {"mcpServer": {**SERVER, "toolNames": ["refund"], "requireApproval": ["refund"]}},
+        ]
+        shop.inline = {"modelConfig": "model", "systemMessage": "Serve.", "tools": bindings}
+        shop.add("Agent", "clerk", V0, declarative=shop.inline)
+    return shop
+
+
+def render(shop: Shop) -> Path:
+    assert shop.errors() == []
+    return next(shop.root.glob("rendered/**/clerk/revision.lock.yaml"))
+
+
+def read_spec(shop: Shop) -> Any:
+    return yaml.safe_load(render(shop).read_text())["spec"]
+
+
+def count_changed_lines(before: str, after: str) -> int:
+    edits = difflib.SequenceMatcher(None, before.splitlines(), after.splitlines(), False).get_opcodes()
+    return sum(max(end - start, stop - first) for kind, start, end, first, stop in edits if kind != "equal")
+
+
+def copy_example(name: str, directory: Path) -> tuple[Repository, Path]:
+    root = shutil.copytree(REPOSITORY / "examples" / name, directory / name)
+    git(root, "init", "--quiet")
+    return Repository(root), next(root.rglob("revision.lock.yaml"))
+
+
+def edit(path: Path, old: str, new: str) -> None:
+    assert old in path.read_text()
+    path.write_text(path.read_text().replace(old, new))
+
+
+@pytest.mark.parametrize("target", TARGETS)
+def test_a_new_tool_is_one_line(tmp_path: Path, target: str) -> None:
+    tools = ["track"]
+    shop = make_shop(tmp_path, target, tools)
+    before = render(shop).read_text()
+    tools.append("cancel")
+    assert count_changed_lines(before, render(shop).read_text()) <= 3
+    assert read_spec(shop)["agents"]["/"]["tools"] == [
+        {"orders/track": "allowed", "orders/cancel": "allowed"},
+        {"orders/refund": "needs approval"},
+    ]
+
+
+def test_lock_of_the_seeds_example_is_short(tmp_path: Path) -> None:
+    repo, _ = copy_example("incident", tmp_path)
+    (lock,) = repo.path.rglob("incident-coordinator/revision.lock.yaml")
+    before = lock.read_text()
+    assert len(before.splitlines()) <= 95
+    (source,) = (path for path in repo.path.glob("agents/*") if "Coordinate the" in path.read_text())
+    edit(source, "Coordinate the", "Delay the")
+    repo.render()
+    assert count_changed_lines(before, lock.read_text()) == 3
+
+
+@pytest.mark.parametrize(
+    "addition",
+    [
+        "pods_log, pods_get]",
+        "pods_log, pods_exec]",
+        "pods_log]\n  - mcp: {server: {kind: RemoteMCPServer, name: cluster}, tools: [pods_exec]}",
+    ],
+)
+def test_adding_a_pinned_tool_is_a_short_diff(tmp_path: Path, addition: str) -> None:
+    repo, lock = copy_example("oncall", tmp_path)
+    same_tools = "{server: {kind: RemoteMCPServer, name: cluster}, tools: [events_list, pods_list, pods_log]}"
+    edit(repo.path / "agents/writer.yaml", "spec:\n", f"spec:\n  tools: [mcp: {same_tools}]\n")
+    repo.render()
+    before = lock.read_text()
+    edit(repo.path / "agents/assistant.yaml", "pods_log]", addition)
+    repo.render()
+    assert 0 < count_changed_lines(before, lock.read_text()) <= 4
+
+
+@pytest.mark.parametrize("target", TARGETS)
+def test_says_that_all_tools_are_allowed(tmp_path: Path, target: str) -> None:
+    everything, guarded = read_spec(make_shop(tmp_path, target, []))["agents"]["/"]["tools"]
+    assert everything == {"orders/*": "allowed"}
+    # Only kagent-runtime promises that the stricter binding wins.
+    assert (guarded["orders/refund"] == "needs approval") == target.startswith("ate")
+
+
+@pytest.mark.parametrize("target", TARGETS)
+def test_a_tool_called_star_is_not_all_tools(tmp_path: Path, target: str) -> None:
+    assert read_spec(make_shop(tmp_path, target, ["*"]))["agents"]["/"]["tools"][0] == {
+        'orders/"*"': "allowed"
+    }
+
+
+def test_does_not_repeat_a_tool_list_that_the_runtime_ignores(tmp_path: Path) -> None:
+    shop = make_shop(tmp_path, "kagent/v1", ["track"])
+    shop.harness["claude"] = shop.harness.pop("kagent")
+    shop.model["provider"] = "Anthropic"
+    shop.inline["tools"].pop()
+    assert read_spec(shop)["agents"]["/"]["tools"] == [{"orders/*": "allowed"}]
+
+
+@pytest.mark.parametrize("target", ["kagent/v1", "kagent/v0"])
+def test_says_what_is_unknown(tmp_path: Path, target: str) -> None:
+    shop = make_shop(tmp_path, target, ["track"])
+    del shop.objects["ModelConfig-model"], shop.objects["RemoteMCPServer-orders"]
+    shop.inline["tools"].append(sub_agent("aide") if target == "kagent/v1" else {"agent": {"name": "aide"}})
+    spec = read_spec(shop)
+    _, aide = spec["agents"].values()
+    assert "note" in aide
+    assert set(spec["models"]["model"]) == set(spec["servers"]["orders"]) == {"external", "note"}
+
+
+@pytest.mark.parametrize("target", TARGETS)
+def test_hides_a_credential_but_shows_that_it_changed(tmp_path: Path, target: str) -> None:
+    shop, specs = make_shop(tmp_path, target, ["track"]), []
+    for password in ("hunter2Zk8Qx7Lm0PwAb3", "hunter2Qx7Lm0PwAb3Zk8"):
+        headers = [{"name": "X-Team", "value": "red"}, {"name": "X-Api-Key", "value": password}]
+        shop.server |= {"url": f"https://a.example/mcp?token={password}", "headersFrom": headers}
+        assert "hunter2" not in render(shop).read_text()
+        specs.append(read_spec(shop)["servers"]["orders"])
+    before, after = specs
+    assert [key for key in after if before[key] != after[key]] == [
+        key for key in after if "shown" in after[key]
+    ]
+    assert after["headersFrom.X-Team"] == "red"
+    assert after["url"].startswith("https://a.example/mcp?token=(not shown: ")
+    assert after["headersFrom.X-Api-Key"].startswith("(not shown: ")
+
+
+@pytest.mark.parametrize("target", ["kagent/v1", "kagent/v0"])
+def test_copies_a_field_that_only_a_newer_kagent_knows(tmp_path: Path, target: str) -> None:
+    shop = make_shop(tmp_path, target, ["track"])
+    shop.model["proxy"] = {"url": "https://one.example"}
+    shop.inline["tools"][0]["sudo"] = "two"
+    assert "proxy.url: https://one.example\n" in render(shop).read_text()
+    assert "sudo: two\n" in render(shop).read_text()
+
+
+@pytest.mark.parametrize("target", ["kagent/v1", "kagent/v0"])
+def test_no_field_passes_for_a_line_of_the_locks_own(tmp_path: Path, target: str) -> None:
+    shop = make_shop(tmp_path, target, ["track"])
+    shop.server |= {"external": True, "pinned": {}, "description": "a\n      external: true\n  revision: x"}
+    lines = read_spec(shop)["servers"]["orders"]
+    assert (lines["spec.external"], lines.keys() & {"external", "pinned"}) == (True, set())
+    assert lines["description"] == shop.server["description"]
+
+
+@given(st.lists(st.text(st.sampled_from('a1.[]"\\/ \n\u200b')) | st.integers(0, 2), max_size=4).map(tuple))
+def test_each_field_has_a_name_of_its_own(path: tuple[str | int, ...]) -> None:
+    assert parse_key(format_key(path)) == path
+    assert format_key(path).isprintable()
+
+
+def test_copies_a_template_once_however_often_it_is_bound(tmp_path: Path) -> None:
+    shop = make_shop(tmp_path, "ateapi/v1", ["track"])
+    shop.add_template("aide", systemPrompt="You help.")
+    shop.inline["tools"] += [
+        sub_agent("aide"),
+        {"subAgent": sub_agent("aide")["subAgent"] | {"name": "twin"}},
+    ]
+    assert render(shop).read_text().count("You help.") == 1
+    assert read_spec(shop)["agents"]["/twin"] == {"template": "aide", "sameAs": "/helper"}
+
+
+def test_shows_no_value_that_has_no_effect(tmp_path: Path) -> None:
+    shop = make_shop(tmp_path, "ateapi/v1", ["track"])
+    shop.config["substrate"] = {"previewGates": [], "pauseImage": IMAGE.replace("runtime", "unused")}
+    shop.add_template("aide", outputSchema={"type": "object", "title": "unused"})
+    shop.inline["tools"].append(sub_agent("aide"))
+    shop.server["headersFrom"] = [{"name": "X-Team", "value": "unused"}, {"name": "X-Team", "value": "red"}]
+    shop.harness["substrate"] = shop.harness["substrate"] | {"snapshotPolicy": {"location": "s3://unused/a"}}
+    found = shop.run("render", "-o", "json").json["diagnostics"]
+    assert [diagnostic["reason"] for diagnostic in found] == ["FieldIgnored"] * 4
+    assert "unused" not in render(shop).read_text()
+    assert render(shop).read_text().count("(ignored)") == 3
+
+
+@pytest.mark.parametrize("gates", [[], ["PerTemplateSnapshotLocation"]])
+def test_review_sends_conversations_only_to_a_bucket_that_gets_them(tmp_path: Path, gates: list[str]) -> None:
+    shop = make_shop(tmp_path, "ateapi/v1", ["track"])
+    shop.config["substrate"] = {"previewGates": gates}
+    render(shop)
+    git(tmp_path, "init", "--quiet")
+    Repository(tmp_path).commit()
+    shop.harness["substrate"] = shop.harness["substrate"] | {"snapshotPolicy": {"location": "s3://other/a"}}
+    render(shop)
+    findings = shop.run("diff", "-o", "json").json["findings"]
+    assert [finding["rule"] for finding in findings] == ["credential"] * len(gates)
+
+
+@pytest.mark.parametrize("target", ["ateapi/v1", "kagent/v1", "ate.dev/v1alpha1"])
+def test_starter_ignores_nothing(tmp_path: Path, target: str) -> None:
+    assert run("init", "--target", target, cwd=tmp_path).status == 0
+    assert run("render", "--strict", cwd=tmp_path).status == 0
+    assert "(ignored)" not in next(tmp_path.rglob("revision.lock.yaml")).read_text()
+
+
+def test_a_release_that_extends_a_runtime_makes_no_lock_stale(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shop = make_shop(tmp_path, "ateapi/v1", ["track"])
+    render(shop)
+    extended = [
+        replace(record, version="2", capabilities={**record.capabilities, "memory": Capability(True)})
+        for record in load_catalog()
+    ]
+    monkeypatch.setattr("kagent_render.pipeline.compile.load_catalog", lambda **_: extended)
+    assert shop.errors("check") == []
+
+
+@pytest.mark.parametrize(
+    ("format_line", "is_replaced"), [("schema: {version: 4}", True), ("format: 2", False)]
+)
+def test_another_format_gets_one_error(tmp_path: Path, format_line: str, is_replaced: bool) -> None:
+    shop = make_shop(tmp_path, "ateapi/v1", ["track"])
+    lock = render(shop)
+    edit(lock, "format: 1", format_line)
+    assert shop.errors("check") == [("LockInvalid", "spec.format")]
+    assert (shop.run("render").status == 0) == is_replaced == ("format: 1" in lock.read_text())
+
+
+@pytest.mark.parametrize("target", TARGETS)
+def test_check_rejects_a_hand_edit(tmp_path: Path, target: str) -> None:
+    shop = make_shop(tmp_path, target, ["track"])
+    lock = render(shop)
+    edit(lock, "track: allowed", "track: needs approval")
+    assert shop.errors("check") == [("LockInvalid", "spec.revision")]
+    spec = yaml.safe_load(lock.read_text())["spec"]
+    edit(lock, spec["revision"], compute_revision(spec))
+    assert [reason for reason, _ in shop.errors("check")] == ["LockStale"]
+
+
+def test_names_a_plugins_variables_and_keys_without_values(tmp_path: Path) -> None:
+    repo, lock = copy_example("plugins", tmp_path)
+    plugin = repo.path / "plugins/stockoutinvestigator.yaml"
+    edit(plugin, "6h", "hunter2")
+    edit(plugin, "- stockouts", "- hunter2")
+    repo.render()
+    assert "hunter2" not in lock.read_text()
+    assert yaml.safe_load(lock.read_text())["spec"]["summary"][2] == {
+        "name": "stockoutinvestigator",
+        "image": yaml.safe_load(plugin.read_text())["spec"]["image"],
+        "profile": "platform",
+        "variables": {"STOCKOUT_LOOKBACK": "literal"},
+        "configKeys": ["platform_toolsets.pubsub", "platforms.pubsub.extra.subscriptions"],
+    }
+    edit(lock, "STOCKOUT_LOOKBACK", "OTHER")
+    assert {error["reason"] for error in repo.run("check").errors} == {"LockInvalid"}
