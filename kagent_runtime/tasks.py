@@ -33,9 +33,9 @@ from kagent_runtime.engine import (
 from kagent_runtime.protocol import Activity, Failure, approvals, usage
 from kagent_runtime.protocol.attachments import (
     MAX_INPUT_BYTES,
+    detach_files,
     media_type,
     read_prompt,
-    remove_bytes,
     text_size,
 )
 from kagent_runtime.replay import read_turns
@@ -329,7 +329,7 @@ class Actor:
             task.status.timestamp.GetCurrentTime()
             fits = text_size(message) <= MAX_INPUT_BYTES
             task.history.append(message if fits else a2a_pb2.Message(message_id=message.message_id))
-            remove_bytes(task)
+            detach_files(task.history[0])
             is_ahead = self._is_ahead_of(previous)
             write_durably(self.directory / _LAST_TASK, task.id.encode())
             log = EventLog(self._path(task.id))
@@ -362,7 +362,7 @@ class Actor:
                 used = used_session_file(self.directory, call.session)
                 if lost_session_marker(self.directory, call.server).exists() and not used.exists():
                     write_durably(used, b"")
-            remove_bytes(events[0].task)
+            detach_files(events[0].task.history[0])
             write_durably(self._path(task_id), b"".join(map(_encode, events)))
             write_durably(self.directory / _LAST_TASK, task_id.encode())
             write_durably(self.directory / _RESTORED_CONVERSATION, events[0].task.context_id.encode())

@@ -18,6 +18,7 @@ from bench.growth.results import Result, Size
 from bench.growth.review import bindings, routes, vendored
 from bench.growth.shared_skills import shared_skills
 from bench.growth.turns import turns
+from bench.growth.waiting_files import waiting_files
 from bench.measure import temporary_directory
 
 BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
@@ -28,6 +29,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "shared-skills": shared_skills,
     "turns": turns,
     "questions": questions,
+    "waiting-files": waiting_files,
     "fork": forks,
     "leaks": leaks,
     "pages": pages,

@@ -12,6 +12,7 @@ from grpc.aio import AioRpcError
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.tasks import StoredTask, TaskStore
 from kagent_runtime.protocol import NUMBER_KEY, ActorClient, is_outcome_unknown
+from kagent_runtime.protocol.attachments import attach_files, has_detached_files
 
 
 async def restore_turns(
@@ -38,7 +39,7 @@ async def restore_turns(
             missing.append(task)
         task = await asyncio.to_thread(tasks.find_previous, instance.id, task)
     for task in reversed(missing):
-        events = await asyncio.to_thread(tasks.events, task.key)
+        events = await asyncio.to_thread(read_with_files, tasks, task.key)
         if instance.member(task.path).source:
             # The actor reports the loss of its own conversation's turns. A fork's snapshot should have had
             # the inherited ones, so they count too.
@@ -46,6 +47,16 @@ async def restore_turns(
             first.task.context_id = instance.id
             events[0] = first.SerializeToString()
         await client.restore(events)
+
+
+def read_with_files(tasks: TaskStore, key: int) -> list[bytes]:
+    """Return a task's events as an actor needs them: the first has the message's images and PDFs."""
+    events = tasks.events(key)
+    first = StreamResponse.FromString(events[0])
+    if has_detached_files(first.task.history[0]):
+        attach_files(first.task.history[0], tasks.files(key))
+        events[0] = first.SerializeToString()
+    return events
 
 
 async def mark_lost_turns(

@@ -17,7 +17,6 @@ from weakref import WeakValueDictionary
 from a2a.types import a2a_pb2
 from a2a.types.a2a_pb2 import AgentCard, ListTasksRequest, ListTasksResponse, Message, StreamResponse, Task
 from google.protobuf import json_format
-from google.protobuf.message import DecodeError
 from google.protobuf.message import Message as ProtobufMessage
 
 from kagent_apply.backends.container import read_container
@@ -25,6 +24,7 @@ from kagent_apply.conversations import errors
 from kagent_apply.conversations.actors import Actors
 from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.conversations.log import EventLog, TaskCallback, build_task, status_of
+from kagent_apply.conversations.output import is_encodable
 from kagent_apply.conversations.parts import check_size, convert_parts, has_attachments, hide_text_files
 from kagent_apply.conversations.reader import OpenTask, TaskLimits
 from kagent_apply.conversations.scheduler import Scheduler
@@ -64,7 +64,8 @@ from kagent_runtime.protocol import (
     set_event_number,
 )
 from kagent_runtime.protocol.approvals import EXTENSION, InvalidAnswerError, pending_calls, read_decisions
-from kagent_runtime.protocol.attachments import media_type, remove_bytes
+from kagent_runtime.protocol.attachments import detach_files, media_type
+from kagent_runtime.protocol.values import MAX_TASK_VALUES, count_values
 
 __all__ = ["LOST_KEY", "Conversations", "MemberTask", "read_card", "validate_message"]
 
@@ -73,6 +74,8 @@ LOST_KEY: Final = "kagent.dev/lost"
 
 _TASK_ID: Final = re.compile("[-0-9a-f]{36}")
 _UNCLEAR_ANSWER: Final = "Your message was not sent to the agent, and approved nothing.\n"
+_MAX_ID_LENGTH: Final = 1024
+"""The limit for a message ID, which is searched for, and kept while a request waits."""
 _DEFAULT_PAGE_SIZE: Final = 50
 _MAX_PAGE_SIZE: Final = 100
 _MAX_PAGE_BYTES: Final = 3 << 20
@@ -136,7 +139,7 @@ class Conversations:
         returns its task.
         """
         digest = hashlib.sha256(Message(parts=message.parts).SerializeToString(deterministic=True)).digest()
-        await self._convert_attachments(instance, path, message)
+        files = await self._convert_attachments(instance, path, message)
         validate_message(message, instance.id)
         if message.task_id:
             return await asyncio.shield(self._answer(instance, path, message, refusal))
@@ -153,8 +156,8 @@ class Conversations:
             timeout=timeout,
             revision=instance.revision,
             refused=refusal is not None,
+            files=files,
         )
-        remove_bytes(first.task)
         while True:
             # If the client disconnects during the commit, the task must still start.
             match await asyncio.shield(self._admit(instance, new)):
@@ -192,6 +195,7 @@ class Conversations:
         If `after` is None, start with the Task in its current state. If it is already paused, wait for it to
         resume. Do not modify the events, because other subscribers receive the same objects.
         """
+        # A Task event holds the user's whole text, so none is kept while waiting for the next event.
         stored = await asyncio.to_thread(self._find, instance, path, task_id)
         if after is None:
             current = StreamResponse(task=await asyncio.to_thread(self._build, instance, stored))
@@ -199,12 +203,10 @@ class Conversations:
             if is_final(current):
                 return
             after = event_number(current)
+            del current
         async with aclosing(self._log.follow(stored, max(after, 0))) as events:
             if after <= 0:
-                first = copy.deepcopy(await anext(events))
-                remove_bytes(first.task)
-                _set_context_id(first.task, instance.id)
-                yield first
+                yield _in_context(await anext(events), instance.id)
             async for event in events:
                 # Inherited tasks have always ended, so the events of an open task need no change.
                 yield _in_context(event, instance.id) if instance.forked_from and stored.result else event
@@ -212,6 +214,7 @@ class Conversations:
                     last = await asyncio.to_thread(self._tasks.last_numbers, [stored.key])
                     if last.get(stored.key) == event_number(event):  # Otherwise it was already answered.
                         return
+                del event
 
     async def repeat_artifacts(
         self, instance: Instance, task_id: str, end: StreamResponse
@@ -222,22 +225,24 @@ class Conversations:
         Only the end of the task completes an artifact, because the agent extends it after an answer.
         """
 
-        def read() -> Task:
+        def read() -> list[StreamResponse]:
             stored = self._find(instance, "", task_id)
             if is_final(end):
-                return self._build(instance, stored)
-            return build_task(self._tasks.events(stored.key, 0, event_number(end)))
+                task = self._build(instance, stored)
+            else:
+                task = build_task(self._tasks.events(stored.key, 0, event_number(end)))
+            events = []
+            for artifact in task.artifacts:
+                update = a2a_pb2.TaskArtifactUpdateEvent(
+                    task_id=task_id, context_id=instance.id, artifact=artifact, last_chunk=is_final(end)
+                )
+                if not update.last_chunk:
+                    update.metadata[WHOLE_KEY] = True
+                events.append(StreamResponse(artifact_update=update))
+                set_event_number(events[-1], event_number(end) - 1)
+            return events
 
-        events = []
-        for artifact in (await asyncio.to_thread(read)).artifacts:
-            update = a2a_pb2.TaskArtifactUpdateEvent(
-                task_id=task_id, context_id=instance.id, artifact=artifact, last_chunk=is_final(end)
-            )
-            if not update.last_chunk:
-                update.metadata[WHOLE_KEY] = True
-            events.append(StreamResponse(artifact_update=update))
-            set_event_number(events[-1], event_number(end) - 1)
-        return events
+        return await asyncio.to_thread(read)
 
     async def find_answered_task(self, instance: Instance, message_id: str) -> str:
         """Return the ID of the task that a message without a task ID answers, or "" if it is no answer."""
@@ -249,7 +254,7 @@ class Conversations:
             tasks = [self._build(instance, latest)]
             is_waiting_task = tasks[0].status.state in WAITING_STATES
             if is_waiting_task:  # A late retry of an earlier "approve" must not approve a newer call.
-                earlier = self._tasks.search_results(instance.id, message_id)
+                earlier = self._tasks.search_results(instance.id, message_id[:_MAX_ID_LENGTH])
                 tasks += [self._build(instance, stored) for stored in earlier]
             for task in tasks:
                 sent = [message.message_id for message in task.history]
@@ -271,8 +276,8 @@ class Conversations:
         """Return a task once it has ended or is waiting for input."""
         async with aclosing(self.follow(instance, task_id, path=path)) as events:
             if not is_waiting(await anext(events)):
-                async for _ in events:
-                    pass
+                async for event in events:
+                    del event  # It may hold the user's whole text.
         return await self.get(instance, task_id, path=path)
 
     async def get(self, instance: Instance, task_id: str, *, path: str = "") -> Task:
@@ -331,11 +336,14 @@ class Conversations:
         digest = member_token_digest(token)
         return None if digest is None else await asyncio.to_thread(self._tasks.find_by_token, digest)
 
-    async def _convert_attachments(self, instance: Instance, path: str, message: Message) -> None:
-        if has_attachments(message):
-            needs_card = any(media_type(part.raw) for part in message.parts)
-            card = await self.card(instance, path=path) if needs_card else AgentCard()
-            await asyncio.to_thread(convert_parts, message, card.default_input_modes)
+    async def _convert_attachments(self, instance: Instance, path: str, message: Message) -> bytes:
+        """Reduce a message to text, and return the images and PDFs that are stored beside it."""
+        if not has_attachments(message):
+            return b""
+        needs_card = any(media_type(part.raw) for part in message.parts if part.HasField("raw"))
+        card = await self.card(instance, path=path) if needs_card else AgentCard()
+        await asyncio.to_thread(convert_parts, message, card.default_input_modes)
+        return detach_files(message)
 
     async def _admit(self, instance: Instance, new: NewTask) -> StoredTask | Conflict | LifecycleStatus:
         if self._log.closed:
@@ -393,7 +401,6 @@ class Conversations:
             task = Task.FromString(stored.result)
         elif events := self._tasks.events(stored.key):
             task = build_task(events)
-            remove_bytes(task)
         else:
             raise errors.instance_not_found()
         if instance and task.context_id != instance.id:
@@ -416,7 +423,7 @@ class Conversations:
             matching=matching,
             inherited=bool(instance and instance.forked_from),
         )
-        size = 0
+        size = values = 0
         for stored in found:
             task = self._build(instance, stored)
             hide_text_files(task)
@@ -425,7 +432,9 @@ class Conversations:
             if request.HasField("history_length"):
                 del task.history[: max(0, len(task.history) - request.history_length)]
             size += task.ByteSize()
-            if len(page.tasks) == page.page_size or (page.tasks and size > _MAX_PAGE_BYTES):
+            values += count_values(task)
+            is_full = size > _MAX_PAGE_BYTES or values > MAX_TASK_VALUES
+            if len(page.tasks) == page.page_size or (page.tasks and is_full):
                 page.next_page_token = page.tasks[-1].id
                 break
             page.tasks.append(task)
@@ -444,6 +453,8 @@ def validate_message(message: Message, instance_id: str = "") -> None:
     """Raise ConversationError unless a message from `convert_parts` suits that instance, or a new one."""
     if not message.message_id:
         raise _invalid("`message.message_id` is required", "use a new UUID for each message")
+    if len(message.message_id) > _MAX_ID_LENGTH:
+        raise _invalid(f"`message.message_id` is longer than {_MAX_ID_LENGTH} characters", "use a UUID")
     if message.role != a2a_pb2.ROLE_USER:
         raise _invalid("`message.role` is not `ROLE_USER`", "set it to `ROLE_USER`")
     if message.context_id not in {"", instance_id}:
@@ -451,13 +462,9 @@ def validate_message(message: Message, instance_id: str = "") -> None:
     check_size(message)
     if not any(part.text.strip() or part.raw for part in message.parts):
         raise _invalid("the message is empty", "send some text")
-    # protobuf writes values that it cannot read back. One such stored event would break every task list.
-    try:
-        event = StreamResponse(task=Task(history=[message]))
-        json_format.MessageToDict(StreamResponse.FromString(event.SerializeToString()))
-    except (DecodeError, json_format.Error, ValueError):
+    if not is_encodable(StreamResponse(task=Task(history=[message]))):
         problem = "the message's metadata contains NaN or infinity, or is nested too deeply"
-        raise _invalid(problem, "send such values as strings") from None
+        raise _invalid(problem, "send such values as strings")
 
 
 def _was_sent(answer: Message, task: Task) -> bool:

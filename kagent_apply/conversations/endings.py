@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Final
 
 from a2a.types import a2a_pb2
+from google.protobuf.message import DecodeError
 from grpc import StatusCode
 from grpc.aio import AioRpcError
 
@@ -17,6 +18,7 @@ from kagent_apply.model.instance import Instance
 from kagent_apply.store.tasks import StoredTask, TaskStore
 from kagent_runtime import protocol
 from kagent_runtime.protocol import ActorClient, Failure
+from kagent_runtime.protocol.values import TooManyValuesError
 
 _WARNING: Final = "the server could not confirm that the agent has stopped, so its tools may still run"
 _SUB_AGENT_WARNING: Final = "a Dedicated sub-agent is not known to have stopped, so its tools may still run"
@@ -37,6 +39,8 @@ async def stop_actor(client: ActorClient, task_id: str) -> bool:
         task = await client.cancel(task_id)
     except AioRpcError as error:
         return refuses_late_messages and error.code() is StatusCode.NOT_FOUND
+    except (DecodeError, TooManyValuesError):
+        return False
     return task.status.state in protocol.TERMINAL_STATES
 
 

@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import AsyncGenerator, Callable, Container, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Container, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import groupby
 from typing import Final, TypeVar
 
 from a2a.types.a2a_pb2 import StreamResponse, Task
@@ -23,11 +22,12 @@ from kagent_apply.store.interface import LeaseRequest, StoreFullError, StoreUnav
 from kagent_apply.store.tasks import Event, Status, StoredTask, TaskStore
 from kagent_render.common.net import Backoff
 from kagent_runtime.protocol import NUMBER_KEY, is_final, replay_events
-from kagent_runtime.protocol.attachments import remove_bytes
 
 _PAGE_EVENTS: Final = 64
 _RECENT_EVENTS: Final = 8
 """How many of a task's older events are kept in memory, so that slower clients need not query the store."""
+MAX_KEPT_BYTES: Final = 16 << 10
+"""A task with longer messages is not kept in memory, but read from the store whenever it is needed."""
 _MAX_BATCH_TASKS: Final = 10_000
 """The most tasks in one SQL statement, because SQLite and PostgreSQL limit the number of parameters."""
 
@@ -84,6 +84,8 @@ class _Feed:
     def publish(self, after: int, events: Sequence[StreamResponse], *, ended: bool = False) -> None:
         if events and after + len(events) > self.last:
             self.recent = [*self.recent[-_RECENT_EVENTS:], *events] if after == self.last else events
+            if any(event.HasField("task") and event.ByteSize() > MAX_KEPT_BYTES for event in events):
+                self.recent = ()
             self.last, self.ended = after + len(events), ended
             self.changed.set()
 
@@ -156,7 +158,6 @@ class EventLog:
             if not is_final(event):
                 return self.tasks.pause(self.lease.holder, last, status_of(event))
             task = build_task([*self.tasks.events(appender.key), last.data])
-            remove_bytes(task)
             stored = self.tasks.finish(
                 self.lease.holder, last, status_of(event), task.SerializeToString(), retryable=retryable
             )
@@ -217,7 +218,7 @@ class EventLog:
             while not (feed.ended and after >= feed.last):
                 behind = feed.last - after
                 if 0 < behind <= len(feed.recent):
-                    events = feed.recent[-behind:]
+                    events = list(feed.recent[-behind:])
                     if feed.subscribers == 1:  # Nobody else needs them, and each takes a few KB.
                         feed.recent = ()
                 elif feed.error is not None:
@@ -231,8 +232,8 @@ class EventLog:
                     await feed.changed.wait()
                     continue
                 after += len(events)
-                for event in events:
-                    yield event
+                while events:  # Keep none that was yielded, because it may be large.
+                    yield events.pop(0)
         finally:
             feed.subscribers -= 1
             if not feed.subscribers:
@@ -304,28 +305,6 @@ def status_of(event: StreamResponse) -> Status:
 
 def build_task(events: Sequence[bytes]) -> Task:
     """Rebuild a Task by replaying its serialized events, and record the event count in its metadata."""
-    task = replay_events(_merge_text(map(StreamResponse.FromString, events)))
+    task = replay_events(map(StreamResponse.FromString, events))
     task.metadata[NUMBER_KEY] = len(events)
     return task
-
-
-def _merge_text(events: Iterable[StreamResponse]) -> Iterable[StreamResponse]:
-    """Merge consecutive events that each append text to the same reply into one event.
-
-    Applying the pieces to a Task one by one would take quadratic time.
-    """
-    for artifact, group in groupby(events, _text_delta_artifact_id):
-        if artifact is None:
-            yield from group
-        else:
-            first = next(group)
-            rest = "".join(event.artifact_update.artifact.parts[0].text for event in group)
-            first.artifact_update.artifact.parts[0].text += rest
-            yield first
-
-
-def _text_delta_artifact_id(event: StreamResponse) -> str | None:
-    update = event.artifact_update
-    artifact = update.artifact
-    parts = artifact.parts
-    return artifact.artifact_id if update.append and len(parts) == 1 and parts[0].HasField("text") else None

@@ -123,15 +123,18 @@ def _convert(part: Part, file_types: Container[str], room: _Room) -> None:
         room.file_bytes -= len(part.raw)
         room.files -= 1
         return
+    text = _read_text(part, file_text)
+    if len(text) > room.text_bytes:
+        raise _UnusableError(_TOO_MUCH_TEXT)
     # A file must not close its own element and go on as if it were the user.
-    text = re.sub(r"(?i)</(?=attachment)", r"<\\/", _read_text(part, file_text, room))
+    text = re.sub(r"(?i)</(?=attachment)", r"<\\/", text)
     if (size := len(text.encode())) > room.text_bytes:
         raise _UnusableError(_TOO_MUCH_TEXT)
     part.text = f'<attachment name="{part.filename}">\n{text}\n</attachment>'
     room.text_bytes -= size
 
 
-def _read_text(part: Part, file_text: str | None, room: _Room) -> str:
+def _read_text(part: Part, file_text: str | None) -> str:
     match part.WhichOneof("content"):
         case "text":
             return part.text
@@ -139,8 +142,6 @@ def _read_text(part: Part, file_text: str | None, room: _Room) -> str:
             if file_text is None:
                 raise _UnusableError("it is not a text file, image or PDF")
             return file_text
-        case "data" if part.data.ByteSize() > room.text_bytes:  # Converting it would take seconds.
-            raise _UnusableError(_TOO_MUCH_TEXT)
         case "data":
             try:
                 return _format_json(part)

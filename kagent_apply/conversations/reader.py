@@ -12,7 +12,7 @@ import logging
 import math
 import secrets
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -20,17 +20,19 @@ from typing import Final
 
 from a2a.types import a2a_pb2
 from a2a.types.a2a_pb2 import StreamResponse
+from google.protobuf.message import DecodeError
 from grpc import StatusCode
 from grpc.aio import AioRpcError
 
 from kagent_apply.background import FailureLog
 from kagent_apply.causes import report_cause
 from kagent_apply.conversations.actors import Actors
-from kagent_apply.conversations.catchup import mark_lost_turns, restore_turns
+from kagent_apply.conversations.catchup import mark_lost_turns, read_with_files, restore_turns
 from kagent_apply.conversations.channels import ConnectionLostError
 from kagent_apply.conversations.delivery import Observation, initial_delivery, observe
 from kagent_apply.conversations.endings import stop_actor, stop_sub_agents, warn_of_running_tools
-from kagent_apply.conversations.log import Appender, EventLog, build_task
+from kagent_apply.conversations.log import MAX_KEPT_BYTES, Appender, EventLog, build_task
+from kagent_apply.conversations.output import MALFORMED, TOO_LARGE, OutputBudget
 from kagent_apply.instances.lease import HeldLease, LeaseLostError
 from kagent_apply.instances.queue import Purpose, Ticket
 from kagent_apply.instances.workers import WorkerPool
@@ -48,7 +50,8 @@ from kagent_apply.store.tasks import Stop, StoredTask
 from kagent_render.common.net import Backoff
 from kagent_runtime import protocol
 from kagent_runtime.protocol import ActorClient, Failure, approvals
-from kagent_runtime.protocol.attachments import list_omissions, remove_bytes
+from kagent_runtime.protocol.attachments import attach_files, has_detached_files, list_omissions
+from kagent_runtime.protocol.values import TooManyValuesError
 
 _LOGGER: Final = logging.getLogger(__name__)
 _STORE_FAILURES: Final = FailureLog("cannot store the events of a task; retrying")
@@ -78,9 +81,6 @@ _RESERVED_REASON: Final = Failure(
     "ACTOR_PROTOCOL_ERROR",
     "the agent's runtime reported a failure that only the server may report",
     _LOG_HINT,
-)
-_TOO_LARGE: Final = Failure(
-    "OUTPUT_TOO_LARGE", "the agent's output exceeds the limit for one task", "ask for a shorter answer"
 )
 _CHILD_NEEDS_INPUT: Final = Failure(
     "INPUT_UNAVAILABLE",
@@ -171,13 +171,18 @@ class TaskReader:
         self._instance, self._task = task.instance, task.stored
         self._log, self._actors, self._workers, self._limits = log, actors, workers, limits
         current = build_task(task.events)
-        self._history = [copy.deepcopy(message) for message in current.history]
+        # Whether the message to deliver answers a question, instead of starting the task.
+        self._is_answer = len(current.history) > 1
+        self._omissions = [notice for message in current.history for notice in list_omissions(message)]
+        history = a2a_pb2.Task(history=current.history)
+        self._short_history = history if history.ByteSize() <= MAX_KEPT_BYTES else None
+        self._initial_events = len(task.events)
         self.finishing = False
         self.lease = HeldLease(limits.lease_seconds, task.leased_at)
         self._is_actor_done = False  # Whether the actor is known to start no more tools for this message.
         self._has_unanswered_calls = False
         self._cut_off_since = math.inf
-        self._output_bytes = sum(map(len, task.events[1:]))
+        self._budget = OutputBudget(task.events, current, limits.max_output_bytes)
         self._member_token = new_member_token(secrets.token_bytes)
         self._token = ""  # The text of `_member_token`, once the store accepts it.
         self._previous: StoredTask | None = None
@@ -199,11 +204,6 @@ class TaskReader:
             self.stop(Stop(task.stored.stop))
         self.running = asyncio.create_task(self._run())
         self._appender = Appender(task.stored.key, len(task.events), self.running.cancel)
-
-    @property
-    def _is_answer(self) -> bool:
-        """Whether the message to deliver answers a question, instead of starting the task."""
-        return len(self._history) > 1
 
     def stop(self, reason: Stop) -> None:
         """Ask the actor to cancel the task. If there is no reply in `stop_timeout`, end the task anyway."""
@@ -268,8 +268,7 @@ class TaskReader:
 
     def _add_notices(self, final: StreamResponse, warnings: list[str]) -> None:
         """Put the server's notices before the actor's, in the event that ends or pauses the task."""
-        notices = [notice for message in self._history for notice in list_omissions(message)]
-        notices += warnings
+        notices = [*self._omissions, *warnings]
         if self._lost_turns:
             notices.append(f"the agent forgot {self._lost_turns} turn(s) in a crash, and cannot restore them")
         if notices:
@@ -426,6 +425,10 @@ class TaskReader:
             final = await self._resume_or_send(client)
         except _InvalidOutputError as error:
             final = self._failed(error.failure)
+        except TooManyValuesError:
+            final = self._failed(TOO_LARGE)
+        except DecodeError:
+            final = self._failed(MALFORMED)
         except AioRpcError as error:
             if error.code() not in _PERMANENT_CODES:
                 raise
@@ -453,7 +456,9 @@ class TaskReader:
         previous = self._previous.id if self._previous else ""
         # The store confirms the lease after `_catch_up` got the actor's permit. Whoever takes over the task
         # therefore gets a later permit, and the actor refuses this message if it arrives after that.
-        stream = client.send(self._build_message(), await self._dispatch(), self._appender.last - 1, previous)
+        stream = client.send(
+            await self._build_message(), await self._dispatch(), self._appender.last - 1, previous
+        )
         try:
             return await self._copy(stream, resumed=False)
         except AioRpcError as error:
@@ -461,10 +466,20 @@ class TaskReader:
                 raise
         return self._failed(_TASK_LOST)  # The message answers a question that the actor has forgotten.
 
-    def _build_message(self) -> a2a_pb2.Message:
+    async def _read_history(self) -> Sequence[a2a_pb2.Message]:
+        """Return the task's messages, which end with the one to deliver."""
+        if self._short_history is not None:
+            return self._short_history.history
+        events = await asyncio.to_thread(self._log.tasks.events, self._task.key, 0, self._initial_events)
+        return (await asyncio.to_thread(build_task, events)).history
+
+    async def _build_message(self) -> a2a_pb2.Message:
         """Return the message for the actor, which must not take a parent agent's text for an approval."""
-        message = self._history[-1]
-        if self._is_answer and approvals.requested_calls(self._history[-2]):
+        history = await self._read_history()
+        message = copy.deepcopy(history[-1])
+        if has_detached_files(message):
+            attach_files(message, await asyncio.to_thread(self._log.tasks.files, self._task.key))
+        if self._is_answer and approvals.requested_calls(history[-2]):
             # A message needs a part, even if its decisions are all in its metadata.
             parts = approvals.users_parts(message) or [a2a_pb2.Part(text="See the attached decisions.")]
             message = copy.deepcopy(message)
@@ -481,7 +496,8 @@ class TaskReader:
             if known_events > earlier_events:  # The actor already got an answer that the store has lost.
                 raise _InvalidOutputError(protocol.OUTCOME_UNKNOWN)
             if known_events < earlier_events:
-                await client.restore(await asyncio.to_thread(tasks.events, self._task.key, 0, earlier_events))
+                events = await asyncio.to_thread(read_with_files, tasks, self._task.key)
+                await client.restore(events[:earlier_events])
         except AioRpcError as error:
             if error.code() is not StatusCode.UNIMPLEMENTED:
                 raise
@@ -515,12 +531,11 @@ class TaskReader:
                 # A runtime that does not number its events can answer, but cannot resume a stream.
                 if number > expected or (resumed and not number):
                     raise _InvalidOutputError(_OUT_OF_ORDER)
-                self._output_bytes += event.ByteSize()
-                if self._output_bytes > self._limits.max_output_bytes:
-                    raise _InvalidOutputError(_TOO_LARGE)
-                state = self._normalize(event)
+                state = await self._normalize(event)
+                if failure := self._budget.add(event):
+                    raise _InvalidOutputError(failure)
                 if state in protocol.WAITING_STATES:
-                    if event.task.status.message in self._history:
+                    if event.task.status.message in event.task.history:
                         continue  # Some runtimes first repeat the task as it was before the answer.
                     if self._task.path:
                         raise _InvalidOutputError(_CHILD_NEEDS_INPUT)
@@ -537,7 +552,7 @@ class TaskReader:
                     await appender.flush()
         return None
 
-    def _normalize(self, event: StreamResponse) -> int | None:
+    async def _normalize(self, event: StreamResponse) -> int | None:
         """Overwrite the IDs, history and timestamp in an actor's event, so that the actor cannot forge them.
 
         Return the task's new state, or None if the event only carries reply content.
@@ -554,8 +569,7 @@ class TaskReader:
         if event.HasField("task"):
             event.task.id, event.task.context_id = ids
             del event.task.history[:]
-            event.task.history.extend(self._history)
-            remove_bytes(event.task)
+            event.task.history.extend(await self._read_history())
             status = event.task.status
         else:
             event.status_update.task_id, event.status_update.context_id = ids
@@ -576,7 +590,7 @@ class TaskReader:
         await self._stopping.wait()
         timeout.reschedule(asyncio.get_running_loop().time() + self._limits.stop_timeout)
         while True:  # Retry, because the cancellation can reach the actor before the message does.
-            with suppress(AioRpcError):
+            with suppress(AioRpcError, DecodeError, TooManyValuesError):
                 await client.cancel(self._task.id)
                 return
             await asyncio.sleep(self._limits.poll_interval)

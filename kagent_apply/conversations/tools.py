@@ -14,18 +14,23 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakValueDictionary
 
 from a2a.types import a2a_pb2
 from google.protobuf.json_format import MessageToDict
-from starlette.requests import Request
+from starlette.datastructures import Headers
+from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from kagent_apply.bodies import UPLOAD_SECONDS, BodyTooLargeError, NewestRequests, read_json_body
 from kagent_apply.conversations.conversations import Conversations, MemberTask
 from kagent_apply.conversations.errors import ConversationError
+from kagent_apply.model.errors import Reason
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.interface import StoreError
 from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY, read_failure, reply_text, usage
+from kagent_runtime.protocol.values import TooManyValuesError
 
 if TYPE_CHECKING:
     from mcp.types import CallToolRequestParams
@@ -37,6 +42,10 @@ INVOKE_SECONDS: Final = 3_540.0
 
 It expires just before the parent's one-hour tool timeout, so the parent's model gets a specific error.
 """
+
+_MAX_BODY_BYTES: Final = 4 << 20
+_MAX_CALLS: Final = 8
+"""The limit on one task's requests to one sub-agent, which works on one at a time. Retries add some."""
 
 _PREFIX: Final = "/mcp/"
 _TOOL: Final = "invoke"
@@ -55,23 +64,34 @@ _INPUT_SCHEMA: Final = {
 
 def tools_app(conversations: Conversations) -> ASGIApp:
     """Build the ASGI application through which actors call their Dedicated sub-agents (`--tools-listen`)."""
+    calls: WeakValueDictionary[tuple[str, str], NewestRequests] = WeakValueDictionary()
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             return
+        request = Request(scope, receive)
         try:
-            handler = await _route(conversations, Request(scope))
-        except (StoreError, ConversationError):
-            handler = _unavailable()
-        await handler(scope, receive, send)
+            route = await _route(conversations, request)
+            if isinstance(route, Response):
+                response = route
+            else:
+                limit = calls.setdefault((route.caller.task_id, route.path), NewestRequests(_MAX_CALLS))
+                async with limit.admit():
+                    response = await route.answer(request)
+        except (StoreError, ConversationError, TimeoutError, ClientDisconnect):
+            response = _unavailable()
+        except (BodyTooLargeError, TooManyValuesError):
+            problem = f"{Reason.LIMIT_EXCEEDED}: the request is too large; send a shorter task"
+            response = PlainTextResponse(problem, HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
+        await response(scope, receive, send)
 
     return app
 
 
-async def _route(conversations: Conversations, request: Request) -> ASGIApp:
+async def _route(conversations: Conversations, request: Request) -> _BindingServer | Response:
     """Check that a request's bearer token allows calling the sub-agent in its URL.
 
-    Return the ASGI application that handles the call, or an error response. The request body is not read.
+    Return what handles the call, or an error response. The request body is not read.
     """
     scheme, _, token = request.headers.get("authorization", "").partition(" ")
     caller = await conversations.resolve_token(token) if scheme.lower() == "bearer" else None
@@ -119,7 +139,13 @@ class _BindingServer:
     interrupted: bool = False
     meta: dict[str, Any] | None = None
 
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+    async def answer(self, request: Request) -> Response:
+        """Read the request, and return the MCP SDK's response to it."""
+        async with asyncio.timeout(UPLOAD_SECONDS):
+            body = await read_json_body(request, _MAX_BODY_BYTES)
+        unread: list[Message] = [{"type": "http.request", "body": body}]
+        sent: list[Message] = []
+        del body
         # The SDK is slow to import. Keep that out of the server's startup and off the event loop.
         await asyncio.to_thread(import_module, "mcp")
         from mcp import types
@@ -136,18 +162,23 @@ class _BindingServer:
                 content=[types.TextContent(text=text)], is_error=failed, _meta=self.meta
             )
 
-        async def send_result(message: Message) -> None:
-            if not self.interrupted:
-                await send(message)
+        async def receive() -> Message:
+            return unread.pop() if unread else await request.receive()
+
+        async def send(message: Message) -> None:
+            sent.append(message)
 
         server = Server(self.path.rpartition("/")[2], on_list_tools=list_tools, on_call_tool=call_tool)
         manager = StreamableHTTPSessionManager(server, json_response=True, stateless=True)
         async with manager.run():
-            await manager.handle_request(scope, receive, send_result)
-        if self.interrupted:
+            await manager.handle_request(request.scope, receive, send)
+        if self.interrupted or not sent:
             # The child may still be running. After an HTTP error the runtime retries and joins its task,
             # whereas a tool error would make the model start another one.
-            await _unavailable()(scope, receive, send)
+            return _unavailable()
+        start, *chunks = sent
+        body = b"".join(chunk.get("body", b"") for chunk in chunks)
+        return Response(body, start["status"], Headers(raw=start["headers"]))
 
     async def _invoke(self, params: CallToolRequestParams) -> tuple[str, bool]:
         """Send a task to the Dedicated sub-agent, wait for it to end, and return `(text, failed)`.

@@ -14,6 +14,7 @@ from typing import Any
 from a2a.types import a2a_pb2
 from google.protobuf.json_format import MessageToDict
 
+from kagent_apply.conversations.log import build_task
 from kagent_apply.store.tasks import StoredTask, TaskStore
 from kagent_runtime import protocol
 from kagent_runtime.protocol import approvals, usage
@@ -24,11 +25,11 @@ Json = dict[str, Any]
 
 def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
     """Build a transcript turn from a task's events. Each Dedicated sub-agent's turn is nested in its call."""
-    task, calls, asked = a2a_pb2.Task(), list[Json](), list[tuple[approvals.ToolCall, Json]]()
+    calls, asked = list[Json](), list[tuple[approvals.ToolCall, Json]]()
     running: dict[str, Json] = {}
-    preamble = ""  # What the agent wrote before its last call.
-    for event in map(a2a_pb2.StreamResponse.FromString, tasks.events(stored.key)):
-        protocol.apply_event(task, event)
+    events = tasks.events(stored.key)
+    before_last_call = 0  # The number of events.
+    for position, event in enumerate(map(a2a_pb2.StreamResponse.FromString, events)):
         if requested := approvals.pending_calls(event.status_update.status):
             asked = [
                 (
@@ -38,16 +39,17 @@ def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
                 for request in requested
             ]
             calls += (call for _, call in asked)
-            preamble = protocol.reply_text(task)
+            before_last_call = position
         elif asked and event.task.history:
             _record_decisions(event.task.history[-1], asked)
             asked = []
         elif (activity := protocol.read_activity(event.status_update.status)) and activity.kind != "notice":
             if activity.phase == "started":
                 running[activity.id] = _record_start(activity, calls)
-                preamble = protocol.reply_text(task)
+                before_last_call = position
             elif call := running.pop(activity.id, None):
                 call |= {"status": activity.phase, "result": activity.detail}
+    task, preamble = build_task(events), protocol.reply_text(build_task(events[:before_last_call]))
     for child in tasks.children(stored):
         _attach_child(describe_turn(tasks, child), child.path, calls)
     for call in calls:

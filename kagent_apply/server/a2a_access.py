@@ -67,7 +67,6 @@ class ConversationAccess:
         With `admit_operators`, an operator can name another caller's instance as the address. `call.owner` is
         then set, and the response must not reveal the conversation.
         """
-        await call.authenticate_async()
         if isinstance(name, AgentAddress):
             if context_id and (violations := list(validate_id("context_id", context_id))):
                 raise invalid_argument(violations)

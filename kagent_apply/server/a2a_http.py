@@ -12,7 +12,7 @@ import json
 import math
 import re
 from collections.abc import Coroutine, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
@@ -20,20 +20,23 @@ from a2a.types.a2a_pb2 import AgentCard, ListTasksResponse
 from a2a.utils.errors import A2A_REASON_TO_ERROR, JSON_RPC_ERROR_CODE_MAP
 from a2a.utils.proto_utils import parse_params
 from google.protobuf.json_format import MessageToDict, ParseDict, ParseError
-from google.protobuf.message import Message
+from google.protobuf.message import DecodeError, Message
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
+from kagent_apply.bodies import BodyTooLargeError, declared_size, read_json_body
 from kagent_apply.model.errors import Reason
 from kagent_apply.server import a2a_v03
 from kagent_apply.server.a2a import A2A, a2a_reason
 from kagent_apply.server.a2a_access import ID_HEADER, NAMESPACE_HEADER
 from kagent_apply.server.dispatch import Dispatcher
-from kagent_apply.server.errors import RpcError, RpcFailure, rich_status
+from kagent_apply.server.errors import TOO_MANY_VALUES, RpcError, RpcFailure, rich_status
 from kagent_apply.server.http_listener import describe_peer
 from kagent_apply.server.rpc import Dependencies, Incoming, RpcMethod
+from kagent_apply.server.telemetry.instrumentation import Headers
 from kagent_apply.settings.loopback import is_loopback_address
+from kagent_runtime.protocol.values import TooManyValuesError
 
 _CARD_PATH: Final = "/.well-known/agent-card.json"
 _AGENT_PREFIX: Final = re.compile(r"/agents/(?P<namespace>[^/]+)/(?P<id>[^/]+)")
@@ -67,7 +70,9 @@ _HTTP_STATUSES: Final = {
     "DEADLINE_EXCEEDED": 504,
 }
 _OLD_VERSION_HEADERS: Final = (("a2a-version", "0.3"), ("a2a-version", "0.3.0"))
-_MAX_JSON_VALUES: Final = 1 << 19
+_MAX_CALL_ID_LENGTH: Final = 1024
+"""The limit for the `id` of a JSON-RPC call, which every event of a stream repeats."""
+_YIELD_AFTER_BYTES: Final = 64 << 10
 _JSON_TYPES: Final = ("application/json", "application/a2a+json")
 _STREAM_HEADERS: Final = (
     (b"content-type", b"text/event-stream"),
@@ -117,6 +122,10 @@ _TOO_LARGE: Final = RpcFailure(
     "the request body is too large",
     "send a shorter message, or raise the server's `--max-request-bytes`",
 )
+_CLIENT_LEFT: Final = RpcFailure(
+    "CANCELLED", Reason.MALFORMED_REQUEST, "the client left before it had sent the request", None
+)
+_SPECIFIC_STATUSES: Final = {_TOO_LARGE: 413, TOO_MANY_VALUES: 413, _WRONG_TYPE: 415}
 
 
 class A2AHttpApp:
@@ -145,42 +154,70 @@ class A2AHttpApp:
         instance, route = _split_path(scope["path"])
         headers = [*request.headers.items(), *instance]
         responder = _Responder(request, send, json_rpc=request.method == "POST" and not route)
-        system = "jsonrpc" if responder.json_rpc else "http"
-        try:
-            self._check_origin(request)
-            body = await _read_json(request, self._dispatcher.limits.max_request_bytes)
-            name, documents = (
-                _parse_json_rpc(body, responder)
-                if responder.json_rpc
-                else _parse_rest(request.method, route, body)
-            )
-        except ClientDisconnect:
-            return
-        except RpcError as error:
-            with self._measure(None, system, headers) as outcome:
-                outcome.code = error.failure.status
-            await responder.fail(None, error.failure)
-            return
-
-        method, path = self._methods[name], f"/{A2A.full_name}/{name}"
         is_discovery = request.method == "GET" and route in ("", _CARD_PATH)
-        if responder.old_method or is_discovery:  # The handlers know only A2A 1.0.
-            headers = [header for header in headers if header not in _OLD_VERSION_HEADERS]
-        decode = partial(_decode, method.request, documents, request, responder.old_method)
-        incoming = Incoming(decode, headers, *describe_peer(scope), write=responder.write_event)
-        with self._measure(path, system, headers) as outcome:
+        incoming = Incoming(
+            None,
+            partial(self._receive_json_rpc, responder),
+            _without_old_version(headers) if is_discovery else headers,
+            *describe_peer(scope),
+            size=declared_size(request),
+            write=responder.write_event,
+        )
+        with self._measure(None, "jsonrpc" if responder.json_rpc else "http", headers) as outcome:
             try:
-                reply = await responder.while_connected(self._dispatcher.run(A2A.name, method, incoming))
+                self._check_origin(request)
+                if not responder.json_rpc:
+                    name, path_fields = _parse_rest(request.method, route)
+                    incoming.method = self._methods[name]
+                    incoming.receive = partial(self._receive_rest, responder, path_fields)
+                reply = await responder.while_connected(self._dispatcher.run(A2A.name, incoming))
             except ClientDisconnect:
                 outcome.code = "CANCELLED"
             except RpcError as error:
                 outcome.code = error.failure.status
-                await responder.fail(path, error.failure)
+                await responder.fail(_method_path(incoming), error.failure)
             else:
                 if is_discovery and isinstance(reply, AgentCard):
                     await responder.send_card(reply)
                 else:
                     await responder.finish(reply)
+            finally:
+                outcome.path = _method_path(incoming)
+
+    async def _receive_json_rpc(self, responder: _Responder, incoming: Incoming) -> Message:
+        name, documents = _parse_json_rpc(await self._read_json(responder, incoming), responder)
+        incoming.method = self._methods[name]
+        if responder.old_method:
+            incoming.headers = _without_old_version(incoming.headers)
+        return _decode(incoming.method.request, documents, responder.request, responder.old_method)
+
+    async def _receive_rest(
+        self, responder: _Responder, path_fields: Mapping[str, str], incoming: Incoming
+    ) -> Message:
+        assert incoming.method is not None
+        documents = [await self._read_json(responder, incoming), path_fields]
+        return _decode(incoming.method.request, documents, responder.request, None)
+
+    async def _read_json(self, responder: _Responder, incoming: Incoming) -> Any:
+        request = responder.request
+        try:
+            body = await read_json_body(request, self._dispatcher.limits.max_request_bytes)
+        except BodyTooLargeError:
+            raise RpcError(_TOO_LARGE) from None
+        except TooManyValuesError:
+            raise RpcError(TOO_MANY_VALUES) from None
+        except ClientDisconnect:
+            raise RpcError(_CLIENT_LEFT) from None
+        incoming.size = len(body)
+        responder.body_was_read.set()
+        if not body:
+            return {}
+        if request.headers.get("content-type", "").partition(";")[0].strip().lower() not in _JSON_TYPES:
+            raise RpcError(_WRONG_TYPE)
+        try:
+            return json.loads(body.decode("utf-8-sig"))  # In UTF-16, its values would have been miscounted.
+        except (ValueError, RecursionError):
+            raise RpcError(_NOT_JSON) from None
 
     def _check_origin(self, request: Request) -> None:
         """Reject requests made by web pages and, with `loopback_only`, those with a non-loopback Host.
@@ -206,28 +243,20 @@ def _split_path(path: str) -> tuple[list[tuple[str, str]], str]:
     return [(NAMESPACE_HEADER, found["namespace"]), (ID_HEADER, found["id"])], path[found.end() :].rstrip("/")
 
 
-async def _read_json(request: Request, max_bytes: int) -> Any:
-    body = bytearray()
-    async for chunk in request.stream():
-        body += chunk
-        if len(body) > max_bytes:
-            raise RpcError(_TOO_LARGE)
-    # Decoding takes time for each value. The size limit is meant for files, and each of them is one value.
-    if sum(map(body.count, b",[{")) > _MAX_JSON_VALUES:
-        raise RpcError(_TOO_LARGE)
-    if not body:
-        return {}
-    if request.headers.get("content-type", "").partition(";")[0].strip().lower() not in _JSON_TYPES:
-        raise RpcError(_WRONG_TYPE)
-    try:
-        return json.loads(body)
-    except (ValueError, RecursionError):
-        raise RpcError(_NOT_JSON) from None
+def _method_path(incoming: Incoming) -> str | None:
+    return f"/{A2A.full_name}/{incoming.method.name}" if incoming.method else None
+
+
+def _without_old_version(headers: Headers) -> Headers:
+    """Drop the header that asks for A2A 0.3. The handlers know only A2A 1.0."""
+    return [header for header in headers if header not in _OLD_VERSION_HEADERS]
 
 
 def _parse_json_rpc(body: Any, responder: _Responder) -> tuple[str, list[Any]]:
     """Validate a JSON-RPC request, and return its A2A 1.0 method name and the documents for `_decode`."""
     if not isinstance(body, dict) or type(body.get("id")) not in (str, int):
+        raise RpcError(_NOT_JSON_RPC)
+    if len(str(body["id"])) > _MAX_CALL_ID_LENGTH:
         raise RpcError(_NOT_JSON_RPC)
     responder.call_id = body["id"]
     if body.get("jsonrpc") != "2.0" or not isinstance(body.get("method"), str):
@@ -240,10 +269,11 @@ def _parse_json_rpc(body: Any, responder: _Responder) -> tuple[str, list[Any]]:
     return body["method"], [body.get("params")]
 
 
-def _parse_rest(verb: str, route: str, body: Any) -> tuple[str, list[Any]]:
+def _parse_rest(verb: str, route: str) -> tuple[str, dict[str, str]]:
+    """Return the name of a route's method, and the fields of the request that are in the path."""
     for pattern, name in _REST_ROUTES.items():
         if found := re.fullmatch(pattern, f"{verb} {route}"):
-            return name, [body, found.groupdict()]
+            return name, found.groupdict()
     raise RpcError(_UNKNOWN_METHOD)
 
 
@@ -253,18 +283,20 @@ def _decode(
     message = message_type()
     try:
         if old_method:
-            return old_method.convert(old_method.request.model_validate(documents[0]))
-        if request.method == "GET":
-            parse_params(request.query_params, message)
-        for document in documents:
-            if document is not None:
-                ParseDict({**document}, message, ignore_unknown_fields=True)
-    except (ParseError, KeyError, TypeError, ValueError, OverflowError, RecursionError):
+            message = old_method.convert(old_method.request.model_validate(documents[0]))
+        else:
+            if request.method == "GET":
+                parse_params(request.query_params, message)
+            for document in documents:
+                if document is not None:
+                    ParseDict({**document}, message, ignore_unknown_fields=True)
+        # JSON can nest deeper than protobuf, which could then not even copy the message.
+        return message_type.FromString(message.SerializeToString())
+    except (DecodeError, ParseError, KeyError, TypeError, ValueError, OverflowError, RecursionError):
         # The text of these errors quotes the request.
         text = f"the parameters are not a valid {message_type.DESCRIPTOR.name}"
         hint = f"check the field types against the A2A {'0.3' if old_method else '1.0'} specification"
         raise RpcError(RpcFailure("INVALID_ARGUMENT", Reason.INVALID_REQUEST, text, hint)) from None
-    return message
 
 
 @dataclass(slots=True)
@@ -277,10 +309,12 @@ class _Responder:
     call_id: str | int | None = None
     old_method: a2a_v03.Method | None = None
     streaming: bool = False
+    body_was_read: asyncio.Event = field(default_factory=asyncio.Event)
+    bytes_since_yield: int = 0
 
     async def while_connected(self, work: Coroutine[Any, Any, Message | None]) -> Message | None:
         """Return the result of `work`. If the client leaves first, cancel it and raise `ClientDisconnect`."""
-        handler, disconnect = asyncio.create_task(work), asyncio.ensure_future(self.request.receive())
+        handler, disconnect = asyncio.create_task(work), asyncio.create_task(self._wait_for_disconnect())
         try:
             while True:
                 await asyncio.wait(
@@ -295,6 +329,10 @@ class _Responder:
         finally:
             handler.cancel()
             disconnect.cancel()
+
+    async def _wait_for_disconnect(self) -> None:
+        await self.body_was_read.wait()  # Until then, this would receive the body.
+        await self.request.receive()
 
     async def write_event(self, message: Message) -> None:
         if not (self.old_method and a2a_v03.is_omitted(message)):
@@ -321,7 +359,7 @@ class _Responder:
     async def fail(self, path: str | None, failure: RpcFailure) -> None:
         reason = a2a_reason(path, failure)
         details = MessageToDict(rich_status(failure, reason))["details"]
-        status = {_TOO_LARGE: 413, _WRONG_TYPE: 415}.get(failure) or _HTTP_STATUSES.get(failure.status, 500)
+        status = _SPECIFIC_STATUSES.get(failure) or _HTTP_STATUSES.get(failure.status, 500)
         if self.json_rpc:
             code = _SERVER_ERROR
             if reason:  # Other failures, such as missing credentials, keep their HTTP status.
@@ -363,3 +401,8 @@ class _Responder:
             await self.send({"type": "http.response.start", "status": 200, "headers": _STREAM_HEADERS})
             self.streaming = True
         await self.send({"type": "http.response.body", "body": text.encode(), "more_body": not last})
+        # Sending to a fast client never waits, so a backlog of events would hold the event loop.
+        self.bytes_since_yield += len(text)
+        if self.bytes_since_yield > _YIELD_AFTER_BYTES:
+            self.bytes_since_yield = 0
+            await asyncio.sleep(0)

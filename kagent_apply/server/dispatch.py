@@ -1,4 +1,12 @@
-"""Run gRPC and HTTP requests with the same limits, deadlines, error handling and audit logging."""
+"""Run gRPC and HTTP requests with the same limits, deadlines, error handling and audit logging.
+
+A request passes these steps in order, and each costs more than the one before:
+
+1. Authenticate the caller from the headers.
+2. Apply the caller's rate and concurrency limits.
+3. Read the body, a few of each caller at a time, and decode it unless it has too many values.
+4. Apply the server's limits, and run the handler.
+"""
 
 from __future__ import annotations
 
@@ -6,14 +14,16 @@ import asyncio
 import contextvars
 import math
 import time
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from contextlib import asynccontextmanager, contextmanager, suppress
+from dataclasses import dataclass, replace
 from typing import Any, Final
+from weakref import WeakValueDictionary
 
 from google.protobuf.message import Message
 
+from kagent_apply.bodies import UPLOAD_SECONDS
 from kagent_apply.model.errors import Reason
 from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.auth.model import Caller
@@ -25,11 +35,21 @@ from kagent_apply.settings.model import Settings
 _QUICK_THREADS: Final = 16
 """The size of the thread pool for quick RPCs. Create, suspend, resume and delete use another pool."""
 
+_UPLOADS_PER_CALLER: Final = 8
+"""How many requests that may be large one caller can have in memory. Its others wait, unread."""
+_SMALL_BYTES: Final = 64 << 10
+
 _STOPPING: Final = RpcFailure(
     "UNAVAILABLE",
     Reason.SERVER_STOPPING,
     "the server is shutting down",
     "reconnect, then subscribe to the task or send the same message again",
+)
+_SLOW_UPLOAD: Final = RpcFailure(
+    "DEADLINE_EXCEEDED",
+    Reason.DEADLINE_EXCEEDED,
+    f"the request was not received within {UPLOAD_SECONDS:g} seconds",
+    "check the network, then retry",
 )
 
 
@@ -95,6 +115,9 @@ class Dispatcher:
         # Separate pools, so that slow lifecycle RPCs do not block quick ones such as Get.
         self._quick = ThreadPoolExecutor(_QUICK_THREADS, thread_name_prefix="call")
         self._lifecycle = ThreadPoolExecutor(limits.max_waiting_operations, thread_name_prefix="call")
+        # An issuer that is slow to send its signing keys must not use up the threads that reach the store.
+        self._identifying = ThreadPoolExecutor(_QUICK_THREADS, thread_name_prefix="authenticate")
+        self._uploads: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
         self._active: set[RpcContext] = set()
         self._became_idle = asyncio.Event()
 
@@ -103,27 +126,33 @@ class Dispatcher:
         """Whether no request is running."""
         return not self._active
 
-    async def run(
-        self, service: str, method: RpcMethod, incoming: Incoming, caller: Caller | None = None
-    ) -> Message | None:
+    async def run(self, service: str, incoming: Incoming) -> Message | None:
         """Run a request's handler and return the response, or None if the handler streamed its response.
 
-        Any error from the handler is converted to `RpcError`. Pass `caller` if this is part of another
-        request, which was already authenticated and counted against the caller's limits.
+        Any error is converted to `RpcError`.
         """
-        follows_task = method.is_async and method.waits
-        timeout = math.inf if follows_task else self.limits.max_rpc_timeout
-        if incoming.timeout is not None:
-            timeout = min(timeout, incoming.timeout)
-        call = RpcContext(self._dependencies, incoming, time.monotonic() + timeout, caller=caller)
-        work = self._run(
-            f"{service}/{method.name}", method, call, self._streams if follows_task else self._requests
-        )
+        return await self._run_for(service, incoming, None)
+
+    async def run_inner(self, service: str, method: RpcMethod, request: Message, outer: RpcContext) -> Any:
+        """Run a request as part of `outer`, which was already counted against its caller's limits."""
+
+        async def receive(_incoming: Incoming) -> Message:
+            return request
+
+        incoming = replace(outer.incoming, method=method, receive=receive, size=0)
+        return await self._run_for(service, incoming, outer.caller)
+
+    async def _run_for(self, service: str, incoming: Incoming, caller: Caller | None) -> Message | None:
+        timeout = math.inf if incoming.timeout is None else incoming.timeout
+        call = RpcContext(self._dependencies, incoming, time.monotonic() + timeout, identified=caller)
+        work = asyncio.create_task(self._run(service, call))
         try:
-            # A thread cannot be cancelled, so its request keeps its slot and is audited when it really ends.
-            result = await (work if method.is_async else asyncio.shield(work))
+            result = await asyncio.shield(work)
         finally:
             call.deadline = 0  # If the client left while the handler was queued, do not start it.
+            # A thread cannot be cancelled, so its request keeps its slot and is audited when it really ends.
+            if call.scope:
+                work.cancel()
         if isinstance(result, RpcFailure):
             raise RpcError(result)
         return result
@@ -145,20 +174,16 @@ class Dispatcher:
 
     def close(self) -> None:
         """Stop the thread pools without waiting for them."""
-        for pool in (self._quick, self._lifecycle):
+        for pool in (self._quick, self._lifecycle, self._identifying):
             pool.shutdown(wait=False, cancel_futures=True)
 
-    async def _run(
-        self, name: str, method: RpcMethod, call: RpcContext, capacity: Capacity
-    ) -> Message | RpcFailure | None:
+    async def _run(self, service: str, call: RpcContext) -> Message | RpcFailure | None:
         started_at, started = self._dependencies.now(), time.monotonic()
         status, failure = "CANCELLED", None
         self._active.add(call)
         try:
-            with capacity.reserve(), call.resources:
-                reply: Message | None = await (_run_async if method.is_async else self._run_blocking)(
-                    method, call
-                )
+            with call.resources, call.upload:
+                reply: Message | None = await self._serve(call)
             status = "OK"
         except Exception as error:
             failure = classify_error(error, self._dependencies.new_id())
@@ -170,12 +195,12 @@ class Dispatcher:
                 self._became_idle.set()
             self._dependencies.observe(
                 RpcRecord(
-                    method=name,
+                    method=f"{service}/{call.incoming.method.name if call.incoming.method else 'unknown'}",
                     status=status,
                     started_at=started_at,
                     seconds=time.monotonic() - started,
                     peer=call.incoming.peer,
-                    caller=call.caller,
+                    caller=call.identified,
                     verb=call.verb,
                     namespace=call.namespace,
                     name=call.name,
@@ -188,19 +213,65 @@ class Dispatcher:
             )
         return reply
 
-    async def _run_blocking(self, method: RpcMethod, call: RpcContext) -> Any:
+    async def _serve(self, call: RpcContext) -> Any:
+        latest_end = time.monotonic() + self.limits.max_rpc_timeout
+        async with _interruptible(call, min(call.deadline, latest_end)):
+            if call.identified is None:
+                call.identified = await self._identify(call)
+                call.resources.enter_context(self._dependencies.admit(call.caller.subject))
+            # This frame lasts as long as a stream, so it must not keep the request.
+            unhandled = [await self._receive(call)]
+        method = call.incoming.method
+        assert method is not None
+        follows_task = method.is_async and method.waits
+        if not follows_task:
+            call.deadline = min(call.deadline, latest_end)
+        with (self._streams if follows_task else self._requests).reserve():
+            if not method.is_async:
+                return await self._run_blocking(method, unhandled.pop(), call)
+            async with _interruptible(call, call.deadline):
+                return await method.handle(unhandled.pop(), call)
+
+    async def _identify(self, call: RpcContext) -> Caller:
+        if not call.incoming.header_values("authorization"):
+            return call.identify()
+        return await asyncio.wrap_future(self._identifying.submit(call.identify))
+
+    async def _receive(self, call: RpcContext) -> Message:
+        """Read a request. Unless it turns out to be small, it keeps one of its caller's slots for uploads."""
+        incoming = call.incoming
+        if not _is_small(incoming):
+            slots = self._uploads.setdefault(call.caller.subject, asyncio.Semaphore(_UPLOADS_PER_CALLER))
+            await slots.acquire()
+            call.upload.callback(slots.release)
+        try:
+            async with asyncio.timeout(UPLOAD_SECONDS):
+                request = await incoming.receive(incoming)
+        except TimeoutError:
+            raise RpcError(_SLOW_UPLOAD) from None
+        if _is_small(incoming):
+            call.upload.close()
+        return request
+
+    async def _run_blocking(self, method: RpcMethod, request: Message, call: RpcContext) -> Any:
         def handle() -> Any:
             call.timeout()
-            return method.handle(call.incoming.decode(), call)
+            return method.handle(request, call)
 
         pool = self._lifecycle if method.waits else self._quick
         return await asyncio.wrap_future(pool.submit(contextvars.copy_context().run, handle))
 
 
-async def _run_async(method: RpcMethod, call: RpcContext) -> Any:
+def _is_small(incoming: Incoming) -> bool:
+    return incoming.size is not None and incoming.size <= _SMALL_BYTES
+
+
+@asynccontextmanager
+async def _interruptible(call: RpcContext, deadline: float) -> AsyncIterator[None]:
+    """Run a block until `deadline`, a `time.monotonic()` value, or until `call.interrupt`."""
     try:
-        async with asyncio.timeout_at(call.deadline if call.deadline < math.inf else None) as call.scope:
-            return await method.handle(call.incoming.decode(), call)
+        async with asyncio.timeout_at(deadline if deadline < math.inf else None) as call.scope:
+            yield
     except TimeoutError:
         raise call.interruption or deadline_exceeded() from None
     finally:

@@ -14,20 +14,34 @@ from grpc_health.v1.health_pb2 import HealthCheckRequest
 from grpc_reflection.v1alpha import reflection
 from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest
 
+from kagent_apply.bodies import NewestRequests
 from kagent_apply.model.errors import Reason
 from kagent_apply.server.a2a import A2A, a2a_reason
 from kagent_apply.server.dispatch import Capacity, Dispatcher, ServerLimits
-from kagent_apply.server.errors import RpcError, RpcFailure, deadline_exceeded, malformed_request, rich_status
+from kagent_apply.server.errors import (
+    TOO_MANY_VALUES,
+    RpcError,
+    RpcFailure,
+    deadline_exceeded,
+    malformed_request,
+    rich_status,
+)
 from kagent_apply.server.health import HEALTH_SERVICE, HealthService
 from kagent_apply.server.http_listener import ListenError
 from kagent_apply.server.rpc import Dependencies, Incoming, RpcMethod
 from kagent_apply.server.tls import ServerTls
+from kagent_runtime.protocol import values
 
 _HANDSHAKE_MS: Final = 10_000
 _IDLE_MS: Final = 600_000
 _KEEPALIVE_MS: Final = 60_000
 _MAX_QUEUED_RPCS: Final = 10_000
 _STOP_MARGIN_SECONDS: Final = 60.0
+
+_HEALTH_READS: Final = 2
+_REFLECTION_READS: Final = 8
+"""Health and reflection need no credentials, so only a few of their requests are read at a time."""
+_MAX_PUBLIC_BYTES: Final = 4 << 10
 
 _FLUSH_SECONDS: Final = 0.5
 """At shutdown, how long to wait for newly accepted RPCs to start and for the last responses to be sent."""
@@ -70,7 +84,8 @@ class GrpcListener:
         self._health = HealthService(dependencies.store.ping, self._limits.health_interval)
         self._names = [HEALTH_SERVICE]
         self._handlers: dict[str, Any] = {}
-        self._unread: dict[asyncio.Timeout, None] = {}
+        self._health_reads = Capacity(_HEALTH_READS, "health checks")
+        self._reflection_reads = NewestRequests(_REFLECTION_READS)
         # Health and reflection need no credentials, so they must not use the capacity for A2A streams.
         self._public_streams = Capacity(self._limits.max_streams, "health and reflection streams")
         credentials = tls.grpc_credentials() if tls else None
@@ -156,54 +171,61 @@ class GrpcListener:
         make = grpc.stream_stream_rpc_method_handler if streams else grpc.stream_unary_rpc_method_handler
         return make(handle, response_serializer=lambda message: message.SerializeToString())
 
-    async def _read_request(self, context: Any) -> bytes:
-        """Wait for the client to send the RPC's request message, and return its bytes.
-
-        A client can open RPCs and never send anything. When too many RPCs are waiting for their message, the
-        oldest one fails with DEADLINE_EXCEEDED.
-        """
-        if len(self._unread) >= self._limits.max_concurrent_rpcs + self._limits.max_streams:
-            oldest = next(iter(self._unread))
-            del self._unread[oldest]
-            oldest.reschedule(0)
-        wait = asyncio.timeout(None)
-        try:
-            async with wait:
-                self._unread[wait] = None
-                data = await context.read()
-        except TimeoutError:
-            raise deadline_exceeded() from None
-        finally:
-            self._unread.pop(wait, None)
-        if data is grpc.aio.EOF:
-            raise malformed_request()
-        return bytes(data)
-
     async def _dispatch(self, service: str, method: RpcMethod, context: Any) -> Message | None:
+        # A blocking handler can outlive the RPC, so it must not keep the context alive.
+        unread = [context]
+
+        async def receive(incoming: Incoming) -> Message:
+            data = await _read(unread.pop())
+            incoming.size = len(data)
+            request: Message = _decode(method.request, data)
+            return request
+
         peer, auth_context = context.peer(), context.auth_context()  # Unavailable after a disconnect.
-        decode = partial(_decode, method.request, await self._read_request(context))
         incoming = Incoming(
-            decode, context.invocation_metadata(), peer, auth_context, context.time_remaining()
+            method, receive, context.invocation_metadata(), peer, auth_context, context.time_remaining()
         )
-        if method.is_async:  # A blocking handler can outlive the RPC, so it must not keep the context alive.
+        if method.is_async:
             incoming.write = partial(_write, context)
-        return await self._dispatcher.run(service, method, incoming)
+        return await self._dispatcher.run(service, incoming)
+
+    async def _read_service_name(self, context: Any) -> str:
+        """Return the service that a health request asks about, or "" for the whole server."""
+        # All services have the same health. A probe must not fail because others are slow to send.
+        if not self._health_reads.free:
+            return ""
+        with self._health_reads.reserve():
+            return str(_decode_public(HealthCheckRequest, await _read(context)).service)
 
     async def _check_health(self, context: Any) -> Any:
-        request = _decode(HealthCheckRequest, await self._read_request(context))
-        return self._health.check(request.service)
+        return self._health.check(await self._read_service_name(context))
 
     async def _watch_health(self, context: Any) -> None:
-        request = _decode(HealthCheckRequest, await self._read_request(context))
+        service = await self._read_service_name(context)
         with self._public_streams.reserve():
-            await self._health.watch(request.service, partial(_write, context))
+            await self._health.watch(service, partial(_write, context))
 
     async def _reflect(self, context: Any) -> None:
         servicer = reflection.ReflectionServicer((*self._names, reflection.SERVICE_NAME))
         with self._public_streams.reserve():
-            while (data := await context.read()) is not grpc.aio.EOF:
-                request = _decode(ServerReflectionRequest, data)
+            while True:
+                try:
+                    async with self._reflection_reads.admit():
+                        data = await context.read()
+                except TimeoutError:
+                    raise deadline_exceeded() from None
+                if data is grpc.aio.EOF:
+                    return
+                request = _decode_public(ServerReflectionRequest, data)
                 await _write(context, next(servicer.ServerReflectionInfo([request], None)))
+
+
+async def _read(context: Any) -> bytes:
+    """Wait for an RPC's request message. Until this is called, flow control holds back a large one."""
+    data = await context.read()
+    if data is grpc.aio.EOF:
+        raise malformed_request()
+    return bytes(data)
 
 
 def _write(context: Any, message: Message) -> Awaitable[None]:
@@ -223,14 +245,25 @@ async def _fail(failure: RpcFailure, _context: Any) -> None:
 
 def _decode(message_type: type[Message], data: bytes) -> Any:
     try:
-        return message_type.FromString(data)
+        return values.decode(message_type, data, values.MAX_REQUEST_VALUES)
+    except values.TooManyValuesError:
+        raise RpcError(TOO_MANY_VALUES) from None
     except DecodeError:
         raise malformed_request() from None
+
+
+def _decode_public(message_type: type[Message], data: bytes) -> Any:
+    if len(data) > _MAX_PUBLIC_BYTES:  # It holds one name, which a stream keeps or repeats.
+        problem, hint = "the request is too large", "send only the name of a service or symbol"
+        raise RpcError(RpcFailure("RESOURCE_EXHAUSTED", Reason.LIMIT_EXCEEDED, problem, hint))
+    return _decode(message_type, data)
 
 
 def _grpc_options(limits: ServerLimits) -> Sequence[tuple[str, int]]:
     return [
         ("grpc.max_receive_message_length", limits.max_request_bytes),
+        # Otherwise gRPC would buffer up to 4 MiB of each message before it is read, even without credentials.
+        ("grpc.http2.bdp_probe", 0),
         ("grpc.max_allowed_incoming_connections", limits.max_connections),
         ("grpc.server_handshake_timeout_ms", _HANDSHAKE_MS),
         ("grpc.max_connection_idle_ms", _IDLE_MS),

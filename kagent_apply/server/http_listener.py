@@ -187,7 +187,7 @@ def serve_http(app: ASGIApp, listen: str, flag: str) -> Iterator[str]:
 
 
 class _Protocol(H11Protocol):
-    """Extends uvicorn with a timeout for slow requests, and with client certificates."""
+    """Extends uvicorn with a timeout for slow headers, and with client certificates."""
 
     def connection_made(self, transport: Any) -> None:
         self.closed = asyncio.Event()
@@ -211,5 +211,6 @@ class _Protocol(H11Protocol):
         )
 
     def _close_if_waiting(self) -> None:
-        if self.cycle is None or self.cycle.more_body or self.cycle.response_complete:
+        # The application times a body, because it may make a request wait before it reads one.
+        if self.cycle is None or self.cycle.response_complete:
             self.transport.abort()

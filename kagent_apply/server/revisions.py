@@ -59,7 +59,6 @@ class RevisionHandlers:
         A namespace is included even if its agents have since been removed from Git.
         """
         call.verb = Verb.LIST
-        call.authenticate()
         names = sorted(self.dependencies.store.actor_templates())
         return api.ListNamespacesResponse(
             namespaces=[namespace for namespace in names if call.is_allowed(Verb.LIST, namespace)]
@@ -82,7 +81,7 @@ class RevisionHandlers:
         outage = self.dependencies.outages.find(pair.agent, pair.serving)
         if outage is None:
             return ""
-        is_own = outage.caller == call.authenticate().subject
+        is_own = outage.caller == call.caller.subject
         return outage.problem if is_own or call.is_allowed(Verb.ALL_CREATORS, pair.agent.namespace) else ""
 
     def _may_see_ref_problem(self, namespace: str, call: RpcContext) -> bool:
@@ -100,7 +99,6 @@ class RevisionHandlers:
             return self.dependencies.revisions.pairs(namespace)
         pairs = self.dependencies.revisions.pairs()
         call.verb = Verb.LIST
-        call.authenticate()  # Authenticate even if there are no pairs.
         visible = {
             name for name in {pair.agent.namespace for pair in pairs} if call.is_allowed(Verb.LIST, name)
         }

@@ -45,6 +45,7 @@ from kagent_apply.store.schema import (
     SECONDS,
     TASK,
     TASK_EVENT,
+    TASK_FILES,
     WAITING_STATES,
     Contains,
     Now,
@@ -165,6 +166,7 @@ class NewTask:
     timeout: float | None = None
     revision: str = ""
     refused: bool = False
+    files: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,6 +197,9 @@ _SELECT: Final = select(
     TASK.c.token_digest.is_not(None),
     *TASK.c["stop", "lost", "result"],
 )
+_MAX_LISTED_RESULT_BYTES: Final = 32 << 10
+_SMALL_RESULT: Final = case((func.length(TASK.c.result) <= _MAX_LISTED_RESULT_BYTES, TASK.c.result))
+_SELECT_FOR_PAGE: Final = select(*_SELECT.selected_columns[:-1], _SMALL_RESULT)
 _FIND: Final = _SELECT.where(
     IN_HISTORY, TASK.c.path == bindparam("member"), TASK.c.id == bindparam("task_id")
 )
@@ -359,6 +364,8 @@ class TaskStore:
         `before` is the ID of the last task on the previous page.
         `matching` gives the required state (0 for any) and the earliest status time.
         `inherited` includes the tasks that a fork got from its checkpoint.
+
+        A large `result` is left out: a page of them could take hundreds of MB. Read the events instead.
         """
         if isinstance(scope, CallerTasks):
             owned = (
@@ -379,7 +386,7 @@ class TaskStore:
                 filters.append(TASK.c.state == matching.state)
             if matching.state == _WORKING:  # Clients poll for these.
                 filters.append(IS_ACTIVE)
-        query = _SELECT.where(*filters).order_by(TASK.c.key.desc()).limit(limit)
+        query = _SELECT_FOR_PAGE.where(*filters).order_by(TASK.c.key.desc()).limit(limit)
         if before:
             position = select(TASK.c.key).where(TASK.c.id == before).correlate(None)
             query = query.where(TASK.c.key < position.scalar_subquery())
@@ -391,6 +398,11 @@ class TaskStore:
     def events(self, key: int, after: int = 0, limit: int = 2**31 - 1) -> list[bytes]:
         """Return a task's events in order, starting with number `after + 1`."""
         return [data for (data,) in self._read(_EVENTS, task_key=key, after=after, limit=limit)]
+
+    def files(self, key: int) -> bytes:
+        """Return the `files` with which a task was admitted."""
+        rows = self._read(select(TASK_FILES.c.data).where(TASK_FILES.c.task == key))
+        return rows[0].data if rows else b""
 
     def children(self, task: StoredTask) -> list[StoredTask]:
         """Return the tasks that `task` delegated to Dedicated sub-agents, oldest first."""
@@ -698,6 +710,8 @@ def _admit(
     }
     key = connection.execute(_INSERT, {**values, **message, **new.status._asdict()}).scalar_one()
     _insert_events(connection, [Event(key, 1, new.first_event)])
+    if new.files:
+        connection.execute(insert(TASK_FILES), {"task": key, "data": new.files})
     if row["active_at"] is None:
         connection.execute(_MARK_ACTIVE, instance)
     return StoredTask(key, new.id, new.path, row["revision"])

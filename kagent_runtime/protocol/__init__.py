@@ -11,15 +11,16 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, fields
+from itertools import groupby
 from typing import Any, Final, Literal, TypeVar
 from uuid import uuid4
 
 import grpc
-from a2a.types import a2a_pb2, a2a_pb2_grpc
+from a2a.types import a2a_pb2
 from google.protobuf import json_format
 from opentelemetry import propagate
 
-from kagent_runtime.protocol import usage
+from kagent_runtime.protocol import usage, values
 
 ACTOR_HEADER: Final = "ate-target-actor"
 """The gRPC header that names the actor to call, as `ATESPACE/NAME`, when several share one address."""
@@ -45,6 +46,8 @@ WHOLE_KEY: Final = "kagent.dev/whole"
 """The event metadata key that marks the whole reply so far, which an answer to the task will extend."""
 TRANSCRIPT_EXTENSION: Final = "https://kagent.dev/extensions/transcript/v1"
 """The URI of the A2A extension that makes GetTask return a task's transcript. Also its metadata key."""
+TASK_METADATA_KEYS: Final = frozenset({usage.EXTENSION, NOTICES_KEY, DRIFT_KEY, MAY_RUN_KEY})
+"""The metadata keys that a task takes over from its status updates."""
 REPLY_ARTIFACT: Final = "reply"
 SKILL_SERVICE: Final = "kagent.runtime.v1alpha1.Skills"
 HISTORY_SERVICE: Final = "kagent.runtime.v1alpha1.History"
@@ -62,8 +65,7 @@ WAITING_STATES: Final = frozenset({a2a_pb2.TASK_STATE_INPUT_REQUIRED, a2a_pb2.TA
 
 _ACTIVITY_KEY: Final = "kagent.dev/activity"
 _FAILURE_KEY: Final = "kagent.dev/failure"
-_TASK_KEYS: Final = frozenset({usage.EXTENSION, NOTICES_KEY, DRIFT_KEY, MAY_RUN_KEY})
-"""The metadata that a status update passes on to its task."""
+_A2A_SERVICE: Final = a2a_pb2.DESCRIPTOR.services_by_name["A2AService"].full_name
 _CHUNK_BYTES: Final = 1 << 20
 _RPC_SECONDS: Final = 30.0
 _RESTORE_SECONDS: Final = 240.0
@@ -202,7 +204,7 @@ def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
         task.CopyFrom(event.task)
     elif event.HasField("status_update"):
         task.status.CopyFrom(event.status_update.status)
-        for key in event.status_update.metadata.fields.keys() & _TASK_KEYS:
+        for key in event.status_update.metadata.fields.keys() & TASK_METADATA_KEYS:
             task.metadata.fields[key].CopyFrom(event.status_update.metadata.fields[key])
     elif event.HasField("artifact_update"):
         new = event.artifact_update.artifact
@@ -212,19 +214,49 @@ def apply_event(task: a2a_pb2.Task, event: a2a_pb2.StreamResponse) -> None:
         elif not event.artifact_update.append:
             old.CopyFrom(new)
         else:
-            for part in new.parts:
-                if part.HasField("text") and old.parts and old.parts[-1].HasField("text"):
-                    old.parts[-1].text += part.text
-                else:
-                    old.parts.append(part)
+            _append_parts(old, map(_text_or_part, new.parts))
 
 
 def replay_events(events: Iterable[a2a_pb2.StreamResponse]) -> a2a_pb2.Task:
-    """Return the state of a task after all of its `events`."""
+    """Return the state of a task after all of its `events`.
+
+    Each artifact is put together once, at the end. With `apply_event`, the cost would be quadratic.
+    """
     task = a2a_pb2.Task()
+    artifacts: dict[str, tuple[a2a_pb2.Artifact, list[str | a2a_pb2.Part]]] = {}
     for event in events:
+        if event.HasField("artifact_update"):
+            new = event.artifact_update.artifact
+            if event.artifact_update.append and new.artifact_id in artifacts:
+                appended = artifacts[new.artifact_id][1]
+                appended += map(_text_or_part, new.parts)
+            else:
+                artifacts[new.artifact_id] = new, []
+            continue
+        if event.HasField("task"):
+            task = a2a_pb2.Task()  # protobuf does not free what is overwritten.
+            artifacts = {artifact.artifact_id: (artifact, []) for artifact in event.task.artifacts}
         apply_event(task, event)
+    del task.artifacts[:]
+    for first, appended in artifacts.values():
+        task.artifacts.append(first)
+        _append_parts(task.artifacts[-1], appended)
     return task
+
+
+def _text_or_part(part: a2a_pb2.Part) -> str | a2a_pb2.Part:
+    return part.text if part.HasField("text") else part
+
+
+def _append_parts(artifact: a2a_pb2.Artifact, pieces: Iterable[Any]) -> None:
+    """Append parts and texts to an artifact. Consecutive texts become one part."""
+    for is_text, group in groupby(pieces, lambda piece: isinstance(piece, str)):
+        if not is_text:
+            artifact.parts.extend(group)
+        elif artifact.parts and artifact.parts[-1].HasField("text"):
+            artifact.parts[-1].text += "".join(group)
+        else:
+            artifact.parts.add(text="".join(group))
 
 
 def reply_text(task: a2a_pb2.Task) -> str:
@@ -252,13 +284,15 @@ def _read_record(status: a2a_pb2.TaskStatus, key: str, record: type[_Record]) ->
     for part in status.message.parts:
         if key in part.data.struct_value.fields:
             data = json_format.MessageToDict(part.data.struct_value.fields[key].struct_value)
-            values: list[Any] = [str(data.get(field.name, "")) for field in fields(record)]
-            return record(*values)
+            texts: list[Any] = [str(data.get(field.name, "")) for field in fields(record)]
+            return record(*texts)
     return None
 
 
 class ActorClient:
-    """A gRPC client for one actor. Failed calls raise `grpc.aio.AioRpcError`. It never closes `channel`.
+    """A gRPC client for one actor. It never closes `channel`.
+
+    Failed calls raise `grpc.aio.AioRpcError`. An unusable reply raises `TooManyValuesError` or `DecodeError`.
 
     Attributes:
         permit: The actor's permit for the next message, from the last `count_events`, or empty.
@@ -266,7 +300,6 @@ class ActorClient:
 
     def __init__(self, channel: grpc.aio.Channel, metadata: Sequence[tuple[str, str]] = ()) -> None:
         self._channel = channel
-        self._stub = a2a_pb2_grpc.A2AServiceStub(channel)  # type: ignore[no-untyped-call]
         self._metadata = tuple(metadata)
         self.permit = ""
 
@@ -290,9 +323,7 @@ class ActorClient:
             headers[PREVIOUS_HEADER] = previous
         if self.permit:
             headers[PERMIT_HEADER] = self.permit
-        return self._stream(
-            self._stub.SendStreamingMessage, a2a_pb2.SendMessageRequest(message=message), headers
-        )
+        return self._stream("SendStreamingMessage", [a2a_pb2.SendMessageRequest(message=message)], headers)
 
     def subscribe(
         self, task_id: str, after: int = 0, token: str = ""
@@ -303,16 +334,14 @@ class ActorClient:
         NOT_FOUND if the actor has no record of the task, or never received the answer to a paused task.
         """
         request = a2a_pb2.SubscribeToTaskRequest(id=task_id)
-        return self._stream(
-            self._stub.SubscribeToTask, request, {TOKEN_HEADER: token, AFTER_HEADER: str(after)}
-        )
+        return self._stream("SubscribeToTask", [request], {TOKEN_HEADER: token, AFTER_HEADER: str(after)})
 
     async def cancel(self, task_id: str) -> a2a_pb2.Task:
         """Stop a task and wait until it has ended. A finished task is returned unchanged."""
-        task: a2a_pb2.Task = await self._stub.CancelTask(
-            a2a_pb2.CancelTaskRequest(id=task_id), metadata=self._metadata, timeout=_RPC_SECONDS
-        )
-        return task
+        method = self._channel.unary_unary(f"/{_A2A_SERVICE}/CancelTask")
+        request = a2a_pb2.CancelTaskRequest(id=task_id).SerializeToString()
+        reply = await method(request, metadata=self._metadata, timeout=_RPC_SECONDS)
+        return values.decode(a2a_pb2.Task, reply, values.MAX_TASK_VALUES)
 
     async def missing_skills(self) -> list[str]:
         """Return the `sha256:<hex>` digests of the skills that the actor needs and has no intact copy of."""
@@ -323,7 +352,7 @@ class ActorClient:
             if error.code() is grpc.StatusCode.UNIMPLEMENTED:  # other runtimes download their own skills
                 return []
             raise
-        return reply.decode().split()
+        return reply.decode(errors="replace").split(maxsplit=values.MAX_REQUEST_VALUES)
 
     async def upload_skill(self, digest: str, archive: bytes) -> None:
         """Upload a skill to the actor as a ZIP archive.
@@ -351,13 +380,20 @@ class ActorClient:
         await method(iter(events), metadata=self._metadata, timeout=_RESTORE_SECONDS)
 
     async def _stream(
-        self, method: Any, request: object, headers: Mapping[str, str]
+        self, name: str, request: list[Any], headers: Mapping[str, str]
     ) -> AsyncGenerator[a2a_pb2.StreamResponse, None]:
+        """Stream the replies to the only item of `request`.
+
+        gRPC keeps a request, with its files, until the call ends. It therefore gets a list, which is emptied.
+        """
+        method = self._channel.unary_stream(
+            f"/{_A2A_SERVICE}/{name}", request_serializer=lambda items: items.pop().SerializeToString()
+        )
         propagate.inject(traced := dict(headers))
         call = method(request, metadata=(*self._metadata, *traced.items()))
         try:
             # `async for` would leave the call in a reference cycle, which keeps its connection open.
-            while (event := await call.read()) is not grpc.aio.EOF:
-                yield event
+            while (data := await call.read()) is not grpc.aio.EOF:
+                yield values.decode(a2a_pb2.StreamResponse, data, values.MAX_TASK_VALUES)
         finally:
             call.cancel()

@@ -10,7 +10,7 @@ import hashlib
 import re
 from typing import Final, NamedTuple
 
-from a2a.types.a2a_pb2 import Message, Part, Task
+from a2a.types.a2a_pb2 import Message, Part
 
 MAX_INPUT_BYTES: Final = 1 << 20
 """The size limit for a message, without its images and PDFs."""
@@ -104,9 +104,26 @@ def list_omissions(message: Message) -> list[str]:
     return [part.text.strip("()") for part in message.parts if OMITTED_KEY in part.metadata][:MAX_FILES]
 
 
-def remove_bytes(task: Task) -> None:
-    """Replace the files in a task's messages by their labels. Only its first stored event keeps the bytes."""
-    for message in task.history:
-        for part in message.parts:
-            if part.HasField("raw"):
-                part.text, part.media_type = describe(part), ""
+def detach_files(message: Message) -> bytes:
+    """Replace a message's images and PDFs by their labels. Return them for `attach_files`, or b"" if none."""
+    if not any(part.HasField("raw") for part in message.parts):
+        return b""
+    files = Message()
+    for part in message.parts:
+        file = files.parts.add()  # Other parts get an empty one, so that the positions match.
+        if part.HasField("raw"):
+            file.CopyFrom(part)
+            part.text, part.media_type = describe(part), ""
+    return files.SerializeToString()
+
+
+def has_detached_files(message: Message) -> bool:
+    """Return whether `detach_files` has left labels in a message."""
+    return any(part.filename and LABEL.fullmatch(part.text) for part in message.parts)
+
+
+def attach_files(message: Message, files: bytes) -> None:
+    """Undo `detach_files`."""
+    for position, file in enumerate(Message.FromString(files).parts):
+        if file.HasField("raw"):
+            message.parts[position].CopyFrom(file)

@@ -49,13 +49,16 @@ def test_closed_stream_is_freed_without_garbage_collection(monkeypatch: pytest.M
 
     async def read_one() -> None:
         async with connect() as client:
-            start = client._stub.SendStreamingMessage
+            unary_stream = client._channel.unary_stream
 
-            def record(*arguments: object, **options: object) -> object:
-                calls.add(call := start(*arguments, **options))
-                return call
+            def record(*arguments: Any, **options: Any) -> object:
+                def start(*request: Any, **call_options: Any) -> object:
+                    calls.add(call := unary_stream(*arguments, **options)(*request, **call_options))
+                    return call
 
-            monkeypatch.setattr(client._stub, "SendStreamingMessage", record)
+                return start
+
+            monkeypatch.setattr(client._channel, "unary_stream", record)
             async with aclosing(client.send(Message())) as events:
                 await anext(events)
                 assert calls

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import select
 import socket
 from collections.abc import AsyncIterator, Iterator
@@ -32,6 +33,7 @@ from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
 
 AGENT = f"/agents/payments/{uuid(404)}"
 LIST = {"jsonrpc": "2.0", "id": 1, "method": "ListTasks"}
+DEEP = '{"a":' * 35 + "0" + "}" * 35
 JSON = {"content-type": "application/json"}
 
 
@@ -67,11 +69,12 @@ def test_rejects_cross_site_requests_and_dns_rebinding(
     [
         (b"{hunter2", -32700),
         (b"\xff", -32700),
-        pytest.param(b"[" * 100_000, -32700, id="deep"),
+        pytest.param(b"[" * 10_000, -32700, id="deep"),
         pytest.param(b" " * ((5 << 20) + 1), -32000, id="large"),
         pytest.param(b"[" + b"0," * (1 << 20) + b"0]", -32000, id="dense"),
         ([LIST], -32600),
         (LIST | {"id": {}}, -32600),
+        (LIST | {"id": "x" * 2000}, -32600),
         (LIST | {"method": []}, -32600),
         (LIST | {"method": "tasks/send"}, -32601),
         (LIST | {"method": "message/send"}, -32602),
@@ -81,6 +84,7 @@ def test_rejects_cross_site_requests_and_dns_rebinding(
         (LIST | {"params": {"pageSize": "hunter2"}}, -32602),
         (LIST | {"method": "SendMessage", "params": {"message": {"parts": [7]}}}, -32602),
         (LIST | {"method": "SendMessage", "params": {"metadata": {"n": 10**400}}}, -32602),
+        (LIST | {"method": "SendMessage", "params": {"metadata": json.loads(DEEP)}}, -32602),
         (LIST | {"method": "GetTaskPushNotificationConfig"}, -32003),
     ],
 )
@@ -113,8 +117,12 @@ def test_rejection_has_http_status_and_is_counted(
         for response in (HTTP.post(agent, json=LIST), HTTP.get(f"{agent}/tasks", headers=forwarded)):
             assert response.status_code == status
             assert header in response.headers.items()
-        labels = {"service": "lf.a2a.v1.A2AService", "method": "ListTasks", "code": code}
-        wait_until(lambda: value(scrape(metrics.registry), "rpcs_total", **labels) == 2)
+
+        def count(service: str, method: str) -> float | None:
+            return value(scrape(metrics.registry), "rpcs_total", service=service, method=method, code=code)
+
+        # JSON-RPC names its method in the body, which was not read.
+        wait_until(lambda: count("lf.a2a.v1.A2AService", "ListTasks") == count("other", "other") == 1)
     assert fakes.records.wait(2).peer.startswith("ipv4:127.0.0.1:")
 
 
@@ -125,10 +133,11 @@ def test_closes_connection_with_unfinished_request(
     url: str, sent: bytes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(http_listener, "_REQUEST_TIMEOUT_SECONDS", 0.1)
+    monkeypatch.setattr("kagent_apply.server.dispatch.UPLOAD_SECONDS", 0.1)
     address = "127.0.0.1", int(url.rpartition(":")[2])
     with socket.create_connection(address, 20) as connection, suppress(ConnectionError):
         connection.sendall(sent)
-        assert connection.recv(1) == b""
+        assert connection.makefile("rb").read()[:12] in (b"", b"HTTP/1.1 504")
 
 
 @pytest.mark.parametrize("binding", BINDINGS)

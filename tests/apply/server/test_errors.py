@@ -61,17 +61,17 @@ def _id(case: tuple[str, dict[str, Any], list[str]]) -> str:
 
 
 @pytest.mark.parametrize("case", INVALID, ids=_id)
-def test_validation_precedes_authentication(
+def test_every_invalid_field_is_named(
     fakes: Fakes, client: Client, case: tuple[str, dict[str, Any], list[str]]
 ) -> None:
     name, fields, faulty = case
-    reply = client.call(name, token="nobody", **fields)
+    reply = client.call(name, **fields)
     assert reply.code == "INVALID_ARGUMENT"
     violations = reply.details["BadRequest"].field_violations
     assert [found.field for found in violations] == faulty
     assert reply.text == "; and ".join(found.description for found in violations)
     assert reply.details["ErrorInfo"].reason == "INVALID_REQUEST"
-    assert fakes.tokens.seen == []
+    assert fakes.operations.calls == []
 
 
 @pytest.mark.parametrize("name", CALLS)
@@ -203,11 +203,10 @@ NOT_MESSAGES = [b"\xff", b"\x0a\xff", text(1, "payments")[:-1], b"\x0a\x02\xff\x
 
 @pytest.mark.parametrize("data", NOT_MESSAGES, ids=["no field", "too short", "cut off", "no UTF-8"])
 @pytest.mark.parametrize("name", [name for name in CALLS if VALID[name]])  # Requests that have fields.
-def test_rejects_undecodable_request(fakes: Fakes, client: Client, name: str, data: bytes) -> None:
+def test_rejects_undecodable_request(client: Client, name: str, data: bytes) -> None:
     reply = client.send(name, data)
     assert reply.code == "INVALID_ARGUMENT"
     assert reply.details["ErrorInfo"].reason == "MALFORMED_REQUEST"
-    assert fakes.tokens.seen == []
 
 
 @pytest.mark.parametrize(

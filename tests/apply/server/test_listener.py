@@ -292,7 +292,9 @@ def test_drain_cancels_rpcs_after_grace_period() -> None:
     assert replies[0].code in ("UNAVAILABLE", "CANCELLED")
 
 
-def half_open(channel: grpc.Channel, path: str, count: int, never: threading.Event) -> list[Any]:
+def half_open(
+    channel: grpc.Channel, path: str, count: int, never: threading.Event, token: str = "eve"
+) -> list[Any]:
     """Start RPCs that send headers but no message."""
 
     def silent() -> Iterator[bytes]:
@@ -300,7 +302,7 @@ def half_open(channel: grpc.Channel, path: str, count: int, never: threading.Eve
         yield b""
 
     begin = channel.stream_stream(path) if "Reflection" in path else channel.stream_unary(path).future
-    return [begin(silent()) for _ in range(count)]
+    return [begin(silent(), metadata=[("authorization", f"Bearer {token}")]) for _ in range(count)]
 
 
 def assert_responsive(client: Client) -> None:
@@ -320,13 +322,26 @@ def test_half_open_rpcs_do_not_block_others(path: str) -> None:
         never.set()
 
 
-def test_half_open_rpcs_are_bounded() -> None:
+@pytest.mark.parametrize(
+    ("path", "token", "code", "ended"),
+    [
+        (GET, "nobody", "UNAUTHENTICATED", 20),
+        (GET, "eve", "DEADLINE_EXCEEDED", 20),
+        (HEALTH, "", "OK", 18),
+        (REFLECTION, "", "DEADLINE_EXCEEDED", 12),
+    ],
+)
+def test_half_open_rpcs_are_bounded(
+    path: str, token: str, code: str, ended: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if token == "eve":
+        monkeypatch.setattr("kagent_apply.server.dispatch.UPLOAD_SECONDS", 0.1)
     never = threading.Event()
-    with serving(Fakes(), ServerLimits(max_concurrent_rpcs=4, max_streams=4)) as (server, client):
+    with serving(Fakes()) as (server, _):
         with grpc.insecure_channel(f"127.0.0.1:{server.port}") as hostile:
-            started = half_open(hostile, GET, 20, never)
-            wait_until(lambda: sum(call.done() for call in started) == 12)
-            assert_responsive(client)
+            started = half_open(hostile, path, 20, never, token)
+            wait_until(lambda: sum(call.done() for call in started) == ended)
+            assert {call.code().name for call in started if call.done()} == {code}
         never.set()
 
 

@@ -178,6 +178,13 @@ def _tasks() -> None:
         sa.PrimaryKeyConstraint("task", "number", name="pk_task_event"),
         sa.ForeignKeyConstraint(["task"], ["task.key"], name="fk_task_event_task", ondelete="CASCADE"),
     )
+    op.create_table(
+        "task_files",
+        sa.Column("task", _KEY, nullable=False),
+        sa.Column("data", sa.LargeBinary(), nullable=False),
+        sa.PrimaryKeyConstraint("task", name="pk_task_files"),
+        sa.ForeignKeyConstraint(["task"], ["task.key"], name="fk_task_files_task", ondelete="CASCADE"),
+    )
 
 
 def _checkpoints() -> None:

@@ -1,0 +1,168 @@
+"""Test that the server refuses a request before it pays for it, on every transport."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import gc
+import json
+import select
+import socket
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from dataclasses import replace
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+from a2a.types.a2a_pb2 import Task
+from google.protobuf.message import Message
+
+from kagent_apply.server.a2a import A2AHandlers
+from kagent_apply.server.auth.limits import LimitExceededError
+from kagent_apply.server.listener import Server
+from kagent_runtime.protocol.values import MAX_REQUEST_VALUES
+from tests.apply.server.a2a_calls import BINDINGS, HTTP, Caller, error_reason, message
+from tests.apply.server.fakes import Fakes, uuid
+from tests.apply.server.pool import Pool
+from tests.apply.server.serving import Client, serving, wait_until
+from tests.images import png
+
+TENANT = f"payments/{uuid(404)}"
+MANY = MAX_REQUEST_VALUES + 1
+DENSE: dict[str, dict[str, Any]] = {
+    "parts": {"parts": [{}] * MANY},
+    "extensions": {"extensions": [""] * MANY},
+    "metadata": {"metadata": dict.fromkeys(map(str, range(MANY)), 0)},
+    "nested data": {"parts": [{"data": [[0] * 200] * (MANY // 200)}]},
+}
+
+
+@pytest.fixture(scope="module")
+def server() -> Iterator[Server]:
+    with serving(Fakes()) as (served, _):
+        yield served
+
+
+def caller(server: Server, binding: str) -> Caller:
+    return Caller(Mock(address=f"127.0.0.1:{server.port}", http_url=server.http_url), binding, TENANT)
+
+
+def send_headers(server: Server, route: str, token: str, length: int) -> socket.socket:
+    """Begin a request. The server answers `100 Continue` when it starts to read the body."""
+    connection = socket.create_connection(("127.0.0.1", int(server.http_url.rpartition(":")[2])), 60)
+    connection.sendall(
+        f"POST /agents/{TENANT}/{route} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {token}\r\n"
+        f"Content-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: {length}\r\n\r\n".encode()
+    )
+    return connection
+
+
+def read_status(connection: socket.socket) -> int:
+    return int(connection.recv(4096).split()[1])
+
+
+@pytest.mark.parametrize("route", ["", "message:send"], ids=["JSON-RPC", "REST"])
+@pytest.mark.parametrize(
+    ("token", "length", "status"), [("ann", 9, 100), ("nobody", 9, 401), ("ann", 6 << 20, 413)]
+)
+def test_headers_decide_whether_the_body_is_read(
+    server: Server, route: str, token: str, length: int, status: int
+) -> None:
+    with send_headers(server, route, token, length) as connection:
+        assert read_status(connection) == status
+
+
+def test_limits_of_a_caller_apply_before_the_body_is_read() -> None:
+    admit = Mock(side_effect=LimitExceededError("too fast", "wait", 1))
+    with serving(Fakes(), admit=admit) as (server, client), send_headers(server, "", "ann", 9) as connection:
+        assert read_status(connection) == 429
+        assert client.send("GetAgentInstance", b"\xff").code == "RESOURCE_EXHAUSTED"
+
+
+def test_unfinished_uploads_hold_up_only_their_callers_large_requests(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("kagent_apply.server.dispatch._UPLOADS_PER_CALLER", 1)
+    with serving(Fakes()) as (server, _), ExitStack() as connections:
+
+        def begin(token: str, length: int) -> socket.socket:
+            return connections.enter_context(send_headers(server, "", token, length))
+
+        first = begin("eve", 1 << 20)
+        assert read_status(first) == 100
+        second = begin("eve", 1 << 20)
+        assert read_status(begin("ann", 1 << 20)) == read_status(begin("eve", 9)) == 100
+        assert select.select([second], [], [], 0)[0] == []
+        first.close()
+        assert read_status(second) == 100
+
+
+@pytest.mark.parametrize("binding", BINDINGS)
+@pytest.mark.parametrize("shape", DENSE)
+def test_request_with_too_many_values_is_refused(server: Server, binding: str, shape: str) -> None:
+    sent = message("Hello") | DENSE[shape]
+    assert caller(server, binding).reason("SendMessage", message=sent) == "LIMIT_EXCEEDED"
+
+
+@pytest.mark.parametrize("binding", BINDINGS)
+def test_text_is_one_value_whatever_it_holds(server: Server, binding: str) -> None:
+    sent = message('{"a": ["\\", 1]},\\' * MANY)
+    assert caller(server, binding).reason("SendMessage", message=sent) == "INSTANCE_NOT_FOUND"
+
+
+@pytest.mark.parametrize("field", [b"\x0a\x00", b"\xf8\x07\x00"], ids=["repeated scalar", "unknown"])
+def test_fields_outside_the_schema_count_as_values(client: Client, field: bytes) -> None:
+    reply = client.send("GetAgentInstance", field * 2 * MANY)
+    assert (reply.code, reply.details["ErrorInfo"].reason) == ("RESOURCE_EXHAUSTED", "LIMIT_EXCEEDED")
+
+
+def test_another_encoding_cannot_hide_values(server: Server) -> None:
+    # In UTF-16, one byte of the first character is a quotation mark.
+    body = json.dumps({"x": "\u2200", "y": [0] * MANY}, ensure_ascii=False).encode("utf-16")
+    url = f"{server.http_url}/agents/{TENANT}/message:send"
+    response = HTTP.post(url, content=body, headers={"content-type": "application/json"})
+    assert error_reason(response.json()) == "MALFORMED_REQUEST"
+
+
+@pytest.mark.parametrize("binding", BINDINGS)
+def test_waiting_turn_frees_its_slot_for_uploads(binding: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def submit(*_arguments: object) -> tuple[Mock, Task]:
+        return Mock(), Task(id="task")
+
+    async def position(*_arguments: object) -> int:
+        return 0
+
+    async def follow(*_arguments: object, after: int) -> Any:
+        yield Mock(task=Task(id="task"))
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr("kagent_apply.server.dispatch._UPLOADS_PER_CALLER", 1)
+    monkeypatch.setattr(A2AHandlers, "_submit", submit)
+    with serving(Fakes(), conversations=Mock(position=position, follow=follow)) as (server, _):
+        sent = message("x" * 100_000)
+        streams = [caller(server, binding).stream("SendStreamingMessage", message=sent) for _ in range(2)]
+        assert [next(stream)["task"]["id"] for stream in streams] == ["task", "task"]
+        for stream in streams:
+            stream.close()
+
+
+def list_large_messages() -> list[str]:
+    """Return the types of the protobuf messages above 100 kB that this process can still reach."""
+    reachable = gc.get_referents(*gc.get_objects())
+    messages = (found for found in reachable if issubclass(type(found), Message))
+    return [type(found).__name__ for found in messages if found.ByteSize() > 100_000]
+
+
+def test_waiting_turns_keep_no_file_or_long_text(pool: Pool) -> None:
+    first = pool.replica()
+    pool.control.workers = 0
+    gc.collect()
+    before = list_large_messages()
+    parts = [{"text": "x" * 200_000}, {"raw": base64.b64encode(png(300)).decode()}]
+    with ExitStack() as streams:
+        for binding in "JSONRPC", "HTTP+JSON":
+            sent = message("") | {"parts": parts}
+            stream = replace(first, binding=binding).stream("SendStreamingMessage", message=sent)
+            assert next(streams.enter_context(closing(stream)))["task"]["history"][0]["parts"][0] == parts[0]
+        wait_until(lambda: len(list_large_messages()) <= len(before))
