@@ -289,7 +289,7 @@ def _decode(
                 parse_params(request.query_params, message)
             for document in documents:
                 if document is not None:
-                    ParseDict({**document}, message, ignore_unknown_fields=True)
+                    _merge_json(document, message)
         # JSON can nest deeper than protobuf, which could then not even copy the message.
         return message_type.FromString(message.SerializeToString())
     except (DecodeError, ParseError, KeyError, TypeError, ValueError, OverflowError, RecursionError):
@@ -297,6 +297,38 @@ def _decode(
         text = f"the parameters are not a valid {message_type.DESCRIPTOR.name}"
         hint = f"check the field types against the A2A {'0.3' if old_method else '1.0'} specification"
         raise RpcError(RpcFailure("INVALID_ARGUMENT", Reason.INVALID_REQUEST, text, hint)) from None
+
+
+def _merge_json(document: Any, message: Message) -> None:
+    """Do what `ParseDict` does, without its two loops over the characters of a string.
+
+    It takes a string in place of an object for a list of keys, and searches text with a slow pattern. At the
+    size limit, either would hold the event loop for up to seconds.
+    """
+    if not isinstance(document, dict):
+        raise TypeError
+    descriptor: Any = message.DESCRIPTOR
+    for key, value in document.items():
+        known = descriptor.fields_by_camelcase_name.get(key) or descriptor.fields_by_name.get(key)
+        if known is None:
+            continue
+        if value is not None and known.containing_oneof and message.WhichOneof(known.containing_oneof.name):
+            raise ValueError
+        is_object = known.message_type is not None and known.message_type.file is descriptor.file
+        if value is None or not (is_object or known.type == known.TYPE_STRING):
+            ParseDict({key: value}, message, ignore_unknown_fields=True)
+        elif known.is_repeated and not isinstance(value, list):
+            raise TypeError
+        elif known.is_repeated and is_object:
+            for item in value:
+                _merge_json(item, getattr(message, known.name).add())
+        elif known.is_repeated:
+            getattr(message, known.name).extend(value)
+        elif is_object:
+            getattr(message, known.name).SetInParent()
+            _merge_json(value, getattr(message, known.name))
+        else:
+            setattr(message, known.name, value)
 
 
 @dataclass(slots=True)

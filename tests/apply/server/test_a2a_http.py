@@ -85,6 +85,13 @@ def test_rejects_cross_site_requests_and_dns_rebinding(
         (LIST | {"method": "SendMessage", "params": {"message": {"parts": [7]}}}, -32602),
         (LIST | {"method": "SendMessage", "params": {"metadata": {"n": 10**400}}}, -32602),
         (LIST | {"method": "SendMessage", "params": {"metadata": json.loads(DEEP)}}, -32602),
+        (LIST | {"method": "SendMessage", "params": {"configuration": "hunter2"}}, -32602),
+        (LIST | {"method": "SendMessage", "params": {"message": {"extensions": "hunter2"}}}, -32602),
+        (
+            LIST | {"method": "SendMessage", "params": {"message": {"parts": [{"text": "", "url": ""}]}}},
+            -32602,
+        ),
+        (b'{"jsonrpc": "2.0", "id": 1, "method": "GetTask", "params": {"id": "\\ud800"}}', -32602),
         (LIST | {"method": "GetTaskPushNotificationConfig"}, -32003),
     ],
 )
