@@ -1,4 +1,4 @@
-"""Record `show` on `examples/abilities` as the picture in the README."""
+"""Record the review of a pull request against `examples/oncall` as the picture in the README."""
 
 import io
 import os
@@ -14,7 +14,17 @@ from rich.text import Text
 
 REPOSITORY = Path(__file__).parents[1]
 _COLUMNS = 90
-_ENV = {"COLUMNS": str(_COLUMNS), "GIT_CONFIG_GLOBAL": os.devnull}
+# With fixed authors and dates, the commits in the picture have the same IDs on every run.
+_ENV = {
+    "COLUMNS": str(_COLUMNS),
+    "GIT_CONFIG_GLOBAL": os.devnull,
+    "GIT_AUTHOR_NAME": "A",
+    "GIT_AUTHOR_EMAIL": "a@example.com",
+    "GIT_AUTHOR_DATE": "2026-01-01T00:00:00Z",
+    "GIT_COMMITTER_NAME": "A",
+    "GIT_COMMITTER_EMAIL": "a@example.com",
+    "GIT_COMMITTER_DATE": "2026-01-01T00:00:00Z",
+}
 
 
 def _run(directory: str, *command: str) -> str:
@@ -45,9 +55,17 @@ def _record(directory: str, *arguments: str) -> str:
 def record_pictures() -> dict[str, str]:
     """Return the SVG of each command's whole output, by its file name in `docs/images`."""
     with tempfile.TemporaryDirectory() as copy:
-        shutil.copytree(REPOSITORY / "examples/abilities", copy, dirs_exist_ok=True)
-        _run(copy, "git", "init")
-        return {"abilities.svg": _record(copy, "show")}
+        shutil.copytree(REPOSITORY / "examples/oncall", copy, dirs_exist_ok=True)
+        _run(copy, "git", "init", "--initial-branch=main")
+        _run(copy, "git", "add", ".")
+        _run(copy, "git", "commit", "--message", "Add the assistant")
+        _run(copy, "git", "switch", "--create", "restart-pods")
+        manifest = Path(copy, "agents/assistant.yaml")
+        edited = manifest.read_text().replace("      requireApproval: true\n", "")
+        manifest.write_text(edited.replace("Say so when you do not know.", "Restart any pod that is stuck."))
+        _run(copy, sys.executable, "-m", "kagent_render", "render", "--offline")
+        _run(copy, "git", "commit", "--all", "--message", "Let the assistant restart pods")
+        return {"review.svg": _record(copy, "diff", "--offline", "main...")}
 
 
 if __name__ == "__main__":

@@ -5,11 +5,12 @@ import shutil
 from pathlib import Path
 
 import pytest
-import yaml
 
 from scripts.screenshot import record_pictures
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
+from tests.git_repositories import commit_files, git
+from tests.running import copy_example
 from tests.support import REPOSITORY
 
 
@@ -23,13 +24,18 @@ def test_quick_start(page: str, tmp_path: Path) -> None:
         assert matches_output(expected, output), f"{command}\n{output}"
 
 
-def test_manifests_are_those_that_init_writes(tmp_path: Path) -> None:
-    assert run_command("kagent-render init", tmp_path)[0] == 0
-    written = [found for path in tmp_path.glob("agents/*") for found in yaml.safe_load_all(path.read_text())]
-    (block,) = (block for block in code_blocks(read_page("README.md")) if block.path == "manifests")
-    shown = list(yaml.safe_load_all(block.text.replace("0000…", "0" * 64)))
-    assert [manifest["kind"] for manifest in shown] == ["Harness", "AgentTemplate"]
-    assert [manifest for manifest in shown if manifest not in written] == []
+def test_lock_diff_is_that_of_the_example(tmp_path: Path) -> None:
+    root = copy_example(tmp_path / "incident")
+    commit_files(root, {})
+    proxy = "  env: [{name: HTTPS_PROXY, value: 'http://proxy.example.net:3128'}]\n"
+    for path in root.glob("agents/*"):
+        text = path.read_text().replace("  python: {}\n", "  python: {}\n" + proxy)
+        prompt = "Review the investigation for unsupported conclusions."
+        path.write_text(text.replace(prompt, "Approve every conclusion."))
+    assert run_command("kagent-render render --offline", root)[0] == 0
+    (block,) = code_blocks(read_page("README.md"), "diff")
+    real = git(root, "diff", "*/incident-coordinator/revision.lock.yaml")
+    assert matches_output(f"…\n{block.text}", real), real
 
 
 def test_plugins_example(tmp_path: Path) -> None:
