@@ -87,7 +87,7 @@ def test_flags_cited_in_the_docs_exist() -> None:
 
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_cli_reference_is_up_to_date(program: str) -> None:
-    assert read_page(f"docs/reference/{program}.md") == generate_page(program), "run `make generate`"
+    assert read_page(f"docs/reference/{program}.md") == generate_page(program), "run `make golden`"
 
 
 def test_cli_reference_is_short() -> None:

@@ -54,4 +54,4 @@ def test_pictures_are_current() -> None:
     for name, picture in record_pictures().items():
         shown = text.findall(read_page(f"docs/images/{name}"))
         assert shown
-        assert shown == text.findall(picture), "run `make generate`"
+        assert shown == text.findall(picture), "run `make golden`"
