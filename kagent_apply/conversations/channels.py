@@ -30,10 +30,14 @@ _Key = tuple[Route, FileStamp | None]
 
 
 class ConnectionLostError(AioRpcError):  # type: ignore[misc]  # grpcio has no types
-    """A call failed because of its connection, and not with an answer from the router or the actor."""
+    """A call failed because of its connection, and not with an answer from the router or the actor.
 
-    def __init__(self, details: str) -> None:
+    `can_reconnect` is true if a new connection is known to work.
+    """
+
+    def __init__(self, details: str, *, can_reconnect: bool = False) -> None:
         super().__init__(grpc.StatusCode.UNAVAILABLE, Metadata(), Metadata(), details)
+        self.can_reconnect = can_reconnect
 
 
 @dataclass(eq=False, slots=True)
@@ -43,6 +47,18 @@ class _SharedChannel:
     channel: grpc.aio.Channel
     users: set[asyncio.Timeout] = field(default_factory=set)
     watchdog: asyncio.Task[None] | None = None
+    can_reconnect: bool = False
+
+    async def is_silent(self, route: Route) -> bool:
+        """Return whether the connection is dead. A quiet stream proves nothing: a tool can take an hour."""
+        if not await _times_out(self.channel, PROBE_SECONDS):
+            return False
+        async with open_async_channel(route.target, route.tls) as new:
+            is_slow_too = await _times_out(new, PROBE_SECONDS)
+            self.can_reconnect = _is_connected(new)
+        if is_slow_too and self.can_reconnect:
+            return False  # The server is only busy.
+        return await _times_out(self.channel, PROBE_SECONDS / 4)
 
 
 class Channels:
@@ -69,7 +85,8 @@ class Channels:
                 yield shared.channel
         except TimeoutError:
             if interruption.expired():
-                raise ConnectionLostError("the connection stopped answering") from None
+                details = "the connection stopped answering"
+                raise ConnectionLostError(details, can_reconnect=shared.can_reconnect) from None
             raise
         except AioRpcError as error:
             if error.code() is grpc.StatusCode.UNAVAILABLE and not _is_connected(shared.channel):
@@ -90,22 +107,11 @@ class Channels:
         while not is_silent:
             await asyncio.sleep(PROBE_INTERVAL_SECONDS)
             with _FAILURES:
-                is_silent = await _is_silent(shared.channel, key[0])
+                is_silent = await shared.is_silent(key[0])
         _LOGGER.warning("closing a connection to agents that has stopped answering")
         del self._open[key]
         for interruption in shared.users:
             interruption.reschedule(0)
-
-
-async def _is_silent(channel: grpc.aio.Channel, route: Route) -> bool:
-    """Return whether a connection is dead. A quiet stream proves nothing, because a tool can take an hour."""
-    if not await _times_out(channel, PROBE_SECONDS):
-        return False
-    async with open_async_channel(route.target, route.tls) as new:
-        # A server that accepts a new connection but does not answer on it either is only busy.
-        if await _times_out(new, PROBE_SECONDS) and _is_connected(new):
-            return False
-    return await _times_out(channel, PROBE_SECONDS / 4)
 
 
 async def _times_out(channel: grpc.aio.Channel, seconds: float) -> bool:

@@ -335,7 +335,8 @@ class TaskReader:
         """
         if isinstance(error, DriverError | ConnectionLostError):
             self._has_unanswered_calls = True
-        if not isinstance(error, SubstrateUnreachableError | ConnectionLostError):
+        has_no_router = isinstance(error, ConnectionLostError) and not error.can_reconnect
+        if not (has_no_router or isinstance(error, SubstrateUnreachableError)):
             self._cut_off_since = math.inf
             return
         self._cut_off_since = min(self._cut_off_since, started)

@@ -107,6 +107,12 @@ def connections_to_substrate_go_silent(history: History, a: Replica, _b: Replica
     assert "stopped answering" in a.read_log()
 
 
+def stalled_proxy_delivers_a_message_twice(history: History, a: Replica, _b: Replica) -> None:
+    _hold_back(a.router, b"write turn")
+    assert history.wait(history.begin(history.create(a), "write", 0, a), a) == "COMPLETED"
+    a.router.heal()
+
+
 def replica_is_cut_off_from_substrate(history: History, a: Replica, b: Replica) -> None:
     running, waiting, suspending, idle = (history.create(a) for _ in range(4))
     turns = [history.begin(running, "write", 4, a)]
@@ -169,6 +175,7 @@ SCENARIOS: list[Scenario] = [
     message_arrives_after_its_task_has_ended,
     approval_arrives_after_its_task_has_ended,
     stalled_proxy_delivers_a_start_late,
+    stalled_proxy_delivers_a_message_twice,
     connections_to_substrate_go_silent,
     replica_is_cut_off_from_substrate,
     sub_agent_outlives_its_replica,

@@ -6,6 +6,7 @@ pass `-s` to see the figures for "Faults and recovery" in docs/guides/availabili
 
 from __future__ import annotations
 
+import math
 import os
 import random
 import time
@@ -200,7 +201,7 @@ def _run(installation: Installation, seed: str) -> list[str]:
             with fault(installation, choose.choice(installation.replicas)):
                 seconds = _measure_recovery(history, callers)
             errors = Counter(code for call in history.calls if call.ended > began for code in call.errors)
-            outcomes = Counter(outcome(turn.task) for turn in history.turns if turn.ended > began)
+            outcomes = Counter(outcome(turn.task) for turn in history.turns if began < turn.ended < math.inf)
             print(f"{seed}: {fault.__name__}: {seconds:.0f} s, {dict(errors)}, {dict(outcomes)}")
             if seconds > RECOVERY_SECONDS:
                 history.violations.append(f"recovery from {fault.__name__} took {seconds:.0f} s")
