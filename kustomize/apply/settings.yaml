@@ -13,7 +13,6 @@ tls-cert: /etc/kagent-apply/tls/tls.crt
 tls-key: /etc/kagent-apply/tls/tls.key
 state: /var/lib/kagent-apply
 substrate: dns:///api.ate-system.svc:443
-target: ateapi/v1
 substrate-router: atenet-router.ate-system.svc:443
 substrate-ca: /etc/kagent-apply/substrate/ca.crt
 substrate-cert: /etc/kagent-apply/substrate/client.pem

@@ -220,7 +220,6 @@ def test_component_grants_only_the_documented_permissions(cluster: list[Any]) ->
         "preparedrevisions",
         "preparedactortemplates",
         "preparedskills",
-        "actortemplates",
         "harnesses",
         "workerpools",
     )

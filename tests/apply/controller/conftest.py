@@ -8,7 +8,7 @@ import yaml
 from tests.api_server import ApiServer
 from tests.apply.controller.cluster import Cluster
 from tests.bases.kustomize import build
-from tests.cluster.definitions import shipped_crds, upstream
+from tests.cluster.definitions import shipped_crds
 from tests.support import REPOSITORY
 
 
@@ -23,7 +23,7 @@ def running_cluster() -> Iterator[Cluster]:
         if manifest["metadata"]["name"].startswith("kagent-apply")
     ]
     with ApiServer() as server:
-        for definition in (*shipped_crds("v1alpha2"), upstream("ate.dev_actortemplates")):
+        for definition in shipped_crds("v1alpha2"):
             server.define(definition)
         assert server.kubectl("apply", "--filename", str(example / "namespaces.yaml")).status == 0
         server.kubectl("label", "namespace", "kagent", "pod-security.kubernetes.io/warn=restricted")
