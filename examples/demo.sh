@@ -129,7 +129,7 @@ run kagent-apply send "$old" "Plan: roll back"
 create fork "$checkpoint" --request-id plan-b
 run kagent-apply send "$id" "Plan: raise the pool size"
 
-heading "8. Compile three AgentPlugins of kube-agents into kustomize patches."
+heading "8. Check three AgentPlugins, and pin them for kube-agents' operator."
 cp -R "$examples/plugins" "$workdir/plugins"
 rm -r "$workdir/plugins/rendered"
 (cd "$workdir/plugins" && run kagent-render render --offline)

@@ -28,6 +28,7 @@ from kagent_render.manifests.config import (
     EntryPointConfig,
 )
 from kagent_render.manifests.external import is_external
+from kagent_render.manifests.hub import KUBEAGENTS_GROUP
 from kagent_render.manifests.objects import (
     find_config_map_names,
     get_field,
@@ -83,6 +84,17 @@ class Survey:
     def agents(self) -> list[Document]:
         """The objects that define or extend an agent."""
         return list(filter(_is_agent, self.objects))
+
+    @property
+    def has_plugins(self) -> bool:
+        """Whether there is a PlatformAgent or an AgentPlugin."""
+        return any(document.ref.group == KUBEAGENTS_GROUP for document in self.objects)
+
+    @property
+    def has_only_plugins(self) -> bool:
+        """Whether all objects are those of kube-agents, for which `spec.target` does not matter."""
+        groups = {document.ref.group for document in self.objects}
+        return groups == {KUBEAGENTS_GROUP} and not self.chart_agents
 
     @property
     def needs_migration(self) -> bool:
@@ -355,10 +367,12 @@ def _is_outside(entry: EntryPoint) -> bool:
 
 
 def propose_config(
-    survey: Survey, directory: str, target: str, entrypoints: Sequence[EntryPoint]
+    survey: Survey, directory: str, target: str | None, entrypoints: Sequence[EntryPoint]
 ) -> tuple[str, list[str]]:
     """Return the RenderConfig for a project in `directory`, and the settings that are placeholders."""
-    spec: dict[str, Any] = {"target": target}
+    spec: dict[str, Any] = {"target": target} if target else {}
+    if survey.has_plugins:
+        spec["pluginTarget"] = "operator"
     if survey.namespace:
         spec["namespace"] = survey.namespace
     if (output := survey.output(directory)) != DEFAULT_OUTPUT:
@@ -381,14 +395,10 @@ def propose_config(
             )
         text += format_document({"spec": placeholders}).removeprefix("spec:\n")
     names = [f"spec.{name}.{key}" for name, values in placeholders.items() for key in values]
-    # Plugins are mounted as image volumes, which depend on the version of Kubernetes.
-    if any(agent.ref.kind == "PlatformAgent" for agent in survey.agents):
-        text += '  kubeVersion: "1.35"  # A placeholder. Set the version of your cluster.\n'
-        names.append("spec.kubeVersion")
     return text, names
 
 
-def _list_placeholders(survey: Survey, target: str) -> dict[str, dict[str, str]]:
+def _list_placeholders(survey: Survey, target: str | None) -> dict[str, dict[str, str]]:
     """Return the required settings that the manifests do not supply, with made-up values."""
     harnesses = [document.value.get("spec") for document in survey.objects if document.ref.kind == "Harness"]
     harnesses += [{"kagent": {}}] if survey.needs_migration and target != V0_TARGET else []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from functools import partial
 from typing import Final
 
 from kagent_render.agentplugin.config import CONFIG_FIELD, MAX_CONFIG_BYTES
@@ -19,9 +20,10 @@ from kagent_render.agentplugin.model import (
     PullFailure,
     is_cluster_profile,
 )
-from kagent_render.agentplugin.status import BUILT_IN_PLUGINS, IMAGE_FIELD, report_degraded
+from kagent_render.agentplugin.status import BUILT_IN_PLUGINS, BY_DEFAULT, IMAGE_FIELD, report_degraded
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.hub import AgentPlugin
 from kagent_render.manifests.source_identity import abbreviate_hashes
 
@@ -59,6 +61,20 @@ def check_replaced_entries(compiled: CompiledAgent) -> Iterator[Diagnostic]:
             " such as the shell's sandbox, would be erased",
             severity=Severity.WARNING,
         )
+
+
+def report_assumptions(compiled: CompiledAgent) -> Iterator[Diagnostic]:
+    """Say what could not be checked about plugins for the operator, which knows its cluster and its agent."""
+    agent = compiled.agent
+    for plugin in compiled.rendered[:1]:
+        report = partial(plugin.document.diagnostic, Reason.PLUGIN_NOT_CHECKED, severity=Severity.INFO)
+        if compiled.note:
+            get = f"kubectl get platformagent {agent.name} -n {agent.namespace} -o yaml"
+            hint = f"to check them, save the output of `{get}` in `{EXTERNAL_DIRECTORY}/`"
+            yield report(("spec", "agentRef"), f"PlatformAgent `{agent.name}` is {compiled.note}", hint=hint)
+        if compiled.image_volumes.decided_by == BY_DEFAULT:
+            message = "plugins need Kubernetes 1.35 for image volumes, and the cluster's version is unknown"
+            yield report(IMAGE_FIELD, message, hint="to check it, set `spec.kubeVersion` of the RenderConfig")
 
 
 def _check_profile(plugin: AgentPlugin, *, front_door: bool) -> Iterator[Diagnostic]:

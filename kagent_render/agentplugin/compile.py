@@ -8,9 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
-from kagent_render.agentplugin.checks import check_agent, check_images, check_replaced_entries
+from kagent_render.agentplugin.checks import (
+    check_agent,
+    check_images,
+    check_replaced_entries,
+    report_assumptions,
+)
 from kagent_render.agentplugin.config import check_configs, read_config
 from kagent_render.agentplugin.configmap import (
     changed_entries,
@@ -36,6 +41,7 @@ from kagent_render.agentplugin.model import (
     ResolvedImages,
 )
 from kagent_render.agentplugin.status import (
+    BY_DEFAULT,
     admit_plugins,
     agent_image_volumes,
     find_orphans,
@@ -52,14 +58,16 @@ from kagent_render.common.diagnostics.model import (
     Severity,
     escalate_warnings,
 )
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.common.values import group_by
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.external import STAND_IN_PATH
 from kagent_render.manifests.hub import KUBEAGENTS_GROUP, AgentPlugin, PlatformAgent, Secret
 from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import suggest_kind
 from kagent_render.manifests.packages.errors import ArtifactError
-
-_Outcome = TypeVar("_Outcome")
+from kagent_render.manifests.syntax import is_dns_subdomain
 
 _PROFILE_MOUNT_ROOT: Final = "/opt/agent-plugins"
 """The directory under which plugins with a `targetProfile` are mounted.
@@ -74,70 +82,113 @@ _DEFAULT_PULL_POLICY: Final = "IfNotPresent"
 def compile_platform_agents(
     documents: Sequence[Document],
     index: ObjectIndex,
-    kube_version: str | None,
+    config: RenderConfig,
     resolve: Callable[[Sequence[str]], ResolvedImages],
     rejected: Collection[ObjectRef | None] = (),
     *,
     strict: bool,
     unreadable_sources: bool = False,
-    init_containers: bool = False,
 ) -> PlatformAgents:
     """Compile every PlatformAgent in a project.
 
     Args:
         documents: All source documents, including those that failed validation.
         index: The objects that passed validation.
-        kube_version: RenderConfig's `spec.kubeVersion`.
+        config: The project's settings.
         resolve: Resolves image references. It is called once.
         rejected: Objects that already have an error.
         strict: Whether to treat warnings as errors.
         unreadable_sources: If true, no agent is compiled, because an unreadable file may contain a plugin.
-        init_containers: RenderConfig's `spec.pluginInitContainers`.
     """
-    plugins = list(index.agent_plugins.values())
-    blocked = _find_blocked(documents, index, unreadable_sources=unreadable_sources)
-    blocked |= {_agent_ref(agent) for agent in index.platform_agents.values() if agent.ref in rejected}
-    agents = [agent for agent in index.platform_agents.values() if _agent_ref(agent) not in blocked]
+    plugins, known = list(index.agent_plugins.values()), list(index.platform_agents.values())
     by_agent = group_by(plugins, lambda plugin: PlatformAgentRef(plugin.namespace, plugin.agent))
+    has_invalid_agent = any(
+        _is_undecoded(found, "PlatformAgent", index.platform_agents) for found in documents
+    )
+    # A chart often installs the agent. In a project that has others, a missing one is more likely a typo.
+    if config.deploys_plugins and not known and not has_invalid_agent:
+        known = [_make_stand_in(ref, own[0]) for ref, own in by_agent.items() if is_dns_subdomain(ref.name)]
+    blocked = _find_blocked(documents, index, known, unreadable_sources=unreadable_sources)
+    for agent in known:
+        if any(found.ref in rejected for found in (agent, *by_agent[_agent_ref(agent)])):
+            blocked.add(_agent_ref(agent))
+    agents = [agent for agent in known if _agent_ref(agent) not in blocked]
     required = {image for agent in agents for image in required_images(agent, by_agent[_agent_ref(agent)])}
     resolved = resolve(sorted(required))
     outcomes = [AgentOutcome(ref, None, blocked=True) for ref in blocked]
     diagnostics: list[Diagnostic] = []
-    unavoidable: list[Diagnostic] = []  # No edit removes these warnings, so `strict` leaves them alone.
     for agent in agents:
-        ref = _agent_ref(agent)
-        if errors := tuple(_check_resolved(agent, by_agent[ref], resolved)):
-            outcomes.append(AgentOutcome(ref, None, errors))
-            continue
-        images = _omit_registry_errors(
-            {name: resolved.selected[name] for name in required_images(agent, by_agent[ref])}
-        )
-        compiled = compile_agent(agent, by_agent[ref], kube_version, images, init_containers=init_containers)
-        outcomes.append(AgentOutcome(ref, compiled))
-        diagnostics += check_agent(compiled, images)
-        unavoidable += check_replaced_entries(compiled)
-        diagnostics += _check_plugins(compiled, resolved, index.secrets)
+        own = by_agent[_agent_ref(agent)]
+        outcome, warnings = _compile_and_check(agent, own, index, config, resolved, strict=strict)
+        outcomes.append(outcome)
+        diagnostics += warnings
 
     # A plugin is not an orphan if its agent may be in a file that could not be read.
-    existing = {(ref.namespace, ref.name) for ref in blocked} | index.platform_agents.keys()
+    existing = {(outcome.ref.namespace, outcome.ref.name) for outcome in outcomes}
     incomplete = unreadable_sources or any(
         _is_undecoded(document, "PlatformAgent", existing) for document in documents
     )
     orphaned = () if incomplete else find_orphans(plugins, existing)
     return PlatformAgents(
         tuple(sorted(outcomes, key=lambda outcome: outcome.ref)),
-        (
-            *escalate_warnings([*report_orphans(orphaned, existing), *diagnostics], strict=strict),
-            *unavoidable,
-        ),
+        (*report_orphans(orphaned, existing), *diagnostics),
         orphan_statuses(orphaned),
     )
+
+
+def _make_stand_in(ref: PlatformAgentRef, plugin: AgentPlugin) -> PlatformAgent:
+    metadata = {"namespace": ref.namespace, "name": ref.name}
+    value = {"apiVersion": plugin.ref.api_version, "kind": "PlatformAgent", "metadata": metadata}
+    document = Document(STAND_IN_PATH, value, plugin.document.locator)
+    return PlatformAgent(document.ref, {}, document)
+
+
+def _compile_and_check(
+    agent: PlatformAgent,
+    plugins: Sequence[AgentPlugin],
+    index: ObjectIndex,
+    config: RenderConfig,
+    resolved: ResolvedImages,
+    *,
+    strict: bool,
+) -> tuple[AgentOutcome, list[Diagnostic]]:
+    """Return an agent's outcome, and its warnings and notes. One plugin's error fails the whole agent."""
+    ref = _agent_ref(agent)
+    if errors := tuple(_check_resolved(agent, plugins, resolved)):
+        return AgentOutcome(ref, None, errors), []
+    images = _omit_registry_errors(
+        {name: resolved.selected[name] for name in required_images(agent, plugins)}
+    )
+    compiled = compile_agent(
+        agent,
+        plugins,
+        config.kube_version,
+        images,
+        init_containers=config.plugin_init_containers,
+        for_operator=config.deploys_plugins,
+    )
+    found = [*check_agent(compiled, images), *_check_plugins(compiled, resolved, index.secrets)]
+    if config.deploys_plugins:
+        found = [*map(_accept_tag, found), *report_assumptions(compiled)]
+    found = list(escalate_warnings(found, strict=strict))
+    warnings = [diagnostic for diagnostic in found if not diagnostic.is_error]
+    if errors := tuple(diagnostic for diagnostic in found if diagnostic.is_error):
+        return AgentOutcome(ref, None, errors, statuses=compiled.statuses), warnings
+    if not config.deploys_plugins:  # No edit removes this warning, so `strict` leaves it alone.
+        warnings += check_replaced_entries(compiled)
+    return AgentOutcome(ref, compiled), warnings
+
+
+def _accept_tag(diagnostic: Diagnostic) -> Diagnostic:
+    """Turn the warning about a mutable tag into a note, because the operator is given the digest."""
+    is_tag = diagnostic.reason is Reason.IMAGE_TAG_MUTABLE
+    return replace(diagnostic, severity=Severity.INFO) if is_tag else diagnostic
 
 
 def _check_resolved(
     agent: PlatformAgent, plugins: Sequence[AgentPlugin], images: ResolvedImages
 ) -> Iterator[Diagnostic]:
-    """Report the plugin images whose digest is unknown. Nothing else stops a valid PlatformAgent."""
+    """Report the plugin images whose digest is unknown."""
     required = required_images(agent, plugins)
     for plugin in select_plugins(agent, plugins):
         if plugin.image in required and isinstance(failure := images.selected[plugin.image], ArtifactError):
@@ -151,7 +202,7 @@ def _check_resolved(
 def _check_plugins(
     compiled: CompiledAgent, images: ResolvedImages, secrets: Mapping[tuple[str, str], Secret]
 ) -> Iterator[Diagnostic]:
-    """Report problems in the configs, images and Secrets of plugins. The output is written anyway."""
+    """Report problems in the configs, images and Secrets of plugins."""
     agent = compiled.agent
     overlays = {
         "": operator_overlay(agent, DEFAULT_PROFILE),
@@ -190,10 +241,14 @@ def _agent_ref(agent: PlatformAgent) -> PlatformAgentRef:
 
 
 def _find_blocked(
-    documents: Sequence[Document], index: ObjectIndex, *, unreadable_sources: bool
+    documents: Sequence[Document],
+    index: ObjectIndex,
+    agents: Iterable[PlatformAgent],
+    *,
+    unreadable_sources: bool,
 ) -> set[PlatformAgentRef]:
     """Return the PlatformAgents to skip: invalid ones, and those that an invalid plugin may reference."""
-    known = {*map(_agent_ref, index.platform_agents.values())}
+    known = {*map(_agent_ref, agents)}
     blocked = {
         PlatformAgentRef(namespace, name) for kind, namespace, name in index.broken if kind == "PlatformAgent"
     }
@@ -235,21 +290,25 @@ def compile_agent(
     images: Mapping[str, PluginImage | PullFailure],
     *,
     init_containers: bool = False,
+    for_operator: bool = False,
 ) -> CompiledAgent:
     """Compute the ConfigMap, volumes, variables and statuses that the operator would produce for an agent.
 
     `images` maps each plugin's image reference to the result of looking it up. An image that cannot be pulled
     would stop the pod from starting if it were used as a volume or an init container. In that case the plugin
     gets a status but is not installed.
+
+    If the output is `for_operator`, an unknown `kube_version` is no obstacle: the operator asks its cluster.
     """
     selected = select_plugins(agent, plugins)
     volumes = agent_image_volumes(agent, kube_version)
+    if for_operator and volumes.decided_by == BY_DEFAULT:
+        volumes = replace(volumes, supported=True)
     volumes = replace(volumes, copied=init_containers and not volumes.supported)
     uses_images = volumes.supported or volumes.copied
     admitted = admit_plugins(selected)
     rendered = _pullable_plugins(admitted, images) if uses_images else admitted
     configured = tuple((plugin, read_config(plugin.config)) for plugin in rendered)
-    configs = {plugin.name: config for plugin, config in configured}
     data = changed_entries(agent, configured)
     return CompiledAgent(
         agent=agent,
@@ -259,9 +318,8 @@ def compile_agent(
         config_hash=config_hash(data),
         volumes=plugin_volumes(agent.home, rendered, images) if uses_images else (),
         env=gateway_variables(rendered),
-        statuses=plugin_statuses(agent, selected, images, configs, image_volumes=uses_images),
-        images=_select_outcomes(PluginImage, rendered, images),
-        pull_failures=_select_outcomes(PullFailure, admitted, images),
+        statuses=plugin_statuses(selected, images, image_volumes=uses_images),
+        images=_select_images(rendered, images),
         configured=configured,
     )
 
@@ -272,12 +330,11 @@ def _pullable_plugins(
     return tuple(plugin for plugin in plugins if not isinstance(images.get(plugin.image), PullFailure))
 
 
-def _select_outcomes(
-    kind: type[_Outcome], plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
-) -> dict[str, _Outcome]:
-    """Return the plugins' resolved images, or their pull failures, by image reference."""
+def _select_images(
+    plugins: Iterable[AgentPlugin], images: Mapping[str, PluginImage | PullFailure]
+) -> dict[str, PluginImage]:
     results = ((plugin.image, images.get(plugin.image)) for plugin in plugins)
-    return {reference: image for reference, image in results if isinstance(image, kind)}
+    return {reference: image for reference, image in results if isinstance(image, PluginImage)}
 
 
 def plugin_volumes(

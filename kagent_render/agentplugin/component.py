@@ -1,25 +1,19 @@
-"""Render a compiled PlatformAgent as a kustomize Component, a status report and a lock."""
+"""Render a compiled PlatformAgent as a kustomize Component, for those who do not run the operator."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from typing import Any, Final
 
 from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION, MANAGED_CONFIG_KEY
-from kagent_render.agentplugin.lock import AgentLock, dump_agent_lock, pin_agent
-from kagent_render.agentplugin.model import UPSTREAM, CompiledAgent, PluginStatus, PluginVolume
+from kagent_render.agentplugin.model import UPSTREAM, CompiledAgent, PluginVolume
 from kagent_render.common.formats.yaml_writer import ALLOWLIST_COMMENT, dump_yaml
 from kagent_render.compiler.output.plan import HEADER
 from kagent_render.compiler.targets.base import flux_annotations
-from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import PluginEnvVar
-from kagent_render.manifests.index import SpecDigests
-from kagent_render.manifests.paths import CONFIG_API_VERSION, KUSTOMIZATION, LOCK
 
 CONFIG_MAP_FILE: Final = "configmap.yaml"
 GATEWAY_FILE: Final = "gateway.yaml"
-STATUS_FILE: Final = "status.yaml"
 
 _REGEX_SPECIAL: Final = re.compile(r"[^-a-zA-Z0-9]")
 
@@ -43,24 +37,12 @@ ls -A "$1" | read -r first
 """
 """A shell script that copies a plugin's files out of its image into `$1`. It fails if nothing is copied."""
 
-STATUS_REPORT_KIND: Final = "AgentPluginStatusReport"
-
-
-def render_platform_agent(
-    compiled: CompiledAgent, config: RenderConfig, digests: SpecDigests
-) -> tuple[AgentLock, dict[str, bytes]]:
-    """Return a PlatformAgent's lock, and all the files in its output directory by name."""
-    files = component_files(compiled)
-    lock = pin_agent(compiled, digests, config.kube_version, files)
-    return lock, agent_files(compiled, files, lock)
-
 
 def component_files(compiled: CompiledAgent) -> dict[str, bytes]:
-    """Render the ConfigMap patch, the workload patch and `status.yaml`, keyed by file name."""
+    """Render the ConfigMap patch and the workload patch, keyed by file name."""
     texts = {
         CONFIG_MAP_FILE: _allow_placeholder_key(dump_yaml(_config_map_patch(compiled))),
         GATEWAY_FILE: dump_yaml(gateway_patch(compiled)),
-        STATUS_FILE: dump_yaml(status_report(compiled, UPSTREAM)),
     }
     return {name: text.encode() for name, text in texts.items()}
 
@@ -71,19 +53,14 @@ def _allow_placeholder_key(text: str) -> str:
     return text.replace(f"{line}\n", f"{line}{ALLOWLIST_COMMENT}\n")
 
 
-def agent_files(compiled: CompiledAgent, files: Mapping[str, bytes], lock: AgentLock) -> dict[str, bytes]:
-    """Return a PlatformAgent's output files: the given patches and status, its kustomization and its lock."""
-    texts = {KUSTOMIZATION: _kustomization_text(compiled, lock.upstream), LOCK: dump_agent_lock(lock)}
-    return {**files, **{name: text.encode() for name, text in texts.items()}}
-
-
-def _kustomization_text(compiled: CompiledAgent, upstream: str) -> str:
+def component_text(compiled: CompiledAgent) -> str:
+    """Return the kustomization that applies the two patches."""
     agent = compiled.agent
     return (
         f"{HEADER}"
-        f"# The changes that the {upstream} operator would make for\n"
+        f"# The changes that the {UPSTREAM} operator would make for\n"
         f"# PlatformAgent {agent.namespace}/{agent.name} and its plugins.\n"
-        "# If the operator manages this agent, use this Component only as a preview.\n"
+        "# If the operator manages this agent, set `spec.pluginTarget: operator` instead.\n"
         f"{dump_yaml(_component(compiled))}"
     )
 
@@ -215,35 +192,4 @@ def _env_patch(variable: PluginEnvVar) -> dict[str, Any]:
         "name": variable.name,
         "value": variable.value,
         "valueFrom": None if source is None else {"$patch": "replace", **source},
-    }
-
-
-def status_report(compiled: CompiledAgent, upstream: str) -> dict[str, Any]:
-    """Build the contents of `status.yaml`, with one entry per plugin, sorted by name."""
-    statuses = sorted(compiled.statuses, key=lambda status: status.plugin.name)
-    return {
-        "apiVersion": CONFIG_API_VERSION,
-        "kind": STATUS_REPORT_KIND,
-        "metadata": {"namespace": compiled.agent.namespace, "name": compiled.agent.name},
-        "upstream": upstream,
-        "plugins": [_status_entry(status) for status in statuses],
-    }
-
-
-def _status_entry(status: PluginStatus) -> dict[str, Any]:
-    entry: dict[str, Any] = {"name": status.plugin.name, "phase": status.phase}
-    if status.observed_generation is not None:
-        entry["observedGeneration"] = status.observed_generation
-    if status.target_agents is not None:
-        entry["targetAgents"] = list(status.target_agents)
-    entry["conditions"] = [_ready_condition(status)]
-    return entry
-
-
-def _ready_condition(status: PluginStatus) -> dict[str, str]:
-    return {
-        "type": "Ready",
-        "status": "True" if status.is_ready else "False",
-        "reason": status.reason,
-        "message": status.message,
     }

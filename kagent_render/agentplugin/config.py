@@ -64,8 +64,7 @@ def read_config(text: str) -> PluginConfig:
     """Parse the first YAML document in a plugin's `spec.config`. Blank text is an empty config.
 
     If the config is invalid, or exceeds 1 MiB once its YAML aliases are expanded, the result has no values
-    and `PluginConfig.problem` says why. That message is written to `status.yaml`, so rewording it changes the
-    rendered output.
+    and `PluginConfig.problem` says why.
     """
     if not text.strip():
         return PluginConfig()
@@ -85,17 +84,6 @@ def read_config(text: str) -> PluginConfig:
         return PluginConfig(problem=problem, line=None, hint="reduce the size of `spec.config`")
     allowed = {name: _decode_like_go(entry) for name, entry in kept.items()}
     return PluginConfig(allowed, tuple(sorted(value.keys() - set(ALLOWED_SUBTREES))))
-
-
-def config_status_message(config: PluginConfig) -> str:
-    """Return the sentence for a plugin's status that says what was ignored in `spec.config`, or ""."""
-    if config.problem:
-        location = "" if config.line is None else f"line {config.line}: "
-        return f"spec.config is not valid YAML and was ignored: {location}{config.problem}."
-    if config.dropped:
-        allowed = ", ".join(ALLOWED_SUBTREES)
-        return f"Ignored config key(s) outside the allowed subtrees [{allowed}]: {', '.join(config.dropped)}."
-    return ""
 
 
 def _minimum_size(value: Any, cache: dict[int, int]) -> int:

@@ -162,7 +162,7 @@ def _report_reserved(entry: PluginVariable) -> Diagnostic:
         entry,
         Reason.RESERVED_ENV_NAME,
         f"`{entry.name}` is reserved by the operator; a plugin that sets it makes the workload invalid",
-        hint="remove the variable from the plugin; the rendered output already omits it",
+        hint="remove the variable from the plugin",
     )
 
 

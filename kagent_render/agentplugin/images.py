@@ -55,9 +55,6 @@ def select_images(
     unreachable = {} if options.downloads_everything else _unreachable_images(outcomes)
     selected = {**outcomes, **{name: _uninspected_image(name) for name in unreachable}}
     if not options.resolves_image_tags:
-        # A pull error that is saved in a lock stands until the image can be read.
-        unread = (name for name, image in outcomes.items() if not _was_read(image, online=context.online))
-        selected.update({name: locks.failures[name] for name in unread if name in locks.failures})
         return ResolvedImages(selected, locked, unverified=unreachable, lock_errors=locks.damaged)
     current = {name: image for name, image in outcomes.items() if not isinstance(image, ArtifactError)}
     if not options.update_images:
@@ -81,13 +78,6 @@ def _unreachable_images(outcomes: Mapping[str, ImageOutcome]) -> dict[str, Artif
 
 def _uninspected_image(reference: str) -> PluginImage:
     return mark_uninspected(PluginImage(reference, reference.rpartition("@")[2]))
-
-
-def _was_read(image: ImageOutcome, *, online: bool) -> bool:
-    """Return whether a plugin image lookup had a definite result: the image or a pull failure."""
-    if isinstance(image, PluginImage):
-        return online or image.manifest is not None
-    return not isinstance(image, ArtifactError)
 
 
 def _resolve_moved_tags(
@@ -143,6 +133,5 @@ class LockedImages:
     """
 
     pinned: dict[str, PluginImage]
-    failures: dict[str, PullFailure]
     damaged: dict[PlatformAgentRef, Diagnostic]
     conflicts: dict[str, ArtifactError]

@@ -1,8 +1,7 @@
 """Data types for compiled PlatformAgents and their plugins.
 
 A PlatformAgent runs on the Hermes runtime, which hosts several named agent configurations, called profiles,
-in one pod. HermesManifest, PluginImage and PullFailure are written to the lock, so changing their fields
-changes the lock format.
+in one pod.
 """
 
 from __future__ import annotations
@@ -13,6 +12,7 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.values import value_class
+from kagent_render.manifests.external import is_stand_in
 from kagent_render.manifests.hub import AgentPlugin, PlatformAgent, PluginEnvVar
 from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.packages.errors import ArtifactError
@@ -28,6 +28,13 @@ CLUSTER_CLASS_KEY: Final = "profileclass-cluster.overlay.yaml"
 
 UPSTREAM: Final = "gke-labs/kube-agents@f4e8b934"
 """The kube-agents operator commit whose behaviour this package reproduces."""
+
+UNKNOWN_AGENT_NOTE: Final = (
+    "not in the project, so the plugins were not checked against its name, settings, variables and volumes"
+)
+
+APPLIED: Final = "Applied"
+"""The operator's reason for a plugin that is `Ready`."""
 
 ConfiguredPlugin = tuple["AgentPlugin", "PluginConfig"]
 """A plugin and its parsed `spec.config`."""
@@ -143,23 +150,20 @@ class PluginVariable:
 
 @value_class
 class PluginStatus:
-    """The status that the kube-agents operator would give a plugin, without timestamps.
-
-    `target_agents` names the PlatformAgents that the plugin is attached to, and is None if the referenced
-    agent does not exist. `observed_generation` is None if the manifest has no `metadata.generation`.
-    """
+    """The reason that we expect the kube-agents operator to give a plugin. Only the operator knows."""
 
     plugin: AgentPlugin
-    phase: str
     reason: str
-    message: str
-    target_agents: tuple[str, ...] | None
-    observed_generation: int | None = None
 
     @property
     def is_ready(self) -> bool:
-        """Whether the condition `Ready` is True."""
-        return self.phase == "Ready"
+        """Whether its phase would be `Ready` rather than `Degraded`."""
+        return self.reason == APPLIED
+
+    def describe(self, image: PluginImage | None) -> str:
+        """Return the reason, and admit it if the plugin's `image` was not seen."""
+        is_unseen = self.is_ready and (image is None or image.manifest is None)
+        return f"{self.reason}, but the image was not inspected" if is_unseen else self.reason
 
 
 @value_class
@@ -171,7 +175,6 @@ class CompiledAgent:
         data: The entries of the agent's ConfigMap that the plugins add or change.
         config_hash: The hash of `data`, used as a pod annotation.
         images: The rendered plugins' images, keyed by reference.
-        pull_failures: The images that could not be pulled, keyed by reference.
         configured: The rendered plugins with their parsed configs.
     """
 
@@ -184,12 +187,21 @@ class CompiledAgent:
     env: tuple[PluginVariable, ...]
     statuses: tuple[PluginStatus, ...]
     images: Mapping[str, PluginImage]
-    pull_failures: Mapping[str, PullFailure] = field(default_factory=dict)
     configured: tuple[ConfiguredPlugin, ...] = ()
 
     def image_of(self, plugin: AgentPlugin) -> PluginImage | None:
         """Return a plugin's pinned image, or None if the plugin is omitted or the image is unresolved."""
         return self.images.get(plugin.image) if plugin in self.rendered else None
+
+    def predict(self, plugin: AgentPlugin) -> str:
+        """Describe the reason that the operator is expected to give one of the agent's plugins."""
+        status = next(status for status in self.statuses if status.plugin is plugin)
+        return status.describe(self.image_of(plugin))
+
+    @property
+    def note(self) -> str:
+        """What could not be checked because the project has no manifest for the agent, or ""."""
+        return UNKNOWN_AGENT_NOTE if is_stand_in(self.agent.document) else ""
 
 
 ImageOutcome = PluginImage | PullFailure | ArtifactError
@@ -219,13 +231,15 @@ class AgentOutcome:
     """The result of compiling one PlatformAgent.
 
     On failure `compiled` is None. `blocked` is true if the agent was skipped because a manifest is invalid.
-    That manifest's errors are reported by validation and are not repeated here.
+    That manifest's errors are reported by validation and are not repeated here. `statuses` has the
+    predictions for the plugins of an agent that failed because of one of them.
     """
 
     ref: PlatformAgentRef
     compiled: CompiledAgent | None
     errors: tuple[Diagnostic, ...] = ()
     blocked: bool = False
+    statuses: tuple[PluginStatus, ...] = ()
 
 
 @value_class
@@ -233,7 +247,7 @@ class PlatformAgents:
     """The results of compiling all PlatformAgents in a project.
 
     Attributes:
-        diagnostics: Problems with individual plugins. Output is written even if some are errors.
+        diagnostics: The warnings and notes, and the errors of plugins that belong to no agent.
         orphans: The statuses of plugins whose agent does not exist.
     """
 
@@ -244,7 +258,8 @@ class PlatformAgents:
     @property
     def errors(self) -> list[Diagnostic]:
         """The errors that prevent the output files of PlatformAgents from being written."""
-        return [error for outcome in self.outcomes for error in outcome.errors]
+        errors = [error for outcome in self.outcomes for error in outcome.errors]
+        return errors + [diagnostic for diagnostic in self.diagnostics if diagnostic.is_error]
 
 
 def has_platform_agents(index: ObjectIndex) -> bool:

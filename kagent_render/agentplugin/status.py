@@ -1,8 +1,4 @@
-"""Decide which AgentPlugins the kube-agents operator accepts, and compute the status of each.
-
-Status messages are written to `status.yaml`. Unlike diagnostics, they start with a capital letter, because
-they copy the operator's wording.
-"""
+"""Decide which AgentPlugins the kube-agents operator accepts, and predict the reason that it gives each."""
 
 from __future__ import annotations
 
@@ -11,11 +7,11 @@ import re
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping
 from typing import Final
 
-from kagent_render.agentplugin.config import config_status_message, format_names
+from kagent_render.agentplugin.config import format_names
 from kagent_render.agentplugin.model import (
+    APPLIED,
     CompiledAgent,
     ImageVolumes,
-    PluginConfig,
     PluginImage,
     PluginStatus,
     PullFailure,
@@ -49,33 +45,6 @@ BY_DEFAULT: Final = "default"
 
 _MIN_KUBE_VERSION: Final = (1, 35)
 _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,18}")
-
-READY: Final = "Ready"
-DEGRADED: Final = "Degraded"
-APPLIED: Final = "Applied"
-
-_APPLIED_MESSAGE: Final = "Plugin successfully applied to agent {agent.name}."
-_ORPHAN_MESSAGE: Final = (
-    "No PlatformAgent named '{plugin.agent}' exists in namespace '{plugin.namespace}';"
-    " this plugin is not applied to any agent."
-)
-_MESSAGES: Final = {
-    Reason.INVALID_PLUGIN_NAME: (
-        "Plugin name '{plugin.name}' must start with a lowercase letter and contain only"
-        " lowercase letters and digits (max 56 characters)."
-    ),
-    Reason.DUPLICATE_PLUGIN_NAME: (
-        "Plugin name '{plugin.name}' collides with built-in or already registered plugin."
-    ),
-    Reason.IMAGE_VOLUME_UNSUPPORTED: (
-        "Kubernetes version does not support ImageVolumeSource (requires 1.35+)."
-        " OCI volume for agent {agent.name} was not mounted."
-    ),
-    Reason.IMAGE_PULL_FAILED: (
-        "Plugin image '{plugin.image}' could not be pulled, which is blocking agent {agent.name}"
-        " from starting: {cause}"
-    ),
-}
 
 _UNSUPPORTED: Final = {
     BY_ANNOTATION: (
@@ -193,18 +162,15 @@ def _parse_int(text: str) -> int | None:
 
 
 def plugin_statuses(
-    agent: PlatformAgent,
     selected: Iterable[AgentPlugin],
     images: Mapping[str, PluginImage | PullFailure],
-    configs: Mapping[str, PluginConfig],
     *,
     image_volumes: bool,
 ) -> tuple[PluginStatus, ...]:
-    """Compute the status of each plugin that references the agent. `configs` is keyed by plugin name.
+    """Predict the status of each plugin that references an agent.
 
     As in the kube-agents operator, the check for duplicate names ignores `-` and `_`, and includes plugins
-    with invalid names. For example, `myplugin` is marked as a duplicate of the invalid `my-plugin`, although
-    `myplugin` is still rendered.
+    with invalid names. For example, `myplugin` is marked as a duplicate of the invalid `my-plugin`.
     """
     seen: set[str] = set()
     statuses = []
@@ -214,28 +180,13 @@ def plugin_statuses(
         seen.add(normalized)
         failure = image if isinstance(image, PullFailure) else None
         reason = _degraded_reason(plugin, failure, duplicate=duplicate, image_volumes=image_volumes)
-        statuses.append(
-            _ready_status(agent, plugin, configs[plugin.name])
-            if reason is None
-            else _degraded_status(agent, plugin, reason, failure)
-        )
+        statuses.append(PluginStatus(plugin, APPLIED if reason is None else reason.value))
     return tuple(statuses)
 
 
 def orphan_statuses(orphans: Iterable[AgentPlugin]) -> tuple[PluginStatus, ...]:
     """Return AgentNotFound for each plugin whose PlatformAgent is missing, unless `agentRef` is empty."""
-    return tuple(
-        PluginStatus(
-            plugin,
-            DEGRADED,
-            Reason.AGENT_NOT_FOUND.value,
-            _ORPHAN_MESSAGE.format(plugin=plugin),
-            target_agents=None,
-            observed_generation=plugin.generation,
-        )
-        for plugin in orphans
-        if plugin.agent
-    )
+    return tuple(PluginStatus(plugin, Reason.AGENT_NOT_FOUND.value) for plugin in orphans if plugin.agent)
 
 
 def _degraded_reason(
@@ -250,33 +201,11 @@ def _degraded_reason(
     return Reason.IMAGE_PULL_FAILED if failure is not None else None
 
 
-def _degraded_status(
-    agent: PlatformAgent, plugin: AgentPlugin, reason: Reason, failure: PullFailure | None
-) -> PluginStatus:
-    cause = failure.cause if failure is not None else ""
-    message = _MESSAGES[reason].format(agent=agent, plugin=plugin, cause=cause)
-    return PluginStatus(
-        plugin, DEGRADED, reason.value, message, _target_agents(agent, plugin), plugin.generation
-    )
-
-
-def _ready_status(agent: PlatformAgent, plugin: AgentPlugin, config: PluginConfig) -> PluginStatus:
-    message = " ".join(filter(None, (_APPLIED_MESSAGE.format(agent=agent), config_status_message(config))))
-    return PluginStatus(plugin, READY, APPLIED, message, _target_agents(agent, plugin), plugin.generation)
-
-
-def _target_agents(agent: PlatformAgent, plugin: AgentPlugin) -> tuple[str, ...]:
-    """Return a plugin's existing `status.targetAgents` with this agent's name added, as the operator does."""
-    known = plugin.target_agents
-    return known if agent.name in known else (*known, agent.name)
-
-
 def report_degraded(
     compiled: CompiledAgent, images: Mapping[str, PluginImage | PullFailure]
 ) -> Iterator[Diagnostic]:
     """Yield an error for each plugin with an invalid or duplicate name, or an image it cannot mount."""
     owners: dict[str, str] = {}
-    rendered = {id(plugin) for plugin in compiled.rendered}
     for status in compiled.statuses:
         plugin = status.plugin
         owner = owners.setdefault(normalize_name(plugin.name), plugin.name)
@@ -284,7 +213,7 @@ def report_degraded(
         if status.reason == Reason.INVALID_PLUGIN_NAME:
             yield _report_invalid_name(plugin)
         elif status.reason == Reason.DUPLICATE_PLUGIN_NAME:
-            yield _report_duplicate_name(plugin, owner, rendered=id(plugin) in rendered)
+            yield _report_duplicate_name(plugin, owner)
         elif status.reason == Reason.IMAGE_VOLUME_UNSUPPORTED:
             yield _report_unsupported(plugin, compiled)
         elif isinstance(image, PullFailure):
@@ -300,7 +229,7 @@ def report_orphans(
         missing = f"PlatformAgent `{plugin.agent}` does not exist in namespace `{plugin.namespace}`"
         message = missing if plugin.agent else "`agentRef` is empty"
         yield plugin.document.diagnostic(
-            Reason.AGENT_NOT_FOUND, _AGENT_FIELD, f"{message}, so the plugin is not applied", hint=hint
+            Reason.AGENT_NOT_FOUND, _AGENT_FIELD, f"{message}, so the plugin would not be applied", hint=hint
         )
 
 
@@ -328,14 +257,13 @@ def _report_invalid_name(plugin: AgentPlugin) -> Diagnostic:
     )
 
 
-def _report_duplicate_name(plugin: AgentPlugin, other: str, *, rendered: bool) -> Diagnostic:
+def _report_duplicate_name(plugin: AgentPlugin, other: str) -> Diagnostic:
     built_in = find_built_in(plugin.name)
     owner = f"the built-in plugin `{built_in}`" if built_in else f"plugin `{other}`"
-    suffix = "; the plugin is still rendered" if rendered else ""
     return plugin.document.diagnostic(
         Reason.DUPLICATE_PLUGIN_NAME,
         _NAME_FIELD,
-        f"`{plugin.name}` has the same name as {owner}, ignoring case and separators{suffix}",
+        f"`{plugin.name}` has the same name as {owner}, ignoring case and separators",
         hint="rename the plugin" if built_in else "rename one of the two plugins",
     )
 
@@ -345,7 +273,7 @@ def _report_unsupported(plugin: AgentPlugin, compiled: CompiledAgent) -> Diagnos
     return plugin.document.diagnostic(
         Reason.IMAGE_VOLUME_UNSUPPORTED,
         IMAGE_FIELD,
-        f"the plugin is enabled, but its image is not mounted: {cause}",
+        f"the plugin's image cannot be mounted: {cause}",
         hint=hint.format(agent=compiled.agent.name),
     )
 
@@ -355,7 +283,7 @@ def _report_pull_failure(plugin: AgentPlugin, compiled: CompiledAgent, failure: 
     return plugin.document.diagnostic(
         Reason.IMAGE_PULL_FAILED,
         IMAGE_FIELD,
-        f"{image} cannot be pulled, so the plugin is omitted to let PlatformAgent"
-        f" `{compiled.agent.name}` start: {failure.cause}",
+        f"{image} cannot be pulled, which would stop PlatformAgent `{compiled.agent.name}`"
+        f" from starting: {failure.cause}",
         hint=failure.hint or "push the image, or correct `spec.image`",
     )

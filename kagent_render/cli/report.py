@@ -195,12 +195,8 @@ def _plugin_statuses(report: ProjectReport) -> list[tuple[PluginStatus, Compiled
     statuses: list[tuple[PluginStatus, CompiledAgent | None]] = [
         (status, None) for status in platform_agents.orphans
     ]
-    statuses += [
-        (status, outcome.compiled)
-        for outcome in platform_agents.outcomes
-        if outcome.compiled
-        for status in outcome.compiled.statuses
-    ]
+    for outcome in platform_agents.outcomes:
+        statuses += ((status, outcome.compiled) for status in (outcome.compiled or outcome).statuses)
     return sorted(statuses, key=lambda item: (item[0].plugin.namespace, item[0].plugin.name))
 
 
@@ -213,12 +209,8 @@ def _plugin_to_json(status: PluginStatus, agent: CompiledAgent | None) -> dict[s
         "profile": status.plugin.profile or None,
         "image": status.plugin.image,
         "digest": image.digest if image is not None else None,
-        "rendered": agent is not None and status.plugin in agent.rendered,
-        "phase": status.phase,
+        "inspected": image is not None and image.manifest is not None,
         "reason": status.reason,
-        "message": status.message,
-        "targetAgents": list(status.target_agents) if status.target_agents is not None else None,
-        "observedGeneration": status.observed_generation,
     }
 
 
@@ -331,6 +323,7 @@ def print_agents(report: ProjectReport, options: CliOptions) -> None:
     for agent in prepared:
         if isinstance(compiled := agent.outcome.compiled, CompiledAgent):
             heading = f"{agent.ref}  {style.dim(abbreviate_hashes(agent.revision or ''))}"
+            heading += f"\n{style.dim(f'│  {compiled.note}')}" if compiled.note else ""
             click.echo("\n".join((heading, *_plugin_lines(compiled, style))), err=True, color=options.color)
 
 
@@ -353,16 +346,17 @@ def describe_binding(isolation: Isolation, template: str) -> str:
 
 
 def _plugin_lines(agent: CompiledAgent, style: Style) -> Iterator[str]:
-    """Yield one row per plugin with its name, status, `targetProfile` and image digest."""
+    """Yield one row per plugin with its name, `targetProfile`, image digest and predicted status."""
     statuses = agent.statuses
     rows = []
     for index, status in enumerate(statuses):
         branch = "└─" if index == len(statuses) - 1 else "├─"
         image = agent.image_of(status.plugin)
         digest = abbreviate_hashes(image.digest) if image is not None else ""
-        paint = style.dim if status.is_ready else style.bad
         name, profile = printable(status.plugin.name), status.plugin.profile or DEFAULT_PROFILE
-        rows.append([f"{branch} {name}", paint(status.reason), style.dim(profile), style.dim(digest)])
+        rows.append(
+            [f"{branch} {name}", *map(style.dim, (profile, digest, f"predicted: {status.describe(image)}"))]
+        )
     yield from align_columns(rows)
 
 

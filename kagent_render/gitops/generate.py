@@ -1,7 +1,7 @@
 """Verify the committed output and collect its Kubernetes objects.
 
-The objects are exactly those that `kubectl kustomize` produces from the selected output. PlatformAgent
-output is verified but not included, because it consists of patches that must not be applied as objects.
+The objects are exactly those that `kubectl kustomize` produces from the selected output. A kustomize
+Component for AgentPlugins is verified but not included, because its patches must not be applied as objects.
 """
 
 from __future__ import annotations
@@ -15,14 +15,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from kagent_render.agentplugin.model import CompiledAgent
 from kagent_render.common.console import ExitCode
 from kagent_render.common.diagnostics.model import Diagnostic, PairRef, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
+from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.compiler.lock.inputs import CompiledPair
-from kagent_render.manifests.paths import KUSTOMIZATION
+from kagent_render.compiler.output.layout import agent_directory
+from kagent_render.manifests.external import is_external
+from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
 from kagent_render.pipeline.check import check_project
 from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_render.pipeline.projects import OpenedProject, open_projects, translate_output_errors
@@ -32,7 +36,7 @@ from kagent_render.pipeline.status import AgentResult
 _SEPARATOR: Final = b"---\n"
 _DOCUMENT_START: Final = re.compile(rb"^---\n", re.MULTILINE)
 _EMPTY_HINT: Final = "add an agent and the Harness that it runs on, or pass `--allow-empty`"
-_AGENTS_HINT: Final = "deploy AgentPlugins through the rendered kustomize Component, or pass `--allow-empty`"
+_AGENTS_HINT: Final = "add an AgentPlugin, with `spec.pluginTarget: operator`, or pass `--allow-empty`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,12 +125,15 @@ def generate_objects(options: RunOptions) -> GenerateResult:
 
 def _select_agents(compilation: Compilation, path: Path) -> list[AgentResult]:
     """Return the agents that an Application at `path` deploys. It must never get another team's agents."""
-    if compilation.config.locks_only:
-        return []
-    agents = [agent for agent in compilation.agents if isinstance(agent.ref, PairRef)]
+    config = compilation.config
+    agents = [
+        agent
+        for agent in compilation.agents
+        if (not config.locks_only if isinstance(agent.ref, PairRef) else config.deploys_plugins)
+    ]
     project, directory = compilation.project.directory, path.resolve()
     output = project / compilation.config.output
-    if output.is_relative_to(directory):
+    if output.is_relative_to(directory) or (config.locks_only and not agents):
         return agents
 
     # An overlay deploys the agents that it builds, although their manifests are in its base.
@@ -138,12 +145,10 @@ def _select_agents(compilation: Compilation, path: Path) -> list[AgentResult]:
     selected = []
     for agent in agents:
         # These are the directories whose generated kustomizations lead to the agent.
-        is_listed = directory in (output / agent.pair.namespace, output / str(agent.pair))
-        compiled = agent.outcome.compiled
-        assert isinstance(compiled, CompiledPair), "the project has passed its check"
-        document = compiled.nodes[0].owner.document
-        source = Path(os.path.normpath(project / builders.get(document.ref, document.path)))
-        if is_listed or source.is_relative_to(directory):
+        is_listed = directory in (output / agent.ref.namespace, output / agent_directory(agent.ref))
+        paths = [builders.get(document.ref, document.path) for document in _list_sources(agent)]
+        sources = [Path(os.path.normpath(project / path)) for path in paths]
+        if is_listed or (sources and all(source.is_relative_to(directory) for source in sources)):
             selected.append(agent)
     if not selected:
         raise RenderError(
@@ -153,16 +158,26 @@ def _select_agents(compilation: Compilation, path: Path) -> list[AgentResult]:
     return selected
 
 
+def _list_sources(agent: AgentResult) -> list[Document]:
+    """Return the manifests that an Application must contain to deploy an agent's output."""
+    compiled = agent.outcome.compiled
+    if isinstance(compiled, CompiledAgent):
+        return [plugin.document for plugin in compiled.rendered if not is_external(plugin.document)]
+    assert isinstance(compiled, CompiledPair), "the project has passed its check"
+    return [compiled.nodes[0].owner.document]
+
+
 def _committed_objects(compilation: Compilation, agents: Iterable[AgentResult]) -> Iterator[CommittedObject]:
     for agent in agents:
-        pair = agent.pair
-        for file in agent.files.keys() - {KUSTOMIZATION}:
-            path = f"{compilation.config.output}/{pair}/{file}"
+        ref = agent.ref
+        unlisted = {KUSTOMIZATION} if isinstance(ref, PairRef) else {KUSTOMIZATION, LOCK}
+        for file in agent.files.keys() - unlisted:
+            path = f"{compilation.config.output}/{agent_directory(ref)}/{file}"
             for text in _DOCUMENT_START.split(agent.files[file]):
                 # Parsing only the start of each object keeps large output fast.
                 header = read_yaml(text.partition(b"\nspec:")[0])[0].value
                 name, kind = header["metadata"]["name"], header["kind"]
-                yield CommittedObject(compilation.project, path, pair.namespace, name, kind, text)
+                yield CommittedObject(compilation.project, path, ref.namespace, name, kind, text)
 
 
 def _find_duplicates(objects: Iterable[CommittedObject]) -> Iterator[Diagnostic]:

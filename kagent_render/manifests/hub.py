@@ -36,7 +36,7 @@ class ManifestObject:
     """Base class for decoded objects.
 
     Attributes:
-        spec: The raw spec with defaults applied and nulls removed. Locks record its digest.
+        spec: The raw spec with defaults applied and nulls removed. Locks copy it.
         document: The source manifest, for positioning diagnostics.
     """
 
@@ -475,8 +475,7 @@ class AgentPlugin(ManifestObject):
         agent: `spec.agentRef`.
         profile: `spec.targetProfile`, or empty for the default profile.
         config: Unparsed YAML from `spec.config`.
-        generation: `metadata.generation`, if the manifest was exported from a cluster.
-        target_agents: `status.targetAgents`, if the manifest was exported from a cluster.
+        metadata: The labels, annotations and finalizers that its author set.
     """
 
     agent: str
@@ -485,8 +484,7 @@ class AgentPlugin(ManifestObject):
     profile: str = ""
     config: str = ""
     env: tuple[PluginEnvVar, ...] = ()
-    generation: int | None = None
-    target_agents: tuple[str, ...] = ()
+    metadata: Mapping[str, Any] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         """Stop diagnostics from quoting environment values and `spec.config`, which may hold credentials."""

@@ -24,8 +24,6 @@ from kagent_render.manifests.hub import (
 if TYPE_CHECKING:
     from kagent_render.manifests.toolpins import ToolPin
 
-SpecDigests = Mapping[ObjectRef, str]
-
 
 @value_class
 class ObjectIndex:
@@ -41,7 +39,7 @@ class ObjectIndex:
         deferred_errors: Errors in ConfigMaps and Secrets, to report if the object is referenced.
         tool_pins: The reviewed tool definitions of each MCP server that has them. The value is None if their
             file is invalid.
-        digests: The digest of each object's `spec`, computed after filling in default values.
+        unlockable: The objects whose spec a lock cannot hold. They are also in `broken`.
     """
 
     harnesses: Mapping[tuple[str, str], Harness]
@@ -57,7 +55,7 @@ class ObjectIndex:
     agents: Mapping[tuple[str, str], Agent] = field(default_factory=dict)
     egress_policies: Mapping[tuple[str, str], EgressPolicy] = field(default_factory=dict)
     tool_pins: Mapping[tuple[str, str], ToolPin | None] = field(default_factory=dict)
-    digests: SpecDigests = field(default_factory=dict)
+    unlockable: frozenset[ObjectRef] = frozenset()
 
 
 def list_templates(index: ObjectIndex) -> list[AgentTemplate]:

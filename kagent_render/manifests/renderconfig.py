@@ -359,6 +359,8 @@ class RenderConfigSpec(StrictModel):
     images: ImagesSpec | None = None
     artifacts: ArtifactsSpec | None = None
     retention: RetentionSpec | None = None
+    plugin_target: Literal["operator", "kustomize"] = "operator"
+    """What consumes the AgentPlugins: kube-agents' operator, or your kustomization, through a Component."""
     kube_version: Annotated[PrintableText, Field(max_length=100)] | None = None
     """Kubernetes version of the cluster, in quotes. Determines whether plugins can use image volumes."""
     plugin_init_containers: bool | None = None
@@ -448,6 +450,7 @@ def _convert_spec(document: Document, spec: RenderConfigSpec) -> RenderConfig:
         s3=S3Config(**dict(artifacts.s3 or ())),
         oci=_convert_oci(artifacts.oci or OciSpec.model_construct()),
         retention=RetentionConfig(**dict(spec.retention or ())),
+        plugin_target=spec.plugin_target,
         kube_version=spec.kube_version,
         plugin_init_containers=bool(spec.plugin_init_containers),
         namespace=spec.namespace,

@@ -12,18 +12,17 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from kagent_render.agentplugin.component import GATEWAY_FILE
 from kagent_render.agentplugin.images import LockedImages, select_images
-from kagent_render.agentplugin.lock import AgentLock, pinned_images, read_agent_lock, recorded_pull_failures
-from kagent_render.agentplugin.model import PluginImage, PullFailure, ResolvedImages
+from kagent_render.agentplugin.lock import AgentLock, read_agent_lock
+from kagent_render.agentplugin.model import PluginImage, ResolvedImages
 from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
-from kagent_render.common.fs import OutputEntry, OutputReader
+from kagent_render.common.fs import OutputEntryKind, OutputReader
 from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
-from kagent_render.compiler.output.layout import agent_directory
+from kagent_render.compiler.output.layout import FileRole, PathInfo, classify_path
 from kagent_render.manifests.config import RenderConfig, output_path
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.pipeline.fetch import build_fetch_context
@@ -73,14 +72,12 @@ class _Locks:
 
     Attributes:
         pins: The pins of each image reference.
-        failures: The recorded pull errors, by image reference.
         revisions: The revision of each valid lock, by its path in the project.
         problems: What is wrong with each invalid lock.
     """
 
     def __init__(self, output: OutputReader, directory: str) -> None:
         self.pins: dict[str, _Pins] = {}
-        self.failures: dict[str, PullFailure] = {}
         self.revisions: dict[str, str] = {}
         self.problems: dict[PlatformAgentRef, LockProblem[AgentLock]] = {}
         for ref, path in find_locks(output):
@@ -98,18 +95,18 @@ class _Locks:
             lock = lock.lock
         else:
             self.revisions[path] = lock.revision
-        for reference, image in pinned_images(lock).items():
+        for reference, image in lock.images.items():
             self.pins.setdefault(reference, {})[path] = image
-        self.failures = recorded_pull_failures(lock) | self.failures
 
 
 def _deploys_pins(output: OutputReader, ref: PlatformAgentRef, lock: AgentLock) -> bool:
-    """Return whether a PlatformAgent's rendered workload has every digest that its lock pins."""
-    path = f"{agent_directory(ref)}/{GATEWAY_FILE}"
-    if OutputEntry(path) not in output.entries():
-        return False
-    workload = output.read(path, MAX_LOCK_BYTES).decode(errors="replace")
-    return all(f"@{image.digest}" in workload for image in pinned_images(lock).values())
+    """Return whether a PlatformAgent's rendered plugins or patches have every digest that its lock pins."""
+    deployed = ""
+    for entry in output.entries():
+        info = classify_path(entry.path)
+        if entry.kind is OutputEntryKind.FILE and info == PathInfo(FileRole.MANIFEST, ref):
+            deployed += output.read(entry.path, MAX_LOCK_BYTES).decode(errors="replace")
+    return all(f"@{image.digest}" in deployed for image in lock.images.values())
 
 
 def _read_locks(project: OpenedProject, config: RenderConfig) -> LockedImages:
@@ -121,21 +118,18 @@ def _read_locks(project: OpenedProject, config: RenderConfig) -> LockedImages:
         current = _Locks(GitOutputReader(project.former_output, directory), directory)
 
     chosen: dict[str, PluginImage | ArtifactError] = {}
-    failures, problems = current.failures, current.problems
+    problems = current.problems
     if merge := open_project_merge(project):
         base, ours, theirs = (_Locks(GitOutputReader(side, directory), directory) for side in merge)
         for reference in {**current.pins, **ours.pins, **theirs.pins}:
             chosen[reference] = _merge_pins(project, reference, current, base, ours, theirs)
-        failures = theirs.failures | ours.failures | failures
         # Both sides were read, so whatever Git or an editor made of their locks has lost nothing.
         problems = theirs.problems | ours.problems
     else:
         for reference, pins in current.pins.items():
             chosen[reference] = _choose_pin(project, reference, pins)
 
-    locks = LockedImages(
-        {}, failures, {ref: _report_damage(problem) for ref, problem in problems.items()}, {}
-    )
+    locks = LockedImages({}, {ref: _report_damage(problem) for ref, problem in problems.items()}, {})
     for reference, choice in chosen.items():
         if isinstance(choice, PluginImage):
             locks.pinned[reference] = choice

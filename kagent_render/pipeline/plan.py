@@ -4,13 +4,58 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from kagent_render.agentplugin.model import AgentOutcome
+from kagent_render.common.diagnostics.model import PlatformAgentRef
 from kagent_render.common.fs import OutputReader
 from kagent_render.compiler.output.layout import AgentRef, FileRole, classify_path
 from kagent_render.compiler.output.plan import OutputPlan, plan_output
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.status import AgentResult
-from kagent_render.pipeline.sync import keep_kustomization
+from kagent_render.pipeline.sync import MAX_LOCK_BYTES, find_locks, keep_kustomization
+
+
+def hold_plugins(
+    agents: Sequence[AgentResult], preparation: Preparation, output: OutputReader
+) -> list[AgentResult]:
+    """Fail the PlatformAgents whose new files would drop or repeat a plugin because of an error elsewhere.
+
+    A plugin with a mistyped `agentRef` is in no agent's new files, and a sync would delete it.
+    """
+    failed = any(isinstance(agent.ref, PlatformAgentRef) and agent.lock is None for agent in agents)
+    if not failed and not preparation.platform_agents.errors:
+        return list(agents)
+    committed = read_locked_plugins(output)
+    declared = {document.ref.name for document in preparation.documents if document.ref.kind == "AgentPlugin"}
+    has_orphans = any(diagnostic.is_error for diagnostic in preparation.platform_agents.diagnostics)
+    results = []
+    for agent in agents:
+        ref = agent.ref
+        if isinstance(ref, PlatformAgentRef) and agent.lock:
+            new = set(agent.lock.spec.get("plugins", ()))
+            old = committed.get(ref, set())
+            others = (names for other, names in committed.items() if other.namespace == ref.namespace)
+            # If its lock is unreadable, it may lose any plugin.
+            lost = declared - new if old is None else old - new
+            gained = (new - (old or set())) & set().union(*filter(None, others))
+            if gained or lost & declared or (lost and has_orphans):
+                results.append(AgentResult(ref, AgentOutcome(ref, None, blocked=True), agent.diagnostics))
+                continue
+        results.append(agent)
+    return results
+
+
+def read_locked_plugins(output: OutputReader) -> dict[PlatformAgentRef, set[str] | None]:
+    """Return the names of the plugins in each PlatformAgent's lock, or None if the lock cannot be parsed."""
+    plugins = {}
+    for ref, path in find_locks(output):
+        if isinstance(ref, PlatformAgentRef):
+            from kagent_render.agentplugin.lock import AgentLock, read_agent_lock  # slow to import
+
+            result = read_agent_lock(output.read(path, MAX_LOCK_BYTES), path)
+            lock = result if isinstance(result, AgentLock) else result.lock
+            plugins[ref] = set(lock.plugins) if lock else None
+    return plugins
 
 
 def plan_directory(
@@ -28,7 +73,15 @@ def plan_directory(
         kept = set(find_rendered_agents(output)).difference(rendered)
     elif failed:
         kept = failed.intersection(find_rendered_agents(output))
-    return keep_kustomization(plan_output(rendered.items(), kept, locks_only=config.locks_only), output)
+    # The plugins of a deleted PlatformAgent may now name one that failed or does not exist.
+    if preparation.platform_agents.errors or any(isinstance(ref, PlatformAgentRef) for ref in failed):
+        kept |= {ref for ref in find_rendered_agents(output) if isinstance(ref, PlatformAgentRef)} - {
+            *rendered
+        }
+    plan = plan_output(
+        rendered.items(), kept, locks_only=config.locks_only, deploys_plugins=config.deploys_plugins
+    )
+    return keep_kustomization(plan, output)
 
 
 def find_rendered_agents(output: OutputReader) -> Iterator[AgentRef]:

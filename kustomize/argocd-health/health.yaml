@@ -39,3 +39,19 @@ data:
       end
     end
     return health
+  resource.customizations.health.kubeagents.x-k8s.io_AgentPlugin: |
+    local health = {status = "Progressing", message = "Waiting for the kube-agents operator"}
+    if obj.status == nil or obj.status.observedGeneration ~= obj.metadata.generation then
+      return health
+    end
+    if obj.status.phase == "Ready" then
+      health = {status = "Healthy", message = "The plugin is applied"}
+    elseif obj.status.phase == "Degraded" then
+      health = {status = "Degraded", message = "The plugin is not applied"}
+    end
+    for _, condition in ipairs(obj.status.conditions or {}) do
+      if condition.type == "Ready" and condition.message ~= nil then
+        health.message = condition.message
+      end
+    end
+    return health

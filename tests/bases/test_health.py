@@ -90,3 +90,35 @@ def test_both_tools_see_the_health_of_a_revision(value: dict[str, Any], status: 
     assert (argo["status"], argo_outdated["status"]) == (status, "Progressing")
     assert message in argo["message"]
     assert (current["value"], failed["value"]) == (status == "Healthy", status == "Degraded")
+
+
+@pytest.mark.parametrize(
+    ("phase", "observed", "health"),
+    [
+        ("Ready", 2, "Healthy"),
+        ("Degraded", 2, "Degraded"),
+        ("Pending", 2, "Progressing"),
+        (None, 2, "Progressing"),
+        ("Ready", 1, "Progressing"),
+        ("Degraded", 1, "Progressing"),
+        ("Ready", None, "Progressing"),
+    ],
+)
+def test_both_tools_see_the_health_of_a_plugin(phase: str | None, observed: int | None, health: str) -> None:
+    written = {
+        "phase": phase,
+        "observedGeneration": observed,
+        "conditions": [{"type": "Ready", "message": "why"}],
+    }
+    status = {key: value for key, value in written.items() if value}
+    plugin = {"kind": "AgentPlugin", "metadata": {"generation": 2}}
+    script = _SETTINGS["data"]["resource.customizations.health.kubeagents.x-k8s.io_AgentPlugin"]
+    (check,) = [check for check in _CHECKS if check["kind"] == "AgentPlugin"]
+    argo, unseen, current, failed = evaluate(
+        {"lua": script, "object": {**plugin, "status": status}},
+        {"lua": script, "object": plugin},
+        *({"cel": check[name], "object": {**plugin, "status": status}} for name in ("current", "failed")),
+    )
+    assert (argo["status"], unseen["status"]) == (health, "Progressing")
+    assert argo["message"] == "why" or health == "Progressing"
+    assert (current["value"], failed["value"]) == (health == "Healthy", health == "Degraded")

@@ -12,7 +12,7 @@ from kagent_render.agentplugin.config import MANAGED_SUBTREES, OVERLAY_SUBTREES,
 from kagent_render.agentplugin.environment import RESERVED_VARIABLES
 from kagent_render.agentplugin.model import UPSTREAM
 from kagent_render.agentplugin.status import BUILT_IN_PLUGINS
-from kagent_render.compiler.output.layout import COMPONENT_FILES
+from kagent_render.compiler.output.layout import COMPONENT_FILES, plugin_path
 from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
@@ -37,7 +37,7 @@ def test_console_examples(root: Path) -> None:
         status, actual = run_command(command, root)
         statuses.append(status)
         assert matches_output(output, actual), f"{command}\n{actual}"
-    assert statuses == [0, 0, 1]
+    assert statuses == [0, 0, 0, 1]
 
 
 def _names(section: str, after: str, pattern: str) -> list[str]:
@@ -63,7 +63,8 @@ def _rows(section: str) -> list[str]:
 
 
 def test_file_table() -> None:
-    assert sorted(_rows("Render a plugin")) == sorted([KUSTOMIZATION, LOCK, *COMPONENT_FILES])
+    assert _rows("Render a plugin") == [plugin_path("stockouthandler"), LOCK, KUSTOMIZATION]
+    assert tuple(_rows("Without the operator")) == COMPONENT_FILES
 
 
 def test_config_key_table() -> None:

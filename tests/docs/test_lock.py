@@ -13,12 +13,10 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.agentplugin.lock import to_document as agent_document
 from kagent_render.compiler.lock.model import SECTIONS
 from tests.cached import EXAMPLE_PLUGIN
 from tests.docs.embedded import embedded
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.render.agentplugin.locks import full_lock as full_agent_lock
 from tests.running import EXAMPLE, JUNE_EXAMPLE
 from tests.support import REPOSITORY, skip_or_fail
 
@@ -121,24 +119,9 @@ def test_every_section_of_an_agents_lock_is_documented() -> None:
 
 
 def test_every_agent_lock_field_is_documented() -> None:
-    document = agent_document(full_agent_lock())
+    (document,) = _read(_AGENT_LOCK)
     rows = re.findall(_ROW, sections(read_page("docs/reference/lock.md"), 2)[_AGENT_SECTION], re.MULTILINE)
     assert rows == list(document["spec"])
-
-
-def test_agent_config_digests() -> None:
-    (lock,) = _read(_AGENT_LOCK)
-    (config_map,) = _read(_AGENT_LOCK.with_name("configmap.yaml"))
-    data = config_map["data"]
-    assert {entry["key"]: entry["digest"] for entry in lock["spec"]["config"]} == {
-        key: _sha256(text.encode()) for key, text in data.items()
-    }
-    text = json.dumps(data, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
-    assert lock["spec"]["configHash"] == _sha256(text.encode()).removeprefix("sha256:")
-    for plugin in lock["spec"]["plugins"]:
-        (manifest,) = _read(_PLUGINS / "plugins" / f"{plugin['name']}.yaml")
-        assert plugin["configDigest"] == _sha256(manifest["spec"]["config"].encode())
-        assert plugin["specDigest"] == _digest(manifest["spec"])
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.cluster.definitions import upstream
 from tests.gitops.argocd import ArgoCD
 from tests.gitops.cluster import Cluster
 
@@ -11,6 +12,7 @@ from tests.gitops.cluster import Cluster
 @pytest.fixture(scope="package")
 def running_argocd() -> Iterator[ArgoCD]:
     with Cluster() as cluster:
+        cluster.define(upstream("kubeagents.x-k8s.io_agentplugins"))
         cluster.prepare()
         yield ArgoCD(cluster)
 

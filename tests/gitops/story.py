@@ -52,8 +52,8 @@ def create_repository(directory: Path) -> Path:
     return directory
 
 
-def render_and_commit(repository: Path) -> None:
-    result = run("render", "agents", cwd=repository)
+def render_and_commit(repository: Path, *flags: str) -> None:
+    result = run("render", "agents", *flags, cwd=repository)
     assert result.status == 0, result.err
     commit_files(repository, {})
 

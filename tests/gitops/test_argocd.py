@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from tests.git_repositories import commit_files
+from tests.git_repositories import commit_files, git
 from tests.gitops.argocd import ArgoCD
 from tests.gitops.cluster import read_example
 from tests.gitops.story import Story, create_repository, render_and_commit, serve
-from tests.render.team import edit
+from tests.render.agentplugin.platform import OPERATOR_CONFIG, plugin
+from tests.render.team import ONES, ZEROS, edit
 
 pytestmark = pytest.mark.server
+
+PLUGINS = "/apis/kubeagents.x-k8s.io/v1alpha1/namespaces/agent-team/agentplugins"
 
 
 def deploy(argocd: ArgoCD, repository: Path, file: str, path: str | None = None) -> None:
@@ -59,6 +63,46 @@ def test_plugin_refuses_a_stale_lock_until_it_is_rendered(argocd: ArgoCD, tmp_pa
     render_and_commit(repository)
     argocd.sync("Progressing")
     assert list_applied() != applied
+
+
+@pytest.mark.parametrize("file", ["agents.yaml", "agents-with-plugin.yaml"], ids=["directory", "plugin"])
+def test_agent_plugins_are_deployed_and_show_the_operators_status(
+    argocd: ArgoCD, tmp_path: Path, file: str
+) -> None:
+    def list_plugins() -> dict[str, Any]:
+        items = argocd.cluster.request("GET", PLUGINS).value["items"]
+        return {item["metadata"]["name"]: item for item in items}
+
+    def report(phase: str) -> None:
+        """Write the status as the operator does."""
+        for name, item in list_plugins().items():
+            patch = {"status": {"phase": phase, "observedGeneration": item["metadata"]["generation"]}}
+            path = f"{PLUGINS}/{name}/status"
+            assert not argocd.cluster.request("PATCH", path, patch, "application/merge-patch+json").refused
+
+    git(tmp_path, "init", "--quiet", "--initial-branch=main")
+    (project := tmp_path / "agents").mkdir()
+    (project / "kagent-render.yaml").write_text(OPERATOR_CONFIG)
+    for name in ("first", "second"):
+        (project / f"{name}.yaml").write_text(plugin(name, "agent-team"))
+    render_and_commit(tmp_path, "--offline")
+    deploy(argocd, tmp_path, file)
+    try:
+        argocd.sync("Progressing")
+        assert list_plugins()["first"]["spec"]["image"].endswith(f"@sha256:{ZEROS}")
+        report("Degraded")
+        argocd.sync("Degraded")
+
+        edit(project / "first.yaml", ZEROS, ONES)
+        (project / "second.yaml").unlink()
+        render_and_commit(tmp_path, "--offline")
+        argocd.sync("Progressing")  # The status is that of the earlier image.
+        assert list(list_plugins()) == ["first"]
+        report("Ready")
+        argocd.sync("Healthy")
+    finally:
+        argocd.remove()
+        argocd.cluster.request("DELETE", PLUGINS)
 
 
 def test_nothing_is_reachable_from_another_machine(argocd: ArgoCD, tmp_path: Path) -> None:

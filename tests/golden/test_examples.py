@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import copy
 import json
+import shutil
 import subprocess
+from os.path import relpath
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,6 +16,7 @@ import yaml
 from kagent_render.agentplugin.configmap import config_map_data
 from kagent_render.manifests.decoding import decode_documents
 from tests.render.agentplugin.kustomized import by_identity
+from tests.render.team import edit
 from tests.running import EXAMPLE, JUNE_EXAMPLE, run, tree
 from tests.sample_manifests import documents
 from tests.support import REPOSITORY, find_program
@@ -65,6 +69,9 @@ def test_variant_has_two_shared_agents_and_one_dedicated_agent(variant: str) -> 
     assert len(tree(VARIANTS / variant / "rendered/release-team/runtime/release-manager/actortemplates")) == 2
 
 
+GATEWAY = Path(__file__).with_name("gateway")
+"""The objects that the operator creates for the example's agent, without plugins."""
+
 MOUNTS = [
     "/opt/agent-plugins/platform/pubsubadapter",
     "/opt/data/plugins/runbooks",
@@ -79,7 +86,7 @@ def manifest(*path: str) -> Any:
 
 def gateway_with_plugins() -> Any:
     """Build the expected Deployment independently of the compiler."""
-    deployment = copy.deepcopy(manifest("gateway", "deployment.yaml"))
+    deployment = copy.deepcopy(yaml.safe_load((GATEWAY / "deployment.yaml").read_text()))
     template = deployment["spec"]["template"]
     container = template["spec"]["containers"][0]
     for directory in MOUNTS:
@@ -92,24 +99,30 @@ def gateway_with_plugins() -> Any:
     return deployment
 
 
-def test_component_adds_the_plugins_to_the_operator_objects() -> None:
-    command = [find_program("kubectl"), "kustomize", str(PLUGINS / "gateway")]
+def test_component_adds_the_plugins_to_the_operator_objects(tmp_path: Path) -> None:
+    root = shutil.copytree(PLUGINS, tmp_path / "plugins")
+    edit(root / "kagent-render.yaml", "pluginTarget: operator", "pluginTarget: kustomize")
+    assert run("render", "--offline", cwd=root).status == 0
+    component = str(root / "rendered/kubeagents-system/_agentplugins/platform-agent")
+    overlay = shutil.copytree(GATEWAY, tmp_path / "gateway")
+    listed = {"resources": ["configmap.yaml", "deployment.yaml"], "components": [relpath(component, overlay)]}
+    (overlay / "kustomization.yaml").write_text(yaml.safe_dump(listed))
+    command = [find_program("kubectl"), "kustomize", str(overlay)]
     result = subprocess.run(command, capture_output=True, check=True)
     built = {found["kind"]: found for found in yaml.safe_load_all(result.stdout)}
-    component = "rendered/kubeagents-system/_agentplugins/platform-agent"
     trigger = "kubeagents.x-k8s.io/config-hash"
     patch = manifest(component, "gateway.yaml")["spec"]["template"]["metadata"]["annotations"]
     expected = gateway_with_plugins()
     expected["spec"]["template"]["metadata"]["annotations"][trigger] = patch[trigger]
     assert by_identity([built["Deployment"]]) == by_identity([expected])
-    before = manifest("gateway", "configmap.yaml")["data"]
+    before = yaml.safe_load((GATEWAY / "configmap.yaml").read_text())["data"]
     assert built["ConfigMap"]["data"] == {**before, **manifest(component, "configmap.yaml")["data"]}
 
 
 def test_example_config_map_matches_an_agent_without_plugins() -> None:
     text = (PLUGINS / "agents" / "platform-agent.yaml").read_text()
     (agent,) = decode_documents(documents(text))[0].platform_agents.values()
-    shown = manifest("gateway", "configmap.yaml")["data"]
+    shown = yaml.safe_load((GATEWAY / "configmap.yaml").read_text())["data"]
     assert shown.pop("leader_elect.py").startswith("#")
     del shown["managed.env"]
     assert shown == config_map_data(agent, [])

@@ -76,7 +76,7 @@ def mixed(team: Path) -> Path:
     """Return a rendered root that has both pairs and PlatformAgents."""
     for name, text in AGENT_FILES.items():
         (team / name).write_text(text)
-    edit(team / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
+    edit(team / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n  pluginTarget: kustomize\n')
     result = run("render", "--offline", cwd=team)
     assert result.status == 0, result.err
     return team

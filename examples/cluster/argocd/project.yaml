@@ -17,3 +17,6 @@ spec:
     kind: PreparedActorTemplate
   - group: render.kagent.dev
     kind: PreparedSkill
+  # Remove this entry unless the repository has AgentPlugins.
+  - group: kubeagents.x-k8s.io
+    kind: AgentPlugin

@@ -16,6 +16,10 @@ rules:
 - apiGroups: [render.kagent.dev]
   resources: [preparedrevisions, preparedactortemplates, preparedskills]
   verbs: [get, list, watch, create, patch, delete]
+# Remove this rule unless the repository has AgentPlugins.
+- apiGroups: [kubeagents.x-k8s.io]
+  resources: [agentplugins]
+  verbs: [get, list, watch, create, patch, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -24,3 +24,12 @@ spec:
     kind: PreparedRevision
     failed: has(status.conditions) && status.conditions.exists(c, c.type == 'Stalled' && c.status == 'True')
     current: has(status.conditions) && status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')
+  # Wait until kube-agents' operator has applied each AgentPlugin, if there are any.
+  - apiVersion: kubeagents.x-k8s.io/v1alpha1
+    kind: AgentPlugin
+    failed: >-
+      has(status.phase) && status.phase == 'Degraded' &&
+      has(status.observedGeneration) && status.observedGeneration == metadata.generation
+    current: >-
+      has(status.phase) && status.phase == 'Ready' &&
+      has(status.observedGeneration) && status.observedGeneration == metadata.generation

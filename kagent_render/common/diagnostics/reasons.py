@@ -69,7 +69,7 @@ class Reason(StrEnum):
     MIGRATION_LOSSY = "MigrationLossy"
     MIGRATION_BLOCKED = "MigrationBlocked"
     MIGRATION_INCOMPLETE = "MigrationIncomplete"
-    # AgentPlugins (no condition; the PlatformAgent is still rendered)
+    # AgentPlugins (no condition)
     AGENT_NOT_FOUND = "AgentNotFound"
     INVALID_PLUGIN_NAME = "InvalidPluginName"
     DUPLICATE_PLUGIN_NAME = "DuplicatePluginName"
@@ -86,6 +86,7 @@ class Reason(StrEnum):
     PLUGIN_DEPENDENCY_MISSING = "PluginDependencyMissing"
     PLUGIN_IMAGE_MISMATCH = "PluginImageMismatch"
     PLUGIN_MOUNT_CONFLICT = "PluginMountConflict"
+    PLUGIN_NOT_CHECKED = "PluginNotChecked"
     PLUGIN_NOT_SERVED = "PluginNotServed"
     PROFILE_NOT_FOUND = "ProfileNotFound"
     ENV_OVERRIDES_OPERATOR = "EnvOverridesOperator"

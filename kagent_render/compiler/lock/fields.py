@@ -30,6 +30,7 @@ OWN_KEYS: Final = frozenset(
 )
 """The keys that a lock adds to a copy. A field with such a name is written as `spec.NAME`."""
 
+_MAX_PREFIX: Final = 300
 _NO_SCHEMA: Final = FieldShape()
 _PLAIN_STEP: Final = re.compile(r"[A-Za-z0-9_-]+")
 _BRACKETED_STEP: Final = re.compile(r'(?!\d+\Z)[^\[\]"\\\s]+')
@@ -97,11 +98,13 @@ class _Copier:
         """Yield the lines of `value`. Its `name` gives a list's items by their names, `source` by index."""
         if value is None:
             return
+        # Each line repeats its parents' names, so a very long one would multiply the size of the lock.
+        is_split = isinstance(value, dict | list) and not shape.free_form and len(str(name)) < _MAX_PREFIX
         if self._is_ignored(source):
             yield format_key(name), IGNORED
-        elif isinstance(value, dict) and not shape.free_form:
+        elif is_split and isinstance(value, dict):
             yield from self._walk_mapping(value, shape, name, source)
-        elif isinstance(value, list) and value and not shape.free_form and all(map(_is_mapping, value)):
+        elif is_split and value and all(map(_is_mapping, value)):
             yield from self._walk_items(value, shape.items or _NO_SCHEMA, name, source)
         elif _is_scalar(value) or (isinstance(value, list) and all(map(_is_scalar, value))):
             yield format_key(name), value

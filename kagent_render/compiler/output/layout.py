@@ -25,14 +25,15 @@ from kagent_render.manifests.paths import (
 
 ATTRIBUTES: Final = ".gitattributes"
 
-COMPONENT_FILES: Final = ("configmap.yaml", "gateway.yaml", "status.yaml")
-"""The names of a PlatformAgent's output files, apart from its lock and kustomization."""
+COMPONENT_FILES: Final = ("configmap.yaml", "gateway.yaml")
+"""The patches of a PlatformAgent's kustomize Component."""
 
 MAX_OUTPUT_DEPTH: Final = 5
-"""The number of segments in the deepest output path, which is an ActorTemplate or a skill."""
+"""The number of segments in the deepest output path, which is an ActorTemplate, a skill or a plugin."""
 _HASH: Final = re.compile(r"-[0-9a-f]{12}")
 _TEMPORARY: Final = re.compile(r"((?:.*/)?)\.([^/]+)\.kagent-render~")
 _OBJECT_FILE: Final = re.compile(rf"({ACTOR_TEMPLATES}|{SKILLS})/[a-z0-9_+][a-z0-9_+.-]*\.yaml")
+_PLUGIN_FILE: Final = re.compile(r"plugins/[a-z][a-z0-9]*\.yaml")
 _OBJECT_NAME: Final = re.compile(r"^  name: (\S+)$", re.MULTILINE)
 _MAX_PREFIX_LENGTH: Final = 50
 
@@ -89,6 +90,11 @@ def lock_path(ref: AgentRef) -> str:
     return f"{agent_directory(ref)}/{LOCK}"
 
 
+def plugin_path(name: str) -> str:
+    """Return the path of a rendered AgentPlugin in its PlatformAgent's directory."""
+    return f"plugins/{name}.yaml"
+
+
 def parent_directories(path: str) -> list[str]:
     """List a path's ancestors, outermost first."""
     parts = path.split("/")
@@ -143,7 +149,8 @@ _AGENT_ROLES: Final = {
 
 def _classify_agent_file(agent: PlatformAgentRef, name: str) -> PathInfo | None:
     valid = NAMESPACE_PATTERN.fullmatch(agent.namespace) and NAME_PATTERN.fullmatch(agent.name)
-    return PathInfo(_AGENT_ROLES[name], agent) if valid and name in _AGENT_ROLES else None
+    role = FileRole.MANIFEST if _PLUGIN_FILE.fullmatch(name) else _AGENT_ROLES.get(name)
+    return PathInfo(role, agent) if valid and role else None
 
 
 def _role_in_pair(path: str) -> FileRole | None:

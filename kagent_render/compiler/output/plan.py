@@ -13,7 +13,6 @@ from kagent_render.compiler.output.layout import (
     ATTRIBUTES,
     AgentRef,
     agent_directory,
-    pair_directory,
 )
 from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
 
@@ -63,17 +62,21 @@ def pair_files(lock: bytes, manifests: Files, skills: Iterable[str] = ()) -> dic
 
 
 def plan_output(
-    rendered: Iterable[tuple[AgentRef, Files]], kept: Iterable[AgentRef] = (), *, locks_only: bool = False
+    rendered: Iterable[tuple[AgentRef, Files]],
+    kept: Iterable[AgentRef] = (),
+    *,
+    locks_only: bool = False,
+    deploys_plugins: bool = False,
 ) -> OutputPlan:
     """Work out all files of the output directory, including the kustomizations and `.gitattributes`.
-
-    The kustomizations omit PlatformAgents, because users add each one's Component to their own overlay.
 
     Args:
         rendered: Each agent or PlatformAgent that compiled, with the files in its directory.
         kept: Agents and PlatformAgents that failed but have earlier output, which stays in place.
-        locks_only: Whether the target has nothing to deploy. If so, one empty kustomization is written.
-            Without it, Flux would apply the locks when it scans a parent directory for manifests.
+        locks_only: Whether the agents have nothing to deploy. A kustomization is written even so. Without
+            it, Flux would apply the locks when it scans a parent directory for manifests.
+        deploys_plugins: Whether the PlatformAgents' directories have objects. Otherwise each is a
+            Component, which users add to their own overlay.
 
     Raises:
         ValueError: One of the names is not safe to use in a file path.
@@ -83,9 +86,13 @@ def plan_output(
     for ref, owned in by_agent.items():
         directory = agent_directory(ref)
         files |= {f"{directory}/{path}": content for path, content in owned.items()}
-    if pairs := [ref for ref in {*by_agent, *kept} if isinstance(ref, PairRef)]:
-        resources = {KUSTOMIZATION: []} if locks_only else _list_resources(pairs)
-        files |= {path: kustomization_text(listed).encode() for path, listed in resources.items()}
+    pairs = {ref for ref in (*by_agent, *kept) if isinstance(ref, PairRef)}
+    deployed: list[AgentRef] = [] if locks_only else list(pairs)
+    deployed += {*by_agent, *kept} - pairs if deploys_plugins else ()
+    if pairs or deployed:
+        files |= {
+            path: kustomization_text(listed).encode() for path, listed in _list_resources(deployed).items()
+        }
     if by_agent or kept:
         files[ATTRIBUTES] = ATTRIBUTES_TEXT.encode()
     return OutputPlan(dict(sorted(files.items())), frozenset(by_agent), kept)
@@ -97,10 +104,10 @@ def kustomization_text(resources: Iterable[str]) -> str:
     return HEADER + dump_yaml({**kind, "resources": sorted(resources)})
 
 
-def _list_resources(pairs: Iterable[PairRef]) -> dict[str, list[str]]:
+def _list_resources(refs: Iterable[AgentRef]) -> dict[str, list[str]]:
     """Return the resources of the top-level kustomization and of each namespace's, keyed by path."""
     by_namespace: defaultdict[str, list[str]] = defaultdict(list)
-    for pair in pairs:
-        by_namespace[pair.namespace].append(pair_directory(pair).removeprefix(f"{pair.namespace}/"))
+    for ref in refs:
+        by_namespace[ref.namespace].append(agent_directory(ref).removeprefix(f"{ref.namespace}/"))
     nested = {f"{namespace}/{KUSTOMIZATION}": listed for namespace, listed in by_namespace.items()}
     return {KUSTOMIZATION: list(by_namespace), **nested}

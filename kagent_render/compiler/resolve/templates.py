@@ -302,7 +302,7 @@ class _Resolver:
         return config_map.data[reference.key]
 
     def _record_object(self, used: ManifestObject) -> None:
-        if used.ref in self._index.digests:
+        if used.ref not in self._index.unlockable:
             self.inputs.append(UsedInput(used))
         else:
             self.blocked = True

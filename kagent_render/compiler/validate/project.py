@@ -27,7 +27,7 @@ from kagent_render.compiler.controller.v0.agents import FindService, compile_v0_
 from kagent_render.compiler.controller.v0.model import V0Agent
 from kagent_render.compiler.controller.v0.preview import add_templates
 from kagent_render.compiler.model.policy import Policy
-from kagent_render.compiler.validate.digests import digest_specs
+from kagent_render.compiler.validate.canonical import check_canonical
 from kagent_render.compiler.validate.mistakes import check_records_used, find_mistakes
 from kagent_render.compiler.validate.settings import (
     build_policy,
@@ -106,7 +106,7 @@ def validate(inputs: ProjectInputs) -> ValidatedProject:
     for step in mode.steps:
         draft = step(draft)
 
-    index, errors = digest_specs(replace(draft.objects, tool_pins=pins.by_server))
+    index, errors = check_canonical(replace(draft.objects, tool_pins=pins.by_server))
     servers = {
         *(server.identity for server in index.mcp_servers.values()),
         *(key[1:] for key in index.broken),

@@ -5,9 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from kagent_render.agentplugin.model import (
+    APPLIED,
     CompiledAgent,
     HermesManifest,
     ImageVolumes,
+    PluginConfig,
     PluginImage,
     PluginStatus,
     PluginVariable,
@@ -20,11 +22,9 @@ from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.hub import (
     KUBEAGENTS_GROUP,
     AgentPlugin,
-    ManifestObject,
     PlatformAgent,
     PluginEnvVar,
 )
-from kagent_render.manifests.index import SpecDigests
 
 NAMESPACE = "kubeagents-system"
 AGENT = "platform-agent"
@@ -80,7 +80,8 @@ def compiled_agent(
             for plugin in plugins
             for index, variable in enumerate(plugin.env)
         ),
-        "statuses": tuple(ready(plugin) for plugin in plugins),
+        "statuses": tuple(PluginStatus(plugin, APPLIED) for plugin in plugins),
+        "configured": tuple((plugin, PluginConfig()) for plugin in plugins),
         "images": images,
     }
     return CompiledAgent(agent, **{**fields, **changes})
@@ -91,13 +92,3 @@ def volume(plugin: AgentPlugin, images: dict[str, PluginImage]) -> PluginVolume:
     reference = f"{plugin.image}@{images[plugin.image].digest}"
     policy = plugin.pull_policy or "IfNotPresent"
     return PluginVolume(plugin, f"plugin-{plugin.name}", reference, policy, f"{home}/{plugin.name}")
-
-
-def ready(plugin: AgentPlugin, **changes: Any) -> PluginStatus:
-    message = f"Plugin successfully applied to agent {plugin.agent}."
-    fields = {"phase": "Ready", "reason": "Applied", "message": message, "target_agents": (plugin.agent,)}
-    return PluginStatus(plugin, **{**fields, **changes})
-
-
-def spec_digests(*objects: ManifestObject) -> SpecDigests:
-    return {found.ref: json_digest(found.spec) for found in objects}

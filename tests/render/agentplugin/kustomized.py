@@ -8,9 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from kagent_render.agentplugin.component import agent_files, component_files
-from kagent_render.agentplugin.lock import pin_agent
-from tests.render.agentplugin.builders import spec_digests
+from kagent_render.agentplugin.output import render_platform_agent
+from kagent_render.manifests.config import RenderConfig
 from tests.support import find_program
 
 if TYPE_CHECKING:
@@ -20,9 +19,8 @@ if TYPE_CHECKING:
 
 
 def files_of(compiled: CompiledAgent) -> dict[str, bytes]:
-    digests = spec_digests(compiled.agent, *(status.plugin for status in compiled.statuses))
-    files = component_files(compiled)
-    return agent_files(compiled, files, pin_agent(compiled, digests, "1.35", files))
+    config = RenderConfig(compiled.agent.document, plugin_target="kustomize", kube_version="1.35")
+    return render_platform_agent(compiled, config)[1]
 
 
 def kustomize(

@@ -15,16 +15,16 @@ OTHER = "lab/keeper"
 DIRECTORY = "rendered/ops/_agentplugins/platform-agent"
 OTHER_DIRECTORY = "rendered/lab/_agentplugins/keeper"
 LOCK = f"{DIRECTORY}/revision.lock.yaml"
-STATUS = f"{DIRECTORY}/status.yaml"
-NAMES = ("configmap.yaml", "gateway.yaml", "kustomization.yaml", "revision.lock.yaml", "status.yaml")
-"""The files that are rendered for each PlatformAgent."""
+NAMES = ("configmap.yaml", "gateway.yaml", "kustomization.yaml", "revision.lock.yaml")
+"""The files that are rendered for each PlatformAgent with `pluginTarget: kustomize`."""
 
-CONFIG = """\
+OPERATOR_CONFIG = """\
 apiVersion: render.kagent.dev/v1alpha1
 kind: RenderConfig
 spec:
   kubeVersion: "1.35"
 """
+CONFIG = f"{OPERATOR_CONFIG}  pluginTarget: kustomize\n"
 
 HEAD = """\
 apiVersion: kubeagents.x-k8s.io/v1alpha1
@@ -139,11 +139,10 @@ def prepared(result: Run) -> dict[str, tuple[str, str]]:
     }
 
 
-def statuses(directory: Path, path: str = STATUS) -> dict[str, tuple[str, str]]:
-    """Return the reason and message of each plugin in a status file."""
-    report = yaml.safe_load((directory / path).read_text())
-    item = [(status["name"], status["conditions"][0]) for status in report["plugins"]]
-    return {name: (condition["reason"], condition["message"]) for name, condition in item}
+def images(directory: Path, path: str = DIRECTORY) -> dict[str, str]:
+    """Return the image of each plugin that is rendered for the operator."""
+    files = (directory / path).glob("plugins/*.yaml")
+    return {file.stem: yaml.safe_load(file.read_text())["spec"]["image"] for file in files}
 
 
 def gateway(directory: Path, path: str = DIRECTORY) -> Any:

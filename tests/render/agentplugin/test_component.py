@@ -5,10 +5,6 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from kagent_render.agentplugin.component import agent_files, component_files
-from kagent_render.agentplugin.lock import pin_agent
-from kagent_render.common.formats.json import text_digest
-from kagent_render.compiler.output.layout import COMPONENT_FILES
 from kagent_render.manifests.hub import PluginEnvVar
 from tests.render.agentplugin.agents import compile_plugins
 from tests.render.agentplugin.builders import (
@@ -16,8 +12,6 @@ from tests.render.agentplugin.builders import (
     compiled_agent,
     platform_agent,
     plugin_image,
-    ready,
-    spec_digests,
     volume,
 )
 from tests.render.agentplugin.kustomized import files_of
@@ -36,7 +30,7 @@ PLUGIN = agent_plugin(
 KUSTOMIZATION = r"""# Written by kagent-render: edits are replaced.
 # The changes that the gke-labs/kube-agents@f4e8b934 operator would make for
 # PlatformAgent kubeagents-system/platform-agent and its plugins.
-# If the operator manages this agent, use this Component only as a preview.
+# If the operator manages this agent, set `spec.pluginTarget: operator` instead.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
@@ -107,24 +101,6 @@ GATEWAY_POD = f"""    spec:
             pullPolicy: Always
 """
 
-STATUS = """apiVersion: render.kagent.dev/v1alpha1
-kind: AgentPluginStatusReport
-metadata:
-  namespace: kubeagents-system
-  name: platform-agent
-upstream: gke-labs/kube-agents@f4e8b934
-plugins:
-  - name: stockout
-    phase: Ready
-    targetAgents:
-      - platform-agent
-    conditions:
-      - type: Ready
-        status: "True"
-        reason: Applied
-        message: Plugin successfully applied to agent platform-agent.
-"""
-
 EMPTY_GATEWAY_PATCH = """apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -138,7 +114,6 @@ metadata:
         ("kustomization.yaml", KUSTOMIZATION),
         ("configmap.yaml", CONFIG_MAP),
         ("gateway.yaml", GATEWAY_START + GATEWAY_POD),
-        ("status.yaml", STATUS),
     ],
 )
 def test_files_with_one_plugin(file: str, expected: str) -> None:
@@ -151,7 +126,6 @@ def test_files_with_one_plugin(file: str, expected: str) -> None:
         ("kustomization.yaml", KUSTOMIZATION),
         ("configmap.yaml", CONFIG_MAP),
         ("gateway.yaml", GATEWAY_START),
-        ("status.yaml", STATUS[: STATUS.index("plugins:")] + "plugins: []\n"),
     ],
 )
 def test_files_without_plugins(file: str, expected: str) -> None:
@@ -173,7 +147,7 @@ def test_every_plugin_change_alters_the_pod_template() -> None:
 
 
 def test_file_names() -> None:
-    names = {"kustomization.yaml", "configmap.yaml", "gateway.yaml", "status.yaml", "revision.lock.yaml"}
+    names = {"kustomization.yaml", "configmap.yaml", "gateway.yaml", "revision.lock.yaml"}
     assert set(files_of(compiled_agent(PLUGIN))) == names
 
 
@@ -196,37 +170,6 @@ def test_variables_are_patched_without_image_volumes() -> None:
     pod = patch["spec"]["template"]["spec"]
     assert list(pod) == ["containers"]
     assert list(pod["containers"][0]) == ["name", "env"]
-
-
-@pytest.mark.parametrize(
-    ("changes", "expected"),
-    [
-        pytest.param({"observed_generation": 7}, {"observedGeneration": 7}, id="generation"),
-        pytest.param(
-            {"target_agents": ("old", "platform-agent")}, {"targetAgents": ["old", "platform-agent"]}
-        ),
-        pytest.param({"target_agents": ()}, {"targetAgents": []}, id="no agents"),
-        pytest.param({"target_agents": None}, {}, id="null agents"),
-        pytest.param(
-            {"phase": "Degraded", "reason": "ImagePullFailed", "message": "m"}, {"phase": "Degraded"}
-        ),
-    ],
-)
-def test_status_report_fields(changes: dict[str, object], expected: dict[str, object]) -> None:
-    status = ready(PLUGIN, **changes)
-    report = yaml.safe_load(files_of(compiled_agent(PLUGIN, statuses=(status,)))["status.yaml"])
-    (entry,) = report["plugins"]
-    assert {**entry, **expected} == entry
-    assert ("targetAgents" in entry) == (status.target_agents is not None)
-    assert ("observedGeneration" in entry) == (status.observed_generation is not None)
-    assert entry["conditions"] == [
-        {
-            "type": "Ready",
-            "status": "True" if status.phase == "Ready" else "False",
-            "reason": status.reason,
-            "message": status.message,
-        }
-    ]
 
 
 @pytest.mark.parametrize(
@@ -265,12 +208,3 @@ def test_flux_substitution_is_disabled_when_needed(config: str, variable: str, a
     for name in ("configmap.yaml", "gateway.yaml"):
         found = yaml.safe_load(files[name])["metadata"].get("annotations")
         assert found == (annotation if name in annotated else None)
-
-
-def test_lock_records_file_digests() -> None:
-    compiled = compiled_agent(PLUGIN)
-    files = component_files(compiled)
-    lock = pin_agent(compiled, spec_digests(compiled.agent, PLUGIN), None, files)
-    assert lock.revision.encode() in agent_files(compiled, files, lock)["revision.lock.yaml"]
-    assert lock.files == {name: text_digest(content.decode()) for name, content in files.items()}
-    assert set(files) == set(COMPONENT_FILES)

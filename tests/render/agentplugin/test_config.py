@@ -18,7 +18,6 @@ from kagent_render.agentplugin.config import (
     check_configs,
     config_line,
     config_position,
-    config_status_message,
     equality_key,
     merge_configs,
     read_config,
@@ -39,10 +38,6 @@ from tests.render.sources.yaml_texts import TextMaker
 
 if TYPE_CHECKING:
     from kagent_render.common.diagnostics.model import FieldPath
-
-
-NOT_YAML = "spec.config is not valid YAML and was ignored: "
-OUTSIDE = "Ignored config key(s) outside the allowed subtrees [approvals, platforms, platform_toolsets]: "
 
 
 LONG = "platforms: {a: &a " + "x" * 1000 + ", b: ["
@@ -91,36 +86,35 @@ def platforms(value: str) -> Any:
 )
 def test_empty_config(text: str) -> None:
     assert read_config(text) == PluginConfig()
-    assert config_status_message(read_config(text)) == ""
 
 
 @pytest.mark.parametrize(
     ("text", "issue_text"),
     [
-        ("platforms: {a: 1", NOT_YAML + "line 1: missing `,` or `}` in a mapping."),
-        ("a: b: c\n", NOT_YAML + "line 1: a second `:` is not allowed here."),
+        ("platforms: {a: 1", "line 1: missing `,` or `}` in a mapping"),
+        ("a: b: c\n", "line 1: a second `:` is not allowed here"),
         (
             "platforms:\n\ta: 1\n",
-            NOT_YAML + "line 2: a tab is used for indentation.",
+            "line 2: a tab is used for indentation",
         ),
-        ("- a", NOT_YAML + "line 1: the root is a list, not a mapping."),
-        ("text", NOT_YAML + "line 1: the root is a text, not a mapping."),
-        ("5", NOT_YAML + "line 1: the root is a number, not a mapping."),
-        ("0.5", NOT_YAML + "line 1: the root is a number, not a mapping."),
-        ("on", NOT_YAML + "line 1: the root is a boolean, not a mapping."),
-        ("platforms: {~: 1}", NOT_YAML + "line 1: a mapping key must not be null."),
-        ("logging:\n  null: 1", NOT_YAML + "line 2: a mapping key must not be null."),
-        ("platforms: {a: .inf}", NOT_YAML + "line 1: infinity and NaN cannot be represented in JSON."),
-        ("logging: [-.inf]", NOT_YAML + "line 1: infinity and NaN cannot be represented in JSON."),
-        ("a: 1\nplatforms: {a: .nan}", NOT_YAML + "line 2: infinity and NaN cannot be represented in JSON."),
-        ("platforms: *a", NOT_YAML + "line 1: an alias references an undefined anchor."),
-        ("platforms: &a [*a]", NOT_YAML + "line 1: an alias references a node that contains it."),
+        ("- a", "line 1: the root is a list, not a mapping"),
+        ("text", "line 1: the root is a text, not a mapping"),
+        ("5", "line 1: the root is a number, not a mapping"),
+        ("0.5", "line 1: the root is a number, not a mapping"),
+        ("on", "line 1: the root is a boolean, not a mapping"),
+        ("platforms: {~: 1}", "line 1: a mapping key must not be null"),
+        ("logging:\n  null: 1", "line 2: a mapping key must not be null"),
+        ("platforms: {a: .inf}", "line 1: infinity and NaN cannot be represented in JSON"),
+        ("logging: [-.inf]", "line 1: infinity and NaN cannot be represented in JSON"),
+        ("a: 1\nplatforms: {a: .nan}", "line 2: infinity and NaN cannot be represented in JSON"),
+        ("platforms: *a", "line 1: an alias references an undefined anchor"),
+        ("platforms: &a [*a]", "line 1: an alias references a node that contains it"),
     ],
 )
 def test_invalid_or_non_mapping_config_is_ignored(text: str, issue_text: str) -> None:
     config = read_config(text)
     assert (config.values, config.dropped) == ({}, ())
-    assert config_status_message(config) == issue_text
+    assert f"line {config.line}: {config.problem}" == issue_text
 
 
 @pytest.mark.parametrize(
@@ -177,25 +171,22 @@ def test_only_first_document_is_parsed(rest: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "kept", "dropped", "issue_text"),
+    ("text", "kept", "dropped"),
     [
-        ("Platforms: {a: 1}", [], ("Platforms",), OUTSIDE + "Platforms."),
-        ("on: [x]", [], ("true",), OUTSIDE + "true."),
-        ('"": 3\nagent: {}\nplugins: {}', [], ("", "agent", "plugins"), OUTSIDE + ", agent, plugins."),
-        ("plugins: 1\nagent: 2", [], ("agent", "plugins"), OUTSIDE + "agent, plugins."),
-        ("é: 1\nz: 2\nZ: 3\n😀: 4\n\uffee: 5", [], ("Z", "z", "é", "\uffee", "😀"), None),
-        ("approvals: 1\nplatforms: a\nplatform_toolsets: []", list("123"), (), ""),
-        ("agent: {a: 1}\napprovals: {b: 2}", ["approvals"], ("agent",), OUTSIDE + "agent."),
-        ("platform-toolsets: {}", [], ("platform-toolsets",), OUTSIDE + "platform-toolsets."),
+        ("Platforms: {a: 1}", [], ("Platforms",)),
+        ("on: [x]", [], ("true",)),
+        ('"": 3\nagent: {}\nplugins: {}', [], ("", "agent", "plugins")),
+        ("plugins: 1\nagent: 2", [], ("agent", "plugins")),
+        ("é: 1\nz: 2\nZ: 3\n😀: 4\n\uffee: 5", [], ("Z", "z", "é", "\uffee", "😀")),
+        ("approvals: 1\nplatforms: a\nplatform_toolsets: []", list("123"), ()),
+        ("agent: {a: 1}\napprovals: {b: 2}", ["approvals"], ("agent",)),
+        ("platform-toolsets: {}", [], ("platform-toolsets",)),
     ],
 )
-def test_unknown_keys_are_dropped_and_sorted(
-    text: str, kept: list[str], dropped: tuple[str, ...], issue_text: str | None
-) -> None:
+def test_unknown_keys_are_dropped_and_sorted(text: str, kept: list[str], dropped: tuple[str, ...]) -> None:
     config = read_config(text)
     assert len(config.values) == len(kept)
     assert config.dropped == dropped
-    assert issue_text is None or config_status_message(config) == issue_text
 
 
 def test_aliases_are_copied() -> None:
@@ -233,7 +224,7 @@ def test_oversized_config_is_ignored(text: str, kept: bool) -> None:
     config = read_config(text)
     assert (config.problem == "") is kept
     if not kept:
-        assert config_status_message(config) == NOT_YAML + "it exceeds the 1 MiB limit of a ConfigMap."
+        assert config.problem == "it exceeds the 1 MiB limit of a ConfigMap"
         assert config.values == {}
 
 

@@ -40,7 +40,7 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str], list[str]]] = {
         "investigator.yaml",
         "Always",
         "Never",
-        ("AgentPlugin/investigator", "spec"),
+        ("AgentPlugin/investigator", "spec.imagePullPolicy"),
         [AGENT],
     ),
     "a plugin's profile": (
@@ -64,32 +64,25 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str], list[str]]] = {
         ("AgentPlugin/stockout", "spec.config"),
         [AGENT],
     ),
-    "a comment in a plugin's config": (
-        "stockout.yaml",
-        "    platform_toolsets:\n",
-        "    # why\n    platform_toolsets:\n",
-        ("AgentPlugin/stockout", "spec.config"),
-        [AGENT],
-    ),
     "a plugin's environment": (
         "stockout.yaml",
         "key: token",
         "key: other",
-        ("AgentPlugin/stockout", "spec.env"),
+        ("AgentPlugin/stockout", "spec.env[0].valueFrom.secretKeyRef.key"),
         [AGENT],
     ),
     "the agent's harness": (
         "agent.yaml",
         "maxTurns: 3",
         "maxTurns: 4",
-        ("PlatformAgent/platform-agent", "spec"),
+        ("PlatformAgent/platform-agent", "spec.harness.tuning.default.maxTurns"),
         [AGENT],
     ),
     "agent field added": (
         "agent.yaml",
         "spec:\n",
         "spec:\n  deployment: {replicas: 2}\n",
-        ("PlatformAgent/platform-agent", "spec"),
+        ("PlatformAgent/platform-agent", "spec.deployment.replicas"),
         [AGENT],
     ),
     "the version of the cluster": (
@@ -110,6 +103,7 @@ EDITS: dict[str, tuple[str, str, str, tuple[str, str], list[str]]] = {
 
 
 IRRELEVANT_EDITS = {
+    "a generation": ("stockout.yaml", "name: stockout}", "name: stockout, generation: 3}"),
     "a comment": ("stockout.yaml", "spec:\n", "# why\nspec:\n"),
     "a label": ("agent.yaml", "namespace: ops\n", "namespace: ops\n  labels: {a: b}\n"),
     "quoting": ("investigator.yaml", "PullPolicy: Always", 'PullPolicy: "Always"'),
@@ -122,9 +116,9 @@ COMPONENT = [name for name in NAMES if name != "revision.lock.yaml"]
 
 LOCK_DAMAGE: dict[str, tuple[Any, str]] = {
     # change of the text, part of the message
-    "not canonical": (lambda text: text.replace("name: stockout", "name:  stockout", 1), "line"),
+    "not canonical": (lambda text: text.replace("name: platform", "name:  platform", 1), "line"),
     "CRLF": (lambda text: text.replace("\n", "\r\n"), "carriage returns"),
-    "an edit": (lambda text: text.replace("phase: Ready", "phase: Broken", 1), "edited"),
+    "an edit": (lambda text: text.replace("predicted: Applied", "predicted: Broken", 1), "edited"),
     "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "not valid YAML"),
     "another kind": (lambda text: text.replace("PreparedPlatformAgent", "PreparedRevision"), ""),
     "empty": (lambda text: "", ""),
@@ -302,35 +296,9 @@ def test_two_edits_are_reported_separately(platform: Path) -> None:
     edit(platform / "stockout.yaml", "- stockout", "- stock")
     edit(platform / "agent.yaml", "maxTurns: 3", "maxTurns: 4")
     assert summarize_errors(check(platform)) == [
-        ("LockStale", "PlatformAgent/platform-agent", "spec"),
+        ("LockStale", "PlatformAgent/platform-agent", "spec.harness.tuning.default.maxTurns"),
         ("LockStale", "AgentPlugin/stockout", "spec.config"),
     ]
-
-
-def test_plugin_error_is_reported_with_stale_lock(platform: Path) -> None:
-    edit(platform / "stockout.yaml", "    platform_toolsets:\n", "    logging: {}\n    platform_toolsets:\n")
-    assert sorted(summarize_errors(check(platform))) == [
-        ("LockStale", "AgentPlugin/stockout", "spec.config"),
-        ("PluginConfigDropped", "AgentPlugin/stockout", "spec.config"),
-    ]
-
-
-def test_fixing_degraded_plugin_makes_lock_stale(platform: Path) -> None:
-    edit(platform / "kagent-render.yaml", "1.35", "1.34")
-    assert render(platform).status == 1
-    edit(platform / "kagent-render.yaml", "1.34", "1.35")
-    assert summarize_errors(check(platform)) == [("LockStale", "RenderConfig/None", "spec.kubeVersion")]
-
-
-def test_metadata_generation_makes_lock_stale(platform: Path) -> None:
-    edit(platform / "stockout.yaml", "name: stockout}", "name: stockout, generation: 3}")
-    result = check(platform)
-    assert [(diagnostic["reason"], diagnostic["source"]["path"]) for diagnostic in result.errors] == [
-        ("LockStale", LOCK)
-    ]
-    assert "`status.yaml`" in result.errors[0]["message"]
-    assert render(platform).status == 0
-    assert check(platform).status == 0
 
 
 @pytest.fixture(params=list(TOKEN_LOCATIONS.values()), ids=list(TOKEN_LOCATIONS))

@@ -1,4 +1,4 @@
-"""Tests for which errors omit one plugin and which keep a whole PlatformAgent from being written."""
+"""Tests for the errors that keep a PlatformAgent from being written."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from tests.render.agentplugin.platform import (
     AGENT,
@@ -16,17 +15,13 @@ from tests.render.agentplugin.platform import (
     OTHER,
     OTHER_DIRECTORY,
     check,
-    config_data,
-    gateway,
     plugin,
     prepared,
     render,
-    statuses,
     summarize_errors,
-    volumes,
 )
 from tests.render.team import PAIR_DIRECTORY, edit
-from tests.running import run, tree
+from tests.running import Run, run, tree
 from tests.tokens import fake_token
 
 LONG = "a" * 57
@@ -40,29 +35,23 @@ DEGRADED: dict[str, tuple[str, str, str]] = {
 
 
 @pytest.mark.parametrize(("manifest", "reason", "field"), DEGRADED.values(), ids=DEGRADED)
-def test_degraded_plugin_is_omitted_and_agent_is_written(
-    platform: Path, manifest: str, reason: str, field: str
-) -> None:
+def test_degraded_plugin_fails_its_agent(platform: Path, manifest: str, reason: str, field: str) -> None:
     (platform / "more.yaml").write_text(manifest)
     name = manifest.partition("name: ")[2].partition("}")[0]
-    before = volumes(platform)
-    result = render(platform)
-    assert result.status == 1
+    result = refuse(platform)
     assert summarize_errors(result) == [(reason, f"AgentPlugin/{name}", field)]
-    assert statuses(platform)[name][0] == reason
-    assert volumes(platform) == before
-    assert name not in str(config_data(platform))
-    assert prepared(result) == {OTHER: ("True", "Prepared"), AGENT: ("True", "Prepared")}
-    assert_check_agrees(platform, result.errors)
+    assert [found["reason"] for found in result.json["agentPlugins"] if found["name"] == name] == [reason]
+    assert prepared(result) == {OTHER: ("True", "Prepared"), AGENT: ("False", "Blocked")}
 
 
-def assert_check_agrees(directory: Path, diagnostics: list[dict[str, Any]]) -> None:
-    """Assert that `check` reports the same errors and finds the output current."""
-    again = check(directory)
-    assert again.status == 1
-    assert again.errors == diagnostics
-    assert again.json["changed"] == []
-    assert set(prepared(again).values()) == {("True", "Prepared")}
+def refuse(directory: Path, *flags: str) -> Run:
+    """Assert that `render` fails and keeps the output, and that `check` reports the same errors."""
+    before = tree(directory)
+    result = render(directory, *flags)
+    assert (result.status, render(directory, "--keep-going", *flags).status) == (1, 1)
+    assert tree(directory) == before
+    assert check(directory, *flags).errors == result.errors
+    return result
 
 
 OLD_CLUSTERS = {
@@ -72,18 +61,11 @@ OLD_CLUSTERS = {
 
 
 @pytest.mark.parametrize(("old", "new"), OLD_CLUSTERS.values(), ids=OLD_CLUSTERS)
-def test_plugins_are_enabled_but_not_mounted_without_image_volumes(
-    platform: Path, old: str, new: str
-) -> None:
+def test_component_needs_image_volumes(platform: Path, old: str, new: str) -> None:
     edit(platform / "kagent-render.yaml", old, new)
-    result = render(platform)
-    assert result.status == 1
+    result = refuse(platform)
     assert {reason for reason, _, _ in summarize_errors(result)} == {"ImageVolumeUnsupported"}
     assert len(result.errors) == 3
-    assert volumes(platform) == {}
-    assert gateway(platform)["containers"][0]["env"][0]["name"] == "SLACK_API_TOKEN"
-    assert config_data(platform)["profile-default.overlay.yaml"]["plugins"] == {"enabled": ["stockout"]}
-    assert_check_agrees(platform, result.errors)
 
 
 def annotate(directory: Path, value: str) -> None:
@@ -91,14 +73,16 @@ def annotate(directory: Path, value: str) -> None:
     edit(directory / "agent.yaml", "  name: platform-agent\n", f"  name: platform-agent\n{annotation}")
 
 
-@pytest.mark.parametrize(("value", "mounted"), [("true", 2), ("false", 0)])
-def test_annotation_overrides_kube_version(platform: Path, value: str, mounted: int) -> None:
+@pytest.mark.parametrize(
+    ("value", "version", "failing"),
+    [("true", "1.34", {"probe"}), ("false", "1.35", {"investigator", "stockout"})],
+)
+def test_annotation_overrides_kube_version(
+    platform: Path, value: str, version: str, failing: set[str]
+) -> None:
     annotate(platform, value)
-    if mounted:
-        edit(platform / "kagent-render.yaml", "1.35", "1.34")
-    render(platform)
-    assert len(volumes(platform)) == mounted
-    assert len(volumes(platform, OTHER_DIRECTORY)) == (0 if mounted else 1)
+    edit(platform / "kagent-render.yaml", "1.35", version)
+    assert {error["object"]["name"] for error in render(platform).errors} == failing
 
 
 IGNORED: dict[str, tuple[dict[str, Any], str, str]] = {
@@ -119,49 +103,22 @@ IGNORED: dict[str, tuple[dict[str, Any], str, str]] = {
 
 
 @pytest.mark.parametrize(("spec", "reason", "field"), IGNORED.values(), ids=IGNORED)
-def test_ignored_setting_is_reported_and_plugin_is_written(
+def test_ignored_setting_fails_the_agent(
     platform: Path, spec: dict[str, Any], reason: str, field: str
 ) -> None:
     (platform / "more.yaml").write_text(plugin("more", **spec))
-    result = render(platform)
-    assert result.status == 1
-    assert summarize_errors(result) == [(reason, "AgentPlugin/more", field)]
-    assert "plugin-more" in volumes(platform)
-    assert statuses(platform)["more"][0] == "Applied"
-    variables = {entry["name"] for entry in gateway(platform)["containers"][0]["env"]}
-    assert "PATH" not in variables
-    assert_check_agrees(platform, result.errors)
+    assert summarize_errors(refuse(platform)) == [(reason, "AgentPlugin/more", field)]
 
 
-def test_strict_profile_warning_does_not_block_writing(platform: Path) -> None:
+def test_strict_turns_a_plugins_warning_into_an_error(platform: Path) -> None:
     edit(platform / "investigator.yaml", "targetProfile: platform", "targetProfile: elsewhere")
-    before = tree(platform)
-    loose = check(platform)
-    assert [
-        found["severity"] for found in loose.json["diagnostics"] if found["reason"] == "ProfileNotFound"
-    ] == ["warning"]
-    result = render(platform, "--strict")
-    assert (result.status, summarize_errors(result)) == (
-        1,
-        [("ProfileNotFound", "AgentPlugin/investigator", "spec.targetProfile")],
-    )
-    assert tree(platform) != before
-    assert check(platform).status == 0
-    assert check(platform, "--strict").status == 1
+    assert summarize_errors(refuse(platform, "--strict")) == [
+        ("ProfileNotFound", "AgentPlugin/investigator", "spec.targetProfile")
+    ]
+    assert render(platform).status == 0
 
 
 FRONT_DOOR = "    experimental: {platformFrontDoor: true}\n    tuning:\n"
-
-
-def test_omitted_plugin_has_no_digest_even_for_shared_image(platform: Path) -> None:
-    image = yaml.safe_load((platform / "stockout.yaml").read_text())["spec"]["image"]
-    (platform / "twin.yaml").write_text(plugin("stock-out", image=image))
-    result = render(platform)
-    by_name = {found["name"]: found for found in result.json["agentPlugins"]}
-    assert (by_name["stock-out"]["digest"], by_name["stock-out"]["rendered"]) == (None, False)
-    assert by_name["stockout"]["digest"] == image.rpartition("@")[2]
-    lock = yaml.safe_load((platform / LOCK).read_text())["spec"]["plugins"]
-    assert {entry["name"]: "image" in entry for entry in lock}["stock-out"] is False
 
 
 @pytest.mark.parametrize(("front_door", "reported"), [(True, True), (False, False)])
@@ -180,15 +137,9 @@ def test_erasing_front_door_toolsets_is_reported(platform: Path, front_door: boo
 LITERAL = f"{{name: API_TOKEN, value: {fake_token('sk-', 30)}}}"
 
 
-def test_strict_plugin_warning_does_not_block_writing(platform: Path) -> None:
+def test_strict_credential_in_a_plugin_blocks_its_agent(platform: Path) -> None:
     edit(platform / "investigator.yaml", "spec:\n", f"spec:\n  env: [{LITERAL}]\n")
-    result = render(platform, "--strict")
-    assert (result.status, [reason for reason, _, _ in summarize_errors(result)]) == (
-        1,
-        ["CredentialLiteral"],
-    )
-    assert LOCK in result.json["changed"]
-    assert prepared(result)[AGENT] == ("True", "Prepared")
+    assert [error["reason"] for error in refuse(platform, "--strict").errors] == ["CredentialLiteral"]
 
 
 def test_strict_agent_warning_blocks_that_agent(platform: Path) -> None:
@@ -354,18 +305,6 @@ def test_keep_going_writes_agents_when_pair_fails(mixed: Path) -> None:
     result = render(mixed, "--keep-going")
     assert result.status == 1
     assert {path.startswith(f"{DIRECTORY}/") for path in result.json["changed"]} == {True}
-    assert LOCK in result.json["changed"]
-
-
-def test_degraded_plugin_does_not_block_pairs(mixed: Path) -> None:
-    (mixed / "more.yaml").write_text(plugin("my-plugin"))
-    edit(mixed / "lead.yaml", "You lead.", "You decide.")
-    result = render(mixed)
-    assert (result.status, summarize_errors(result)) == (
-        1,
-        [("InvalidPluginName", "AgentPlugin/my-plugin", "metadata.name")],
-    )
-    assert f"{PAIR_DIRECTORY}/revision.lock.yaml" in result.json["changed"]
     assert LOCK in result.json["changed"]
 
 

@@ -15,7 +15,6 @@ from tests.render.agentplugin.platform import (
     LOCK,
     OTHER_DIRECTORY,
     check,
-    plugin,
     render,
     summarize_errors,
 )
@@ -140,15 +139,8 @@ def test_failed_project_blocks_others_without_keep_going(
     assert {path.partition("/")[0] for path in going.json["changed"]} == {edited}
 
 
-def test_degraded_plugin_blocks_no_project(two_projects: Path) -> None:
-    (two_projects / "agents/more.yaml").write_text(plugin("my-plugin"))
-    edit(two_projects / "pairs/lead.yaml", "You lead.", "You decide.")
-    result = render(two_projects)
-    assert result.status == 1
-    assert {path.partition("/")[0] for path in result.json["changed"]} == {"agents", "pairs"}
-
-
 def test_plugin_cannot_reference_agent_in_another_project(two_projects: Path) -> None:
+    (two_projects / "pairs/lab.yaml").write_text(AGENT_FILES["lab.yaml"])
     shutil.move(two_projects / "agents/stockout.yaml", two_projects / "pairs/stockout.yaml")
     result = check(two_projects)
     assert ("AgentNotFound", "AgentPlugin/stockout", "spec.agentRef") in summarize_errors(result)

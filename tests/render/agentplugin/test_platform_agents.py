@@ -31,10 +31,7 @@ from tests.running import run, tree
 DIAGNOSTIC = {
     "reason", "condition", "severity", "message", "hint", "object", "field", "source", "pair",
 }  # fmt: skip
-PLUGIN = {
-    "namespace", "name", "agentRef", "profile", "image", "digest", "rendered", "phase", "reason", "message",
-    "targetAgents", "observedGeneration",
-}  # fmt: skip
+PLUGIN = {"namespace", "name", "agentRef", "profile", "image", "digest", "inspected", "reason"}
 
 
 def without_agent_files(output: dict[str, bytes], directory: str = "/_agentplugins/") -> dict[str, bytes]:
@@ -141,9 +138,9 @@ def test_orphan_plugins_write_nothing(platform: Path) -> None:
     assert result.status == 1
     assert {reason for reason, _, _ in summarize_errors(result)} == {"AgentNotFound"}
     assert result.json["platformAgents"] == []
-    assert [(found["name"], found["targetAgents"]) for found in result.json["agentPlugins"]] == [
-        ("investigator", None),
-        ("stockout", None),
+    assert [(found["name"], found["reason"]) for found in result.json["agentPlugins"]] == [
+        ("investigator", "AgentNotFound"),
+        ("stockout", "AgentNotFound"),
     ]
     assert not (platform / "rendered").exists()
     assert check(platform).json["diagnostics"] == result.json["diagnostics"]
@@ -153,7 +150,7 @@ def test_adding_agents_does_not_change_pairs(team: Path) -> None:
     before = tree(team / "rendered")
     for name, text in AGENT_FILES.items():
         (team / name).write_text(text)
-    edit(team / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n')
+    edit(team / "kagent-render.yaml", "spec:\n", 'spec:\n  kubeVersion: "1.35"\n  pluginTarget: kustomize\n')
     result = render(team)
     assert result.status == 0
     assert all("/_agentplugins/" in path for path in result.json["changed"])

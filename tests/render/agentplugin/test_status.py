@@ -20,16 +20,6 @@ from kagent_render.agentplugin.status import (
 from kagent_render.manifests.hub import IMAGE_VOLUMES_ANNOTATION, AgentPlugin
 from tests.render.agentplugin.agents import AGENT, NAMESPACE, Images, agent, compile_plugins, image, plugin
 
-NAME = (
-    "Plugin name '{}' must start with a lowercase letter and contain only lowercase letters and digits"
-    " (max 56 characters)."
-)
-TAKEN = "Plugin name '{}' collides with built-in or already registered plugin."
-UNSUPPORTED = (
-    "Kubernetes version does not support ImageVolumeSource (requires 1.35+)."
-    " OCI volume for agent platform-agent was not mounted."
-)
-APPLIED = "Plugin successfully applied to agent platform-agent."
 FAILED = {"registry.example.com/p:v1": PullFailure("registry.example.com/p:v1", "manifest unknown")}
 
 
@@ -283,114 +273,28 @@ def test_agent_image_volumes(annotation: str | None, version: str | None, expect
 
 
 @pytest.mark.parametrize(
-    ("candidate", "kube_version", "images", "reason", "message"),
+    ("candidate", "kube_version", "images", "reason"),
     [
-        pytest.param(plugin("p"), "1.35", {}, "Applied", APPLIED, id="applied"),
-        pytest.param(plugin("p"), "1.35", image(plugin("p")), "Applied", APPLIED, id="applied, pinned"),
-        pytest.param(
-            plugin("not-valid"), "1.35", {}, "InvalidPluginName", NAME.format("not-valid"), id="hyphen"
-        ),
-        pytest.param(plugin("a" * 57), "1.35", {}, "InvalidPluginName", NAME.format("a" * 57), id="too long"),
-        pytest.param(
-            plugin("sessionstore"),
-            "1.35",
-            {},
-            "DuplicatePluginName",
-            TAKEN.format("sessionstore"),
-            id="built-in",
-        ),
-        pytest.param(plugin("p"), "1.34", {}, "ImageVolumeUnsupported", UNSUPPORTED, id="old cluster"),
-        pytest.param(plugin("p"), None, {}, "ImageVolumeUnsupported", UNSUPPORTED, id="unknown cluster"),
-        pytest.param(
-            plugin("p"),
-            "1.35",
-            FAILED,
-            "ImagePullFailed",
-            "Plugin image 'registry.example.com/p:v1' could not be pulled, which is blocking agent"
-            " platform-agent from starting: manifest unknown",
-            id="no image",
-        ),
-        pytest.param(
-            plugin("session-store"),
-            "1.34",
-            {},
-            "InvalidPluginName",
-            NAME.format("session-store"),
-            id="an invalid name before a taken one",
-        ),
-        pytest.param(
-            plugin("sessionstore"),
-            "1.34",
-            {},
-            "DuplicatePluginName",
-            TAKEN.format("sessionstore"),
-            id="a taken name before image volumes",
-        ),
-        pytest.param(
-            plugin("p"),
-            "1.34",
-            FAILED,
-            "ImageVolumeUnsupported",
-            UNSUPPORTED,
-            id="image volumes before images",
-        ),
-        pytest.param(
-            plugin("p", image="registry.example.com/p:v10"),
-            "1.35",
-            FAILED,
-            "Applied",
-            APPLIED,
-            id="v10 is not v1",
-        ),
-        pytest.param(
-            plugin("p", config="agent: {}\nlogging: {}\nplatforms: {}\n"),
-            "1.35",
-            {},
-            "Applied",
-            f"{APPLIED} Ignored config key(s) outside the allowed subtrees [approvals, platforms,"
-            " platform_toolsets]: agent, logging.",
-            id="dropped keys",
-        ),
-        pytest.param(
-            plugin("p", config="agent: {}\n"),
-            "1.34",
-            {},
-            "ImageVolumeUnsupported",
-            UNSUPPORTED,
-            id="degraded",
-        ),
+        (plugin("p"), "1.35", {}, "Applied"),
+        (plugin("p"), "1.35", image(plugin("p")), "Applied"),
+        (plugin("p", image="registry.example.com/p:v10"), "1.35", FAILED, "Applied"),
+        (plugin("p", config="agent: {}\n"), "1.35", {}, "Applied"),
+        (plugin("not-valid"), "1.35", {}, "InvalidPluginName"),
+        (plugin("a" * 57), "1.35", {}, "InvalidPluginName"),
+        (plugin("session-store"), "1.34", {}, "InvalidPluginName"),
+        (plugin("sessionstore"), "1.35", {}, "DuplicatePluginName"),
+        (plugin("sessionstore"), "1.34", {}, "DuplicatePluginName"),
+        (plugin("p"), "1.34", {}, "ImageVolumeUnsupported"),
+        (plugin("p"), None, {}, "ImageVolumeUnsupported"),
+        (plugin("p"), "1.34", FAILED, "ImageVolumeUnsupported"),
+        (plugin("p"), "1.35", FAILED, "ImagePullFailed"),
     ],
 )
 def test_status_reason_precedence(
-    candidate: AgentPlugin, kube_version: str | None, images: Images, reason: str, message: str
+    candidate: AgentPlugin, kube_version: str | None, images: Images, reason: str
 ) -> None:
     (status,) = compile_plugins(candidate, kube_version=kube_version, images=images).statuses
-    assert (status.reason, status.message) == (reason, message)
-    assert status.phase == ("Ready" if reason == "Applied" else "Degraded")
-    assert status.is_ready is (reason == "Applied")
-    assert status.target_agents == (AGENT,)
-
-
-@pytest.mark.parametrize("config", ["a: [", "a:\n\tb: 1", "- a", "text", "5", "platforms: .nan"])
-def test_invalid_config_is_noted_in_ready_message(config: str) -> None:
-    (status,) = compile_plugins(plugin("p", config=config)).statuses
-    assert status.is_ready
-    assert status.message.startswith(f"{APPLIED} spec.config is not valid YAML and was ignored: ")
-    assert status.message.endswith(".")
-
-
-@pytest.mark.parametrize(
-    "config", ["", "# c", "~", "platforms: {a: 1}\n---\nagent: 1", "approvals: {mode: off}"]
-)
-def test_valid_config_adds_no_note(config: str) -> None:
-    (status,) = compile_plugins(plugin("p", config=config)).statuses
-    assert (status.is_ready, status.message) == (True, APPLIED)
-
-
-def test_annotation_and_version_give_same_message() -> None:
-    off = agent(annotations={IMAGE_VOLUMES_ANNOTATION: "false"})
-    (status,) = compile_plugins(plugin("p"), of=off).statuses
-    assert (status.reason, status.message) == ("ImageVolumeUnsupported", UNSUPPORTED)
+    assert (status.reason, status.is_ready) == (reason, reason == "Applied")
 
 
 def test_first_duplicate_is_ready() -> None:
@@ -416,46 +320,10 @@ def test_statuses_are_sorted_by_name() -> None:
     assert [status.plugin.name for status in result.statuses] == ["a", "c", "not-valid"]
 
 
-@pytest.mark.parametrize(
-    ("known", "targets"),
-    [
-        ((), (AGENT,)),
-        ((AGENT,), (AGENT,)),
-        (("former",), ("former", AGENT)),
-        ((AGENT, "former"), (AGENT, "former")),
-    ],
-)
-@pytest.mark.parametrize("name", ["p", "not-valid"])
-def test_agent_is_appended_to_target_agents_once(
-    name: str, known: tuple[str, ...], targets: tuple[str, ...]
-) -> None:
-    (status,) = compile_plugins(plugin(name, target_agents=known)).statuses
-    assert status.target_agents == targets
-
-
-@pytest.mark.parametrize("generation", [None, 1, 7])
-def test_observed_generation(generation: int | None) -> None:
-    (status,) = compile_plugins(plugin("p", generation=generation)).statuses
-    assert status.observed_generation == generation
-
-
 def test_orphan_status() -> None:
-    lost = plugin("not-valid", "gone", generation=3, target_agents=("gone",))
-    (status,) = orphan_statuses([lost])
-    assert (status.phase, status.reason, status.target_agents) == ("Degraded", "AgentNotFound", None)
-    assert status.observed_generation == 3
-    assert status.message == (
-        "No PlatformAgent named 'gone' exists in namespace 'kubeagents-system';"
-        " this plugin is not applied to any agent."
-    )
+    (status,) = orphan_statuses([plugin("not-valid", "gone")])
+    assert (status.is_ready, status.reason) == (False, "AgentNotFound")
 
 
 def test_empty_agent_ref_gives_no_status() -> None:
     assert orphan_statuses([plugin("p", "")]) == ()
-
-
-@pytest.mark.parametrize("cause", ["{agent}", "100% {0}", "'quoted'"])
-def test_pull_error_is_not_treated_as_format_string(cause: str) -> None:
-    found = plugin("p")
-    (status,) = compile_plugins(found, images={found.image: PullFailure(found.image, cause)}).statuses
-    assert status.message.endswith(f"from starting: {cause}")

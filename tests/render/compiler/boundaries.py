@@ -18,7 +18,7 @@ from kagent_render.compiler.resolve.agents import resolve_agent
 from kagent_render.compiler.resolve.templates import Resolution, resolve_template
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.compiler.tree.attachment import resolve_pairs
-from kagent_render.compiler.validate.digests import digest_specs
+from kagent_render.compiler.validate.canonical import check_canonical
 from kagent_render.compiler.validate.settings import qualify_service_names
 from kagent_render.manifests.hub import ArtifactSource, SecretKeyRef
 from kagent_render.manifests.packages.errors import ArtifactError
@@ -58,7 +58,7 @@ def agent(name: str, isolation: str = "Shared", *, of: str = "", description: st
 
 
 def resolve(*texts: str, name: str = "lead", packages: Packages | None = None) -> Resolution:
-    found, diagnostics = digest_specs(object_index(*texts))
+    found, diagnostics = check_canonical(object_index(*texts))
     assert not diagnostics
     return resolve_template(found.templates["team", name], found, packages or {})
 
@@ -76,7 +76,7 @@ def bundle(
     """Assemble the boundary at `path` under the root template `name`. `env` sets the Harness's `spec.env`."""
     manifest = HARNESS.replace("python: {}", f"{variant}: {{}}") + (f"  env: {env}\n" if env else "")
     manifest = manifest.replace("  workload:\n", "  workload:\n    command: [/runtime]\n")
-    found, _ = digest_specs(qualify_service_names(object_index(manifest, MODEL, *texts), policy))
+    found, _ = check_canonical(qualify_service_names(object_index(manifest, MODEL, *texts), policy))
     graph = next(graph for graph in resolve_pairs(found) if graph.candidate.pair.template == name)
     assert graph.is_valid, graph.diagnostics
     assert graph.tree is not None

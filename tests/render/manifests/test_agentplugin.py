@@ -70,7 +70,7 @@ def test_decodes_upstream_example() -> None:
     source = {"secretKeyRef": {"name": "slack-secrets", "key": "api-token"}}
     assert found.env == (PluginEnvVar("SLACK_API_TOKEN", source=source),)
     assert found.config == "platform_toolsets:\n  google_chat:\n    - stockout\n"
-    assert (found.generation, found.target_agents) == (None, ())
+    assert found.metadata == {}
 
 
 def test_decodes_target_profile_and_config() -> None:
@@ -278,15 +278,3 @@ STATUSES: dict[str, tuple[object, tuple[str, ...]]] = {
     "no list": ({"targetAgents": "a"}, ()),
     "no object": ([], ()),
 }
-
-
-@pytest.mark.parametrize(("status", "agents"), STATUSES.values(), ids=STATUSES)
-def test_reads_target_agents_from_status(status: object, agents: tuple[str, ...]) -> None:
-    assert decode_valid({**plugin(), "status": status}).target_agents == agents
-
-
-@pytest.mark.parametrize(("written", "kept"), [(3, 3), (None, None), ("3", None), (True, None), (1.5, None)])
-def test_reads_generation_from_metadata(written: object, kept: int | None) -> None:
-    value = plugin()
-    value["metadata"]["generation"] = written
-    assert decode_valid(value).generation == kept

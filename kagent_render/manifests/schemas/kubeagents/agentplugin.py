@@ -191,8 +191,7 @@ def convert_plugin(document: Document, spec: Mapping[str, Any], model: AgentPlug
         profile=model.target_profile or "",
         config=model.config or "",
         env=tuple(map(_convert_env_var, model.env or (), sources)),
-        generation=_read_generation(document.value["metadata"].get("generation")),
-        target_agents=_read_target_agents(document.value.get("status")),
+        metadata=_read_metadata(document.value["metadata"]),
     )
 
 
@@ -200,10 +199,13 @@ def _convert_env_var(entry: EnvVar, source: Mapping[str, Any] | None) -> hub.Plu
     return hub.PluginEnvVar(entry.name, entry.value, source)
 
 
-def _read_generation(value: object) -> int | None:
-    return value if isinstance(value, int) and not isinstance(value, bool) else None
-
-
-def _read_target_agents(status: object) -> tuple[str, ...]:
-    """Read `status.targetAgents`, ignoring malformed values because status is not validated."""
-    return tuple(name for name in get_list(status, "targetAgents") if isinstance(name, str))
+def _read_metadata(metadata: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the metadata worth deploying. An export from a cluster has more, which the server sets."""
+    annotations = dict(metadata.get("annotations") or {})
+    annotations.pop("kubectl.kubernetes.io/last-applied-configuration", None)
+    kept = {
+        "labels": dict(sorted((metadata.get("labels") or {}).items())),
+        "annotations": dict(sorted(annotations.items())),
+        "finalizers": [name for name in get_list(metadata, "finalizers") if isinstance(name, str)],
+    }
+    return {key: value for key, value in kept.items() if value}

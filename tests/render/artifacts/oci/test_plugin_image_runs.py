@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator
@@ -16,19 +15,18 @@ from kagent_render.agentplugin.lock import (
     AgentLock,
     dump_agent_lock,
     read_agent_lock,
-    seal_agent_lock,
 )
 from kagent_render.common.net import Backoff
+from kagent_render.compiler.lock.io import seal_spec
 from kagent_render.pipeline.drift import _UPDATE_IMAGES_HINT
 from tests.git_repositories import ENVIRONMENT, git, stage_files
 from tests.render.agentplugin.platform import (
-    CONFIG,
     KEEPER,
     LOCK,
+    OPERATOR_CONFIG,
     PLATFORM_AGENT,
-    STATUS,
+    images,
     plugin,
-    statuses,
     summarize_errors,
     volumes,
 )
@@ -58,7 +56,7 @@ class Scenario:
         self.server = self._start()
         self.image = f"{self.server.host}/plugins/stockout:v1"
         insecure = f"  artifacts: {{oci: {{insecure: ['{self.server.host}']}}}}\n"
-        self.write("kagent-render.yaml", CONFIG + insecure)
+        self.write("kagent-render.yaml", OPERATOR_CONFIG + insecure)
         self.write("agent.yaml", PLATFORM_AGENT.partition("    tuning:")[0])
         self.write("stockout.yaml", plugin("stockout", image=self.image))
 
@@ -115,8 +113,8 @@ def reasons(done: Run, severity: str = "warning") -> set[str]:
 def test_pinned_tag_needs_no_registry(scenario: Scenario) -> None:
     digest = scenario.push(CONTENT)
     done = scenario.run("render")
-    assert (done.status, reasons(done)) == (0, {"ImageTagMutable"})
-    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{digest}"}
+    assert (done.status, reasons(done)) == (0, set())
+    assert images(scenario.root) == {"stockout": f"{scenario.image}@{digest}"}
     before = scenario.output()
     scenario.stop()
     for command in (["render"], ["check"], ["check", "--frozen"], ["render", "--offline"]):
@@ -133,7 +131,7 @@ def test_moved_tag_stays_pinned_until_update(scenario: Scenario) -> None:
     assert before != after
     edit(scenario.root / "agent.yaml", "us-central1-a", "us-central1-b")
     assert scenario.run("render").status == 0
-    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{before}"}
+    assert images(scenario.root) == {"stockout": f"{scenario.image}@{before}"}
 
     output = scenario.output()
     stale = scenario.run("check", "--update-images")
@@ -146,12 +144,12 @@ def test_moved_tag_stays_pinned_until_update(scenario: Scenario) -> None:
 
     updated = scenario.run("render", "--update-images")
     assert (updated.status, reasons(updated)) == (0, {"ImageTagMoved"})
-    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{after}"}
+    assert images(scenario.root) == {"stockout": f"{scenario.image}@{after}"}
     assert {path.rpartition("/")[2] for path in updated.json["changed"]} == {
-        "gateway.yaml",
+        "stockout.yaml",
         "revision.lock.yaml",
     }
-    assert reasons(scenario.run("check", "--update-images")) == {"ImageTagMutable"}
+    assert reasons(scenario.run("check", "--update-images")) == set()
 
 
 def test_verify_warns_about_moved_tag(scenario: Scenario) -> None:
@@ -172,10 +170,7 @@ def test_verify_fails_if_pinned_image_is_deleted(scenario: Scenario, moved: bool
     scenario.delete(digest)
     done = scenario.run("verify")
     assert done.status == 1
-    assert set(summarize_errors(done)) == {
-        ("ImagePullFailed", "AgentPlugin/stockout", "spec.image"),
-        ("LockStale", "AgentPlugin/stockout", "spec.image"),
-    }
+    assert set(summarize_errors(done)) == {("ImagePullFailed", "AgentPlugin/stockout", "spec.image")}
     assert scenario.run("check").status == 0
 
 
@@ -222,7 +217,7 @@ def test_new_digest_is_accepted_with_warning_if_registry_is_down(scenario: Scena
     )
     done = scenario.run("render")
     assert (done.status, reasons(done)) == (0, {"ArtifactFetchFailed"})
-    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image.removesuffix(':v1')}@{digest}"}
+    assert images(scenario.root) == {"stockout": f"{scenario.image.removesuffix(':v1')}@{digest}"}
     assert scenario.run("check").status == 0
 
 
@@ -241,10 +236,12 @@ def test_update_inspects_digest_pinned_offline(scenario: Scenario) -> None:
 
 
 @pytest.mark.parametrize("refused", [False, True], ids=["unknown", "refused"])
-def test_unpullable_image_is_omitted_and_reported_in_status(scenario: Scenario, refused: bool) -> None:
+def test_unpullable_image_stops_the_render(scenario: Scenario, refused: bool) -> None:
     scenario.push(CONTENT)
     scenario.push(CONTENT | {"plugin.yaml": "name: other\n"}, "plugins/other:v1")
     scenario.write("other.yaml", plugin("other", image=f"{scenario.server.host}/plugins/other:v1"))
+    assert scenario.run("render").status == 0
+    written = scenario.output()
     host = scenario.start_with_auth().host if refused else scenario.server.host
     image = f"{host}/plugins/stockout:{'v1' if refused else 'v9'}"
     scenario.write("stockout.yaml", plugin("stockout", image=image))
@@ -259,17 +256,7 @@ def test_unpullable_image_is_omitted_and_reported_in_status(scenario: Scenario, 
         1,
         [("ImagePullFailed", "AgentPlugin/stockout", "spec.image")],
     )
-    assert set(volumes(scenario.root)) == {"plugin-other"}
-    reason, message = statuses(scenario.root)["stockout"]
-    assert reason == "ImagePullFailed"
-    assert message.startswith(
-        f"Plugin image '{image}' could not be pulled, which is blocking agent platform-agent from starting: "
-    )
-    assert "stockout" not in (scenario.root / STATUS.replace("status", "configmap")).read_text()
-    assert summarize_errors(scenario.run("check")) == summarize_errors(done)
-    written = scenario.output()
-    scenario.stop()
-    for flags in (["check", "--frozen"], ["check"], ["render", "--offline"], ["render"]):
+    for flags in (["check"], ["render", "--keep-going"]):
         assert summarize_errors(scenario.run(*flags)) == summarize_errors(done)
     assert scenario.output() == written
 
@@ -277,9 +264,9 @@ def test_unpullable_image_is_omitted_and_reported_in_status(scenario: Scenario, 
 def test_next_run_picks_up_newly_pushed_image(scenario: Scenario) -> None:
     assert scenario.run("render").status == 1
     digest = scenario.push(CONTENT)
-    assert [reason for reason, _, _ in summarize_errors(scenario.run("check"))] == ["LockStale"]
+    assert [reason for reason, _, _ in summarize_errors(scenario.run("check"))] == ["LockMissing"]
     assert scenario.run("render").status == 0
-    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{digest}"}
+    assert images(scenario.root) == {"stockout": f"{scenario.image}@{digest}"}
 
 
 def test_missing_dependencies_are_reported_online_and_from_lock(scenario: Scenario) -> None:
@@ -287,7 +274,7 @@ def test_missing_dependencies_are_reported_online_and_from_lock(scenario: Scenar
         CONTENT | {"plugin.yaml": "name: stockout\nrequires_plugins: [pubsub]\nrequires_env: [TOKEN]\n"}
     )
     done = scenario.run("render")
-    assert (done.status, reasons(done)) == (0, {"ImageTagMutable", "PluginDependencyMissing"})
+    assert (done.status, reasons(done)) == (0, {"PluginDependencyMissing"})
     [missing] = [found for found in done.json["diagnostics"] if found["reason"] == "PluginDependencyMissing"]
     assert "`pubsub`" in missing["message"]
     assert "`TOKEN`" in missing["message"]
@@ -295,7 +282,6 @@ def test_missing_dependencies_are_reported_online_and_from_lock(scenario: Scenar
     assert scenario.run("check", "--frozen").json["diagnostics"] == done.json["diagnostics"]
     strict = scenario.run("check", "--frozen", "--strict")
     assert {reason for reason, _, _ in summarize_errors(strict)} == {
-        "ImageTagMutable",
         "PluginDependencyMissing",
     }
 
@@ -303,7 +289,7 @@ def test_missing_dependencies_are_reported_online_and_from_lock(scenario: Scenar
 def test_plugin_name_mismatch_is_reported_online_and_from_lock(scenario: Scenario) -> None:
     scenario.push({"plugin.yaml": "name: other\n"})
     done = scenario.run("render")
-    assert (done.status, reasons(done)) == (0, {"ImageTagMutable", "PluginImageMismatch"})
+    assert (done.status, reasons(done)) == (0, {"PluginImageMismatch"})
     scenario.stop()
     assert scenario.run("check", "--frozen").json["diagnostics"] == done.json["diagnostics"]
 
@@ -316,7 +302,7 @@ def test_agents_share_pin_of_same_tag(scenario: Scenario) -> None:
     scenario.write("second.yaml", text + plugin("other", of="second", image=scenario.image))
     assert scenario.run("render").status == 0
     second = "rendered/ops/_agentplugins/second"
-    assert volumes(scenario.root, second) == {"plugin-other": f"{scenario.image}@{digest}"}
+    assert images(scenario.root, second) == {"other": f"{scenario.image}@{digest}"}
 
 
 def test_reports_lock_conflict_when_pins_are_needed(scenario: Scenario) -> None:
@@ -360,10 +346,10 @@ def test_corrupt_lock_does_not_move_tag(
     assert scenario.output() == written
     lock.write_text(text)
     assert scenario.run("render").status == 0
-    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{before}"}
+    assert images(scenario.root) == {"stockout": f"{scenario.image}@{before}"}
     lock.write_bytes(damage(text).encode())
     assert scenario.run("render", "--update-images").status == 0
-    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{now}"}
+    assert images(scenario.root) == {"stockout": f"{scenario.image}@{now}"}
 
 
 def test_non_canonical_lock_keeps_its_pins(scenario: Scenario) -> None:
@@ -375,7 +361,7 @@ def test_non_canonical_lock_keeps_its_pins(scenario: Scenario) -> None:
     lock.write_text(f"{text}# a note\n")
     assert scenario.run("render").status == 0
     assert lock.read_text() == text
-    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{before}"}
+    assert images(scenario.root) == {"stockout": f"{scenario.image}@{before}"}
 
 
 def test_verify_warns_about_deleted_tag(scenario: Scenario, snapshot: SnapshotAssertion) -> None:
@@ -388,18 +374,33 @@ def test_verify_warns_about_deleted_tag(scenario: Scenario, snapshot: SnapshotAs
     assert normalize(done.json["diagnostics"][0]["message"]) == snapshot
 
 
-def test_pull_failure_persists_offline(scenario: Scenario) -> None:
-    gone = f"{scenario.image}@sha256:{'9' * 64}"
-    scenario.write("stockout.yaml", plugin("stockout", image=gone))
-    assert summarize_errors(scenario.run("render")) == [
-        ("ImagePullFailed", "AgentPlugin/stockout", "spec.image")
-    ]
-    written = scenario.output()
-    for flags in (["check", "--frozen"], ["render", "--offline"], ["render"], ["check"]):
-        assert summarize_errors(scenario.run(*flags)) == [
-            ("ImagePullFailed", "AgentPlugin/stockout", "spec.image")
-        ]
-    assert scenario.output() == written
+def test_missing_digest_is_only_accepted_offline_and_uninspected(scenario: Scenario) -> None:
+    scenario.write("stockout.yaml", plugin("stockout", image=f"{scenario.image}@sha256:{'9' * 64}"))
+    failure = [("ImagePullFailed", "AgentPlugin/stockout", "spec.image")]
+    assert summarize_errors(scenario.run("render")) == failure
+    assert not (scenario.root / "rendered").exists()
+    assert scenario.run("render", "--offline").json["agentPlugins"][0]["inspected"] is False
+    assert "predicted: Applied, but the image was not inspected" in (scenario.root / LOCK).read_text()
+    assert summarize_errors(scenario.run("verify")) == failure
+
+
+def test_tagged_plugin_needs_no_other_file(scenario: Scenario) -> None:
+    digest = scenario.push(CONTENT)
+    (scenario.root / "agent.yaml").unlink()
+    edit(scenario.root / "kagent-render.yaml", 'kubeVersion: "1.35"', "pluginTarget: operator")
+    assert scenario.run("render", "--strict").status == 0
+    assert "predicted: Applied\n" in (scenario.root / LOCK).read_text()
+    scenario.push(NEWER)
+    assert f"image: {scenario.image}@{digest}\n" in run("generate", cwd=scenario.root).out
+
+
+def test_component_warns_about_a_tag_and_pins_it(scenario: Scenario) -> None:
+    digest = scenario.push(CONTENT)
+    assert scenario.run("render").status == 0
+    scenario.push(NEWER)
+    edit(scenario.root / "kagent-render.yaml", "spec:\n", "spec:\n  pluginTarget: kustomize\n")
+    assert reasons(scenario.run("render")) == {"ImageTagMutable"}
+    assert volumes(scenario.root) == {"plugin-stockout": f"{scenario.image}@{digest}"}
 
 
 def test_missing_layer_is_a_pull_failure(scenario: Scenario) -> None:
@@ -435,12 +436,8 @@ def test_verify_detects_forged_image_metadata_in_lock(scenario: Scenario) -> Non
     lock = scenario.root / LOCK
     found = read_agent_lock(lock.read_bytes(), LOCK)
     assert isinstance(found, AgentLock)
-    image = found.plugins[0].image
-    assert image is not None
-    assert image.manifest is not None
-    forged = dataclasses.replace(image, manifest=dataclasses.replace(image.manifest, version="v2"))
-    plugins = (dataclasses.replace(found.plugins[0], image=forged),)
-    lock.write_text(dump_agent_lock(seal_agent_lock(dataclasses.replace(found, plugins=plugins))))
+    found.spec["images"][scenario.image]["manifest"]["version"] = "v2"
+    lock.write_text(dump_agent_lock(AgentLock(found.ref, seal_spec(found.spec))))
     assert scenario.run("check").status == 0
     for flags in (["--offline"], []):
         assert summarize_errors(scenario.run("verify", *flags)) == [
@@ -479,7 +476,7 @@ def render_digest(scenario: Scenario, flag: str = "--offline") -> str:
     done = scenario.run("render", flag, "--no-cache")
     assert done.status == 0, done.out
     assert scenario.run("check", "--frozen").status == 0
-    return volumes(scenario.root)["plugin-stockout"].partition("@")[2]
+    return images(scenario.root)["stockout"].partition("@")[2]
 
 
 @pytest.mark.parametrize("command", ["merge", "rebase", "cherry-pick", "merge --squash"])

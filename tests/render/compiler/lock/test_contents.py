@@ -268,21 +268,3 @@ def test_check_rejects_a_hand_edit(tmp_path: Path, target: str) -> None:
     spec = yaml.safe_load(lock.read_text())["spec"]
     edit(lock, spec["revision"], compute_revision(spec))
     assert [reason for reason, _ in shop.errors("check")] == ["LockStale"]
-
-
-def test_names_a_plugins_variables_and_keys_without_values(tmp_path: Path) -> None:
-    repo, lock = copy_example("plugins", tmp_path)
-    plugin = repo.path / "plugins/stockoutinvestigator.yaml"
-    edit(plugin, "6h", "hunter2")
-    edit(plugin, "- stockouts", "- hunter2")
-    repo.render()
-    assert "hunter2" not in lock.read_text()
-    assert yaml.safe_load(lock.read_text())["spec"]["summary"][2] == {
-        "name": "stockoutinvestigator",
-        "image": yaml.safe_load(plugin.read_text())["spec"]["image"],
-        "profile": "platform",
-        "variables": {"STOCKOUT_LOOKBACK": "literal"},
-        "configKeys": ["platform_toolsets.pubsub", "platforms.pubsub.extra.subscriptions"],
-    }
-    edit(lock, "STOCKOUT_LOOKBACK", "OTHER")
-    assert {error["reason"] for error in repo.run("check").errors} == {"LockInvalid"}

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.common.formats.document import Document
-from kagent_render.compiler.validate.digests import digest_specs
+from kagent_render.compiler.validate.canonical import check_canonical
 from kagent_render.manifests.decoding import decode_documents
 from kagent_render.manifests.index import ObjectIndex
-from tests.sample_manifests import HARNESS, documents, reasons_and_fields
+from tests.sample_manifests import documents, reasons_and_fields
 
 PLUGIN = """\
 apiVersion: kubeagents.x-k8s.io/v1alpha1
@@ -25,23 +25,15 @@ spec: {harness: {clusterName: c, location: l, projectId: p}, limit: %s}
 
 
 def digested(*texts: str) -> tuple[ObjectIndex, list[tuple[str, str | None]]]:
-    found, diagnostics = digest_specs(decode_documents(documents(*texts))[0])
+    found, diagnostics = check_canonical(decode_documents(documents(*texts))[0])
     return found, reasons_and_fields(diagnostics)
 
 
-def test_every_object_has_a_digest() -> None:
-    found, diagnostics = digested(HARNESS, PLUGIN % "a", AGENT % 1)
-    assert diagnostics == []
-    assert sorted(str(ref) for ref in found.digests) == [
-        "AgentPlugin/stockout",
-        "Harness/runtime",
-        "PlatformAgent/platform-agent",
-    ]
-
-
-def test_empty_and_null_profile_have_same_digest() -> None:
+def test_empty_and_null_profile_have_the_same_spec() -> None:
     (empty, _), (none, _) = digested(PLUGIN % "''"), digested(PLUGIN % "~")
-    assert empty.digests == none.digests
+    assert [plugin.spec for plugin in empty.agent_plugins.values()] == [
+        plugin.spec for plugin in none.agent_plugins.values()
+    ]
 
 
 @pytest.mark.parametrize(("text", "kind"), [(PLUGIN % "a", "AgentPlugin"), (AGENT % 1, "PlatformAgent")])
@@ -51,6 +43,6 @@ def test_undigestable_spec_is_reported_and_marked_broken(text: str, kind: str) -
     value = {**document.value, "spec": {**document.value["spec"], field: "half a pair: \ud800"}}
     object_index, diagnostics = decode_documents([Document("a.yaml", value, document.locator)])
     assert diagnostics == []
-    found, diagnostics = digest_specs(object_index)
+    found, diagnostics = check_canonical(object_index)
     assert reasons_and_fields(diagnostics) == [("InvalidSpec", f"spec.{field}")]
     assert [broken[0] for broken in found.broken] == [kind]

@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from kagent_render.agentplugin.component import agent_files, component_files
-from kagent_render.agentplugin.lock import pin_agent
 from kagent_render.common.diagnostics.model import PairRef, PlatformAgentRef
 from kagent_render.common.formats.json import json_digest
 from kagent_render.common.formats.yaml_writer import dump_yaml
@@ -17,7 +15,8 @@ from kagent_render.compiler.lock.io import dump_lock, seal_lock
 from kagent_render.compiler.output.layout import FileRole, classify_path
 from kagent_render.compiler.output.plan import Files, OutputPlan, pair_files, plan_output
 from kagent_render.manifests.paths import KUSTOMIZATION, manifest_path
-from tests.render.agentplugin.builders import agent_plugin, compiled_agent, platform_agent, spec_digests
+from tests.render.agentplugin.builders import agent_plugin, compiled_agent, platform_agent
+from tests.render.agentplugin.kustomized import files_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -51,9 +50,7 @@ def manifest_paths(plan: OutputPlan) -> list[str]:
 def agent_output(namespace: str, name: str, content: str) -> tuple[PlatformAgentRef, Files]:
     plugin = agent_plugin(content, namespace=namespace)
     compiled = compiled_agent(plugin, agent=platform_agent(name, namespace), data={"managed.env": content})
-    files = component_files(compiled)
-    lock = pin_agent(compiled, spec_digests(compiled.agent, plugin), "1.35", files)
-    return PlatformAgentRef(namespace, name), agent_files(compiled, files, lock)
+    return PlatformAgentRef(namespace, name), files_of(compiled)
 
 
 def actor_templates(pair: PairRef, content: str) -> dict[str, dict[str, Any]]:

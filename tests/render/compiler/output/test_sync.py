@@ -135,7 +135,7 @@ def test_kept_pair_is_not_compared() -> None:
 
 
 def agent_files(content: bytes) -> dict[str, bytes]:
-    names = ("configmap.yaml", "gateway.yaml", "kustomization.yaml", "revision.lock.yaml", "status.yaml")
+    names = ("configmap.yaml", "gateway.yaml", "kustomization.yaml", "revision.lock.yaml")
     return dict.fromkeys(names, content)
 
 
@@ -366,7 +366,7 @@ def test_kept_agent_is_unchanged() -> None:
     output = MemoryOutput(AGENTS.files)
     write_plan(FAILED_AGENT, output)
     kept = {path: text for path, text in AGENTS.files.items() if path.startswith("a/_agentplugins/ops/")}
-    assert len(kept) == 5
+    assert len(kept) == 4
     assert kept.items() <= output.files.items()
 
 
@@ -376,7 +376,7 @@ def test_agent_lock_is_written_after_its_patches(before: OutputPlan) -> None:
     write_plan(OTHER_AGENTS, output)
     directory = "a/_agentplugins/ops/"
     written = [path.removeprefix(directory) for path in output.written if path.startswith(directory)]
-    assert written[:4] == [*COMPONENT_FILES, "revision.lock.yaml"]
+    assert written[:3] == [*COMPONENT_FILES, "revision.lock.yaml"]
 
 
 def test_blocked_path_fails_before_any_write() -> None:

@@ -1,4 +1,4 @@
-"""Digest the `spec` of each object, which is how a lock pins it."""
+"""Reject the objects that a lock could not copy, because its revision is a digest of canonical JSON."""
 
 from __future__ import annotations
 
@@ -8,23 +8,23 @@ from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.json import CanonicalFormError, json_digest
+from kagent_render.common.formats.json import CanonicalFormError, canonical_json
 from kagent_render.manifests.hub import ManifestObject
 from kagent_render.manifests.index import ObjectIndex
 
 
-def digest_specs(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
-    """Digest every object's spec. An object that canonical JSON cannot represent is reported as invalid."""
-    digests: dict[ObjectRef, str] = {}
-    broken: set[tuple[str, str, str]] = set()
+def check_canonical(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
+    """Report each object whose spec canonical JSON cannot represent, and mark it as broken."""
+    refs: set[ObjectRef] = set()
     diagnostics: list[Diagnostic] = []
     for resource in _objects_with_spec(index):
         try:
-            digests[resource.ref] = json_digest(resource.spec)
+            canonical_json(resource.spec)
         except CanonicalFormError as error:
-            broken.add((resource.ref.kind, resource.namespace, resource.name))
-            diagnostics.append(_report_undigestable(resource, error))
-    return dataclasses.replace(index, digests=digests, broken=index.broken | broken), diagnostics
+            refs.add(resource.ref)
+            diagnostics.append(_report_value(resource, error))
+    broken = index.broken | {(ref.kind, ref.namespace or "", ref.name or "") for ref in refs}
+    return dataclasses.replace(index, broken=broken, unlockable=frozenset(refs)), diagnostics
 
 
 def _objects_with_spec(index: ObjectIndex) -> Iterator[ManifestObject]:
@@ -42,7 +42,7 @@ def _objects_with_spec(index: ObjectIndex) -> Iterator[ManifestObject]:
         yield from table.values()
 
 
-def _report_undigestable(resource: ManifestObject, error: CanonicalFormError) -> Diagnostic:
+def _report_value(resource: ManifestObject, error: CanonicalFormError) -> Diagnostic:
     return resource.document.diagnostic(
         Reason.INVALID_SPEC,
         ("spec", *error.path),
