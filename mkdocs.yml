@@ -86,6 +86,7 @@ nav:
   - reference/instance-api.md
   - reference/a2a.md
   - reference/runtimes.md
+  - reference/byo.md
   - reference/python-api.md
   - reference/compatibility.md
 - Design:

@@ -84,6 +84,8 @@ class ModelConfig(_Connection, Sampling):
     guardrail: dict[str, str] = {}
     read_timeout: float | None = None
     connect_timeout: float | None = None
+    actor_jwt: bool = False
+    """Whether to send no key, but a bearer token that the egress gateway replaces by the actor's."""
     is_basic: bool = False
     """Whether to leave out what only some models accept, such as the request for encrypted reasoning.
 

@@ -12,6 +12,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from kagent_runtime.engine import TurnError, redact
+from kagent_runtime.providers import PLACEHOLDER
 
 RATE_LIMITED: Final = "MODEL_RATE_LIMITED"
 REFUSED: Final = "MODEL_REPLY_FILTERED"
@@ -38,8 +39,6 @@ _PROBLEMS: Final = {
     "MODEL_RESPONSE_INVALID": ("sent an invalid response", "check that the URL serves the provider's API"),
 }
 
-_INJECTED_KEY: Final = "kagent-credential-injected"
-"""The value of a key's variable if Substrate's egress gateway adds the real key to each request."""
 _GATEWAY_CAUSES: Final = {
     403: "the Secret is missing, or the credential provider's policy does not grant its namespace",
     503: "the host has a private CA, or the credential provider is unreachable",
@@ -198,7 +197,7 @@ def _hide_possible_key(found: re.Match[str]) -> str:
 
 def explain_gateway_status(status: int) -> str:
     """Return why Substrate's egress gateway may have sent an HTTP status itself, or "" if it cannot have."""
-    if status in _GATEWAY_CAUSES and any(_INJECTED_KEY in value for value in os.environ.values()):
+    if status in _GATEWAY_CAUSES and any(PLACEHOLDER in value for value in os.environ.values()):
         return f"Substrate's egress gateway answers {status} if {_GATEWAY_CAUSES[status]}"
     return ""
 

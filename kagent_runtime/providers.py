@@ -12,6 +12,9 @@ from kagent_runtime.engine import TurnError
 NO_KEY: Final = "none"
 """A dummy API key for model endpoints that need none. The provider SDKs refuse to work without a key."""
 
+PLACEHOLDER: Final = "kagent-credential-injected"
+"""What a request has in place of a credential that Substrate's egress gateway adds."""
+
 DEFAULT_CLAUDE_TOKENS: Final = 16_384
 """Claude's output limit if the ModelConfig sets none.
 
@@ -34,6 +37,8 @@ def api_key(config: ModelConfig, variable: str) -> str:
     Raises:
         TurnError: The key is unset, and the model uses the provider's default URL.
     """
+    if config.actor_jwt:  # The variable may hold the key of another agent's model.
+        return PLACEHOLDER
     key = os.environ.get(variable, "").strip()
     if not key and not config.base_url:
         raise TurnError(

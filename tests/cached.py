@@ -10,6 +10,7 @@ from kagent_render.artifacts.s3 import S3Fetcher
 from kagent_render.manifests.config import OciConfig, S3Config
 from kagent_render.manifests.hub import ArtifactSource, OciSource, S3Source
 from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.pipeline import logins
 from kagent_render.pipeline.cache import ARTIFACT_CACHE_DIRECTORY, ensure_cache_directory
 
 EXAMPLE_PLUGIN = Path(__file__).parent / "published" / "repository-practices"
@@ -32,6 +33,8 @@ def cache_package(source: ArtifactSource, package: Package, s3: S3Config | None 
     cache = DiskCache(directory / ARTIFACT_CACHE_DIRECTORY)
     shutil.rmtree(cache._locate(source, settings), ignore_errors=True)
     cache.put(source, settings, package)
+    (directory / "logins").mkdir(exist_ok=True)
+    (directory / "logins" / logins._file_name(source)).write_text(logins._Access.NOTHING)
 
 
 def cache_example_plugin(package: Package | None = None) -> None:

@@ -35,10 +35,10 @@ class PinResolver:
         with _name_image(reference):
             return self._oci.resolve_digest(reference, FetchContext())
 
-    def check_image(self, reference: str) -> None:
-        """Check that a pinned container image exists for the project's platform."""
+    def read_labels(self, reference: str) -> dict[str, str]:
+        """Return the labels of a pinned container image, which must exist for the project's platform."""
         with _name_image(reference):
-            self._oci.check_image(reference, FetchContext())
+            return self._oci.read_labels(reference, FetchContext())
 
     def list_builds(self, reference: str) -> list[str]:
         """Return the digest of each platform's build in a pinned multi-platform image."""

@@ -33,7 +33,8 @@ def command(options: CliOptions) -> None:
     This downloads every artifact again and compares it with the lock and with the copies in the output. With
     `--offline`, it reads the cache instead.
 
-    It also asks the publishers whether each image exists, and whether each release tag matches its pin.
+    It also asks the publishers whether each image exists and has the runtime that it is taken for, and
+    whether each release tag matches its pin.
     """
     from kagent_render.upgrade.verification import verify_pins  # deferred to keep `--help` fast
 

@@ -21,7 +21,7 @@ class Lookups:
     def __init__(self, config: RenderConfig) -> None:
         self._resolver = PinResolver(config)
         self.find_version = cache(self._resolve)
-        self.check_image = cache(self._check_image)
+        self.find_labels = cache(self._read_labels)
         self.find_builds = cache(self._list_builds)
         self._find_tags = cache(self._list_tags)
 
@@ -60,15 +60,14 @@ class Lookups:
         except ArtifactError as error:
             return error
 
-    def _check_image(self, reference: str) -> ArtifactError | None:
+    def _read_labels(self, reference: str) -> dict[str, str] | ArtifactError:
         try:
-            self._resolver.check_image(reference)
+            return self._resolver.read_labels(reference)
         except PlatformMissingError as error:
             hint = "build it for your workers' platform, which `artifacts.oci.platform` must name"
             return ArtifactError(error.reason, error.message, hint)
         except ArtifactError as error:
             return error
-        return None
 
     def _list_builds(self, reference: str) -> list[str] | ArtifactError:
         try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -46,6 +46,7 @@ from kagent_render.sources.files.edits import EditedFiles, FileEdit, write_edits
 from kagent_render.upgrade.lookups import Lookups
 from kagent_render.upgrade.pins import Pin, find_pins
 from kagent_render.upgrade.releases import parse_release
+from kagent_render.upgrade.runtimes import CreditedRuntimes, check_labels, report_unchecked
 
 _MAX_PASSES: Final = 5
 """The maximum number of times that the manifests are edited and read again.
@@ -301,13 +302,13 @@ class _UpdateFinder:
     def _move(self, update: Update, config: RenderConfig) -> Iterator[_Finding]:
         """Yield an update if it changes anything, or the reason why it cannot be written."""
         pin = update.pin
-        if not update.tag and (
+        stays = not update.tag and (
             update.latest == update.current or self._can_keep(update.project, config, pin, update.latest)
-        ):
-            return
-        lookups = self._lookups[update.project.directory]
-        if pin.is_container and (error := lookups.check_image(pin.image_at(update.latest))):
-            yield _report_failed_lookup(pin, update.current, error)
+        )
+        if pin.is_container:
+            is_usable = yield from self._inspect_image(update, config, stays=stays)
+            stays |= not is_usable
+        if stays:
             return
         if pin.occurrences or (pin.is_in_lock and not update.tag):
             yield update
@@ -317,6 +318,28 @@ class _UpdateFinder:
         yield pin.document.diagnostic(
             Reason.PIN_NOT_UPGRADABLE, pin.field, message, hint=hint, sensitive=True
         )
+
+    def _inspect_image(
+        self, update: Update, config: RenderConfig, *, stays: bool
+    ) -> Generator[_Finding, None, bool]:
+        """Yield what is wrong with the image that a pin stays at or moves to. Return whether it can run."""
+        pin, image = update.pin, update.pin.image_at(update.latest)
+        engine = CreditedRuntimes(update.project, config).find_engine(pin, image)
+        if stays and not engine:
+            return True
+        labels = self._lookups[update.project.directory].find_labels(image)
+        if isinstance(labels, ArtifactError):
+            is_unknown = stays and labels.reason is Reason.ARTIFACT_FETCH_FAILED
+            if is_unknown:
+                yield report_unchecked(pin, labels.message, Severity.WARNING, labels.hint)
+            else:
+                yield _report_failed_lookup(pin, update.current, labels)
+            return False
+        problem = check_labels(pin, engine, labels) if engine else None
+        if problem is None:
+            return True
+        yield _FailedLookup(problem) if problem.is_error and update.current else problem
+        return not problem.is_error
 
     def _can_keep(self, project: OpenedProject, config: RenderConfig, pin: Pin, commit: str) -> bool:
         """Return whether a Git pin can stay, because its skills are the same in another commit.

@@ -19,6 +19,7 @@ from kagent_render.sources.discovery import discover_sources
 from kagent_render.upgrade.lookups import Lookups
 from kagent_render.upgrade.pins import Pin, find_pins
 from kagent_render.upgrade.run import rebuild_objects
+from kagent_render.upgrade.runtimes import CreditedRuntimes, check_labels, report_unchecked
 
 _EXACT_VERSION: Final = re.compile(r"\d\.\d+\.\d")
 
@@ -31,12 +32,12 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
     equal_pins = defaultdict(list)
     for pin in _list_pins(project, project.config):
         if not pin.version.removeprefix("sha256:").strip("0"):
-            diagnostics.append(_report_unchecked(pin, "it is a placeholder", Severity.INFO))
+            diagnostics.append(report_unchecked(pin, "it is a placeholder", Severity.INFO))
         elif options.offline:
-            diagnostics.append(_report_unchecked(pin, "`--offline` asks no publisher", Severity.INFO))
+            diagnostics.append(report_unchecked(pin, "`--offline` asks no publisher", Severity.INFO))
         elif _has_unclear_release(pin):
             hint = "write the tag alone, as in `# v1.2.3`, and any remark after a second `#`"
-            diagnostics.append(_report_unchecked(pin, "the comment names no tag", Severity.WARNING, hint))
+            diagnostics.append(report_unchecked(pin, "the comment names no tag", Severity.WARNING, hint))
         else:
             equal_pins[pin.value, pin.tracks, pin.is_container].append(pin)
     lookups = Lookups(project.config)
@@ -44,6 +45,14 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
     for pins, error in zip(equal_pins.values(), run_parallel(checks, options.jobs), strict=True):
         if error:
             diagnostics += (_report_error(pin, error) for pin in pins)
+    runtimes = CreditedRuntimes(project, project.config)
+    for pins in equal_pins.values():
+        for pin in pins:
+            engine = runtimes.find_engine(pin, pin.value)
+            # An image that could not be inspected has been reported as such.
+            labels = lookups.find_labels(pin.value) if engine else None
+            if isinstance(labels, dict) and (problem := check_labels(pin, engine, labels)):
+                diagnostics.append(problem)
     return escalate_warnings(deduplicate(diagnostics), strict=options.strict)
 
 
@@ -73,8 +82,8 @@ def _has_unclear_release(pin: Pin) -> bool:
 
 
 def _ask_publisher(pin: Pin, lookups: Lookups) -> ArtifactError | None:
-    if pin.is_container and (error := lookups.check_image(pin.value)):
-        return error
+    if pin.is_container and isinstance(labels := lookups.find_labels(pin.value), ArtifactError):
+        return labels
     if pin.tracks is None or not _names_release(pin):
         return None
     published = lookups.find_version(pin.tracks)
@@ -97,12 +106,5 @@ def _ask_publisher(pin: Pin, lookups: Lookups) -> ArtifactError | None:
 
 def _report_error(pin: Pin, error: ArtifactError) -> Diagnostic:
     if error.reason is Reason.ARTIFACT_FETCH_FAILED:
-        return _report_unchecked(pin, error.message, Severity.WARNING, error.hint)
+        return report_unchecked(pin, error.message, Severity.WARNING, error.hint)
     return pin.document.diagnostic(error.reason, pin.field, error.message, hint=error.hint, sensitive=True)
-
-
-def _report_unchecked(pin: Pin, cause: str, severity: Severity, hint: str | None = None) -> Diagnostic:
-    message = f"the {'image' if pin.is_container else 'release tag'} was not checked: {cause}"
-    return pin.document.diagnostic(
-        Reason.PIN_NOT_CHECKED, pin.field, message, hint=hint, severity=severity, sensitive=True
-    )

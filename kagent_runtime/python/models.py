@@ -33,7 +33,7 @@ from kagent_runtime.model_errors import (
     ModelError,
     model_error,
 )
-from kagent_runtime.providers import DEFAULT_CLAUDE_TOKENS, NO_KEY, api_key
+from kagent_runtime.providers import DEFAULT_CLAUDE_TOKENS, NO_KEY, PLACEHOLDER, api_key
 from kagent_runtime.transport import CheckedTransport
 
 _OVERFLOW: Final = re.compile(
@@ -73,8 +73,16 @@ def _http_client(config: ModelConfig) -> httpx2.AsyncClient:
     return httpx2.AsyncClient(
         transport=CheckedTransport(network, _read_complete_stream),
         timeout=timeout,
-        event_hooks={"request": [_add_trace_headers]},
+        event_hooks={"request": [_add_trace_headers, *([_ask_for_actor_token] if config.actor_jwt else [])]},
     )
+
+
+async def _ask_for_actor_token(request: httpx2.Request) -> None:
+    """Move the placeholder from the header in which a client sends keys to the one that the gateway fills."""
+    for name, value in list(request.headers.items()):
+        if value == PLACEHOLDER:
+            del request.headers[name]
+    request.headers["authorization"] = f"Bearer {PLACEHOLDER}"
 
 
 async def _add_trace_headers(request: httpx2.Request) -> None:

@@ -360,8 +360,10 @@ def _model_variables(model: ModelConfig) -> dict[str, str]:
             "CLOUD_ML_REGION": os.environ["GOOGLE_CLOUD_LOCATION"],
         }
     else:
+        # Claude Code sends the first as a bearer token, and the second as `x-api-key`.
+        credential = "ANTHROPIC_AUTH_TOKEN" if model.actor_jwt else "ANTHROPIC_API_KEY"
         variables = {
-            "ANTHROPIC_API_KEY": api_key(model, "ANTHROPIC_API_KEY"),
+            credential: api_key(model, "ANTHROPIC_API_KEY"),
             "ANTHROPIC_BASE_URL": model.base_url or "https://api.anthropic.com",
         }
     variables["CLAUDE_CODE_MAX_OUTPUT_TOKENS"] = str(model.max_tokens or DEFAULT_CLAUDE_TOKENS)

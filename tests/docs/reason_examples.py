@@ -18,6 +18,7 @@ from kagent_render.artifacts.s3 import _request_error, _response_error
 from kagent_render.common.diagnostics.ci import EXPLANATIONS_FILE
 from kagent_render.common.diagnostics.model import Diagnostic, PairRef
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.compiler.model.env import Provenance
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.objects import read_objects
 from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
@@ -25,8 +26,10 @@ from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.source_identity import format_origin
 from kagent_render.pipeline.agents import check_objects
 from kagent_render.pipeline.cache import cache_directory
+from kagent_render.pipeline.logins import report_private_skill
 from kagent_render.upgrade.pins import Pin
 from kagent_render.upgrade.run import _report_moved_tag
+from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL, check_labels
 from tests.cached import cache_package, read_package
 from tests.docs.markdown import Block, code_blocks, read_page, sections
 from tests.git_repositories import git
@@ -198,14 +201,27 @@ def _long_revision() -> Diagnostic:
     return next(check_objects(PairRef("team", "py", "a"), document, {"lock": b" " * 1_310_720}, Counter()))
 
 
-def _moved_release_tag() -> Diagnostic:
+def _image_pin() -> Pin:
     text = b"apiVersion: kagent.dev/v1alpha2\nkind: Harness\nmetadata: {namespace: team, name: a}\n"
     (document,) = read_objects("agents/a.yaml", text)
-    return _report_moved_tag(Pin(document, ("spec", "workload", "image"), "example.com/runtime:v1.2.3", ()))
+    return Pin(document, ("spec", "workload", "image"), "example.com/runtime:v1.2.3", ())
+
+
+def _wrong_labels(labels: Mapping[str, str]) -> Diagnostic:
+    problem = check_labels(_image_pin(), "python", labels)
+    assert problem is not None
+    return problem
+
+
+def _private_skill() -> Diagnostic:
+    return report_private_skill(Provenance(_image_pin().document, ("spec",)), ORIGIN)
 
 
 _DIRECT_ERRORS: Mapping[Reason, Callable[[], ArtifactError | Diagnostic]] = {
-    Reason.RELEASE_TAG_MOVED: _moved_release_tag,
+    Reason.RELEASE_TAG_MOVED: lambda: _report_moved_tag(_image_pin()),
+    Reason.RUNTIME_MISMATCH: lambda: _wrong_labels({}),
+    Reason.RUNTIME_OUTDATED: lambda: _wrong_labels({ENGINES_LABEL: "python", VERSION_LABEL: "0.0.1"}),
+    Reason.SKILL_NEEDS_LOGIN: _private_skill,
     Reason.REVISION_TOO_LARGE: _long_revision,
     Reason.ARTIFACT_FETCH_FAILED: lambda: _request_error(TimeoutError(), ORIGIN),
     Reason.ARTIFACT_NOT_FOUND: _missing_version,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shlex
 from pathlib import Path
 
@@ -11,6 +12,8 @@ import pytest
 import yaml
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
+import kagent_runtime
+from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
 from kagent_runtime.protocol import apply_event, reply_text
 from tests.bases.kustomize import build, build_component
 from tests.pods.cluster import (
@@ -90,3 +93,17 @@ def test_runtime_answers_with_the_rendered_command_and_variables() -> None:
             apply_event(task, event)
     assert task.status.state == a2a_pb2.TASK_STATE_COMPLETED, task
     assert reply_text(task) == "Bearer kagent-credential-injected: Hello"
+
+
+def test_runtime_image_says_what_it_is() -> None:
+    ctr = os.environ["PODS_CTR"]
+    # The columns are the name, the media type and the digest.
+    digest = (
+        shell(f"{ctr} images list name==docker.io/library/kagent-runtime:trial").splitlines()[1].split()[2]
+    )
+    document = json.loads(shell(f"{ctr} content get {digest}"))
+    while "rootfs" not in document:  # An index leads to a manifest, and that to the configuration.
+        descriptor = document["manifests"][0] if "manifests" in document else document["config"]
+        document = json.loads(shell(f"{ctr} content get {descriptor['digest']}"))
+    labels = document["config"]["Labels"]
+    assert (labels[ENGINES_LABEL], labels[VERSION_LABEL]) == ("python", kagent_runtime.__version__)

@@ -5,6 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from kagent_render import __version__
+from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
 from tests.git_repositories import git
 from tests.render.agentplugin.platform import AGENT_FILES, write_platform
 from tests.render.team import edit, switch_to_june, write_plain_team, write_team
@@ -85,4 +87,5 @@ def mixed(team: Path) -> Path:
 @pytest.fixture
 def published_images(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make `verify` accept the examples' container images, which no registry has."""
-    monkeypatch.setattr("kagent_render.artifacts.resolve.PinResolver.check_image", lambda *_: None)
+    labels = {ENGINES_LABEL: "python,claude,codex", VERSION_LABEL: __version__}
+    monkeypatch.setattr("kagent_render.artifacts.resolve.PinResolver.read_labels", lambda *_: labels)

@@ -63,10 +63,10 @@ class OciFetcher:
         image = parse_image(reference)
         return self._open_registry(image, context).resolve_digest(image)
 
-    def check_image(self, reference: str, context: FetchContext) -> None:
-        """Raise OciError unless a pinned container image exists for the configured platform."""
+    def read_labels(self, reference: str, context: FetchContext) -> dict[str, str]:
+        """Return a pinned container image's labels. Raises OciError unless it exists for the platform."""
         image = parse_reference(reference)
-        self._open_registry(image, context).check_platform(image.digest, self._settings.platform)
+        return self._open_registry(image, context).read_labels(image.digest, self._settings.platform)
 
     def list_builds(self, reference: str, context: FetchContext) -> list[str]:
         """Return the digests in a pinned multi-platform image. Raises OciError on failure."""

@@ -27,6 +27,7 @@ from kagent_render.artifacts.oci.manifest import (
 )
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import as_mapping
 from kagent_render.common.net import Backoff, Deadline, FetchContext, run_with_timeout
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.packages.errors import ArchiveError, Violation
@@ -103,8 +104,8 @@ class Registry:
             descriptor = select_manifest(document.manifests, parse_platform(platform))
         raise unsafe_error(f"its image indexes are nested more than {_MAX_INDEX_DEPTH - 1} levels deep")
 
-    def check_platform(self, digest: str, platform: str) -> None:
-        """Raise OciError unless `digest` is a container image for `platform`. No layer is downloaded."""
+    def read_labels(self, digest: str, platform: str) -> dict[str, str]:
+        """Return the labels of an image for `platform`, or raise OciError. No layer is downloaded."""
         descriptor = self.fetch_manifest(digest, platform).config
         if (descriptor.size or 0) > MAX_DOCUMENT_BYTES:
             raise too_large_error("its image configuration is larger than 4 MiB")
@@ -122,6 +123,8 @@ class Registry:
                 f"it has no image for `{platform}`, only for `{sanitize_text(f'{system}/{architecture}')}`",
                 f"build it with `--platform {platform}`, or set `artifacts.oci.platform` to your workers'",
             )
+        labels = as_mapping(get_field(config, "config", "Labels"))
+        return {name: value for name, value in labels.items() if isinstance(value, str)}
 
     def list_builds(self, digest: str) -> list[str]:
         """Return the digests in a multi-platform image, or none if `digest` is a single image."""

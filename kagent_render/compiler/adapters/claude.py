@@ -19,7 +19,7 @@ from kagent_render.compiler.adapters.base import (
     runtime_name,
 )
 from kagent_render.compiler.adapters.checks import check_model_headers, check_providers
-from kagent_render.compiler.adapters.python import CREDENTIAL_PREFIX, build_output
+from kagent_render.compiler.adapters.python import CREDENTIAL_PREFIX, VERTEX_MULTI_REGIONS, build_output
 from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle, DedicatedTool, Requirement
 from kagent_render.compiler.model.connections import Provider
 from kagent_render.compiler.model.policy import Policy
@@ -95,9 +95,6 @@ _CREDENTIAL_HEADERS = {
 }
 
 
-_MULTI_REGIONS = ("eu", "us")
-
-
 def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
     """Build a sandbox's configuration, and report the model settings that Claude Code cannot apply."""
     problems = check_providers(bundle.agent, "Claude Code", _PROVIDERS, _check_model)
@@ -152,7 +149,7 @@ def origins(provider: Provider) -> tuple[str, ...]:
     For a Vertex AI multi-region location, the host is `aiplatform.<location>.rep.googleapis.com`.
     """
     location = provider.block.get("location")
-    if provider.model.provider == "AnthropicVertexAI" and location in _MULTI_REGIONS:
+    if provider.model.provider == "AnthropicVertexAI" and location in VERTEX_MULTI_REGIONS:
         return (f"https://aiplatform.{location}.rep.googleapis.com:443",)
     return provider.origins
 

@@ -58,6 +58,10 @@ __all__ = [
 NAME = "python"
 
 _VARIABLE_SYNTAX = "__KAGENT_ENV[{}]__"
+_ACTOR_TOKEN = "Bearer kagent-credential-injected"  # noqa: S105
+"""The egress gateway puts the actor's token only into a header that a request already has."""
+VERTEX_MULTI_REGIONS = ("eu", "us")
+_AWS_PARTITIONS = {"cn": "amazonaws.com.cn", "eusc": "amazonaws.eu"}
 _SESSION_DATABASE = "sqlite+aiosqlite:////data/sessions.db"
 
 KEY_HEADERS: KeyHeaders = {
@@ -143,7 +147,15 @@ def can_express(requirement: Requirement) -> bool:  # noqa: ARG001 - required by
 
 
 def origins(provider: Provider) -> tuple[str, ...]:
-    """Return each `scheme://host:port` that the runtime contacts to call a model."""
+    """Return each `scheme://host:port` that the runtime contacts to call a model.
+
+    The clouds' clients derive the host from the region, and some regions do not follow the usual pattern.
+    """
+    location, region = provider.block.get("location"), provider.block.get("region", "")
+    if location in VERTEX_MULTI_REGIONS:
+        return (f"https://aiplatform.{location}.rep.googleapis.com:443",)
+    if domain := _AWS_PARTITIONS.get(region.partition("-")[0]):
+        return (f"https://bedrock-runtime.{region}.{domain}:443",)
     return provider.origins
 
 
@@ -152,7 +164,9 @@ def _agent_config(
 ) -> dict[str, Any]:
     config: dict[str, Any] = {}
     if provider := agent.optional_provider:
-        config["model"], model_diagnostics = model_settings(provider)
+        config["model"], model_diagnostics = model_settings(
+            provider, on_kagent_runtime=bundle.on_kagent_runtime
+        )
         diagnostics.extend(model_diagnostics)
     config |= {"description": agent.description, "instruction": agent.instruction}
     for tool in agent.mcp_tools:
@@ -177,7 +191,9 @@ def _compaction_config(settings: Compaction, bundle: Bundle, diagnostics: list[D
     config = {name: value for name in names if (value := getattr(settings, name))}
     for model in bundle.harness_models:
         if model.purpose == "compaction":
-            config["model"], problems = model_settings(model.provider)
+            config["model"], problems = model_settings(
+                model.provider, on_kagent_runtime=bundle.on_kagent_runtime
+            )
             summarizer = replace(bundle.agent, optional_provider=model.provider, tools=(), output_schema=None)
             diagnostics += [*problems, *check_runtime_limits(summarizer, NAME)]
     return config
@@ -211,6 +227,8 @@ def _tool_entry(tool: McpTool | DedicatedTool, bundle: Bundle) -> dict[str, Any]
     if pin and bundle.on_kagent_runtime:
         entry |= {"pin": digest_definitions(pin.lines), "pin_is_complete": not tool.tools}
     if bundle.on_kagent_runtime:
+        if tool.server.server.actor_jwt:
+            entry["params"]["headers"]["Authorization"] = _ACTOR_TOKEN
         entry["name"] = tool.server.server.identity[1]
     if tool.require_approval:
         entry["require_approval"] = True
@@ -231,11 +249,15 @@ def _connection_params(resolved: ResolvedServer) -> dict[str, Any]:
     return params
 
 
-def model_settings(provider: Provider) -> tuple[dict[str, Any], list[Diagnostic]]:
+def model_settings(
+    provider: Provider, *, on_kagent_runtime: bool = False
+) -> tuple[dict[str, Any], list[Diagnostic]]:
     """Build the `model` object of the runtime's configuration, and report bad numbers and ignored fields."""
     model, info = provider.model, PROVIDERS[provider.model.provider]
     settings: dict[str, Any] = {"type": info.runtime_type, "model": provider.model_name[0]}
     settings.update(_common_settings(model.spec))
+    if model.actor_jwt and on_kagent_runtime:
+        settings["actor_jwt"] = True
     options = {option.key: option for option in info.options if option.key}
     diagnostics = list(check_ignored_model_fields(provider, {option.field for option in options.values()}))
     for key, option in options.items():

@@ -16,6 +16,7 @@ from kagent_render.compiler.adapters.base import (
     ModelVariable,
 )
 from kagent_render.compiler.bundles.egress import egress_uses
+from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.model.bundle import (
     AgentConfiguration,
     Bundle,
@@ -24,7 +25,7 @@ from kagent_render.compiler.model.bundle import (
 from kagent_render.compiler.model.env import EnvVar, Provenance, deduplicate
 from kagent_render.compiler.model.policy import Policy, effective_image
 from kagent_render.compiler.resolve.templates import ResolvedTemplate
-from kagent_render.manifests.hub import Harness, Variant
+from kagent_render.manifests.hub import Harness
 
 TOOLS_URL = "KAGENT_TOOLS_URL"
 FIXED_NAMES = (
@@ -48,11 +49,11 @@ def assemble_bundle(
     requirements: tuple[Requirement, ...],
     harness: Harness,
     policy: Policy,
-    runtime: str,
+    record: CapabilityRecord,
 ) -> Bundle:
     """Combine the settings of one sandbox, whose top agent is `agent` and comes from `template`.
 
-    `runtime` is the name of the runtime in the Harness's image.
+    `record` describes the runtime in the Harness's image.
     """
     bundle = Bundle(
         namespace=pair.namespace,
@@ -66,9 +67,7 @@ def assemble_bundle(
         harness_models=template.harness_models,
         egress_policies=template.egress_policies,
         requirements=requirements,
-        # Before kagent 1.0, the `kagent` variant stood for kagent's own image.
-        on_kagent_runtime=runtime == "kagent-runtime"
-        and (harness.is_v1 or harness.variant is not Variant.KAGENT),
+        on_kagent_runtime=record.is_kagent_runtime,
     )
     return replace(bundle, egress=tuple(sorted(set(_egress_origins(bundle, policy)))))
 

@@ -24,8 +24,13 @@ from kagent_render.compiler.bundles.credentials import (
     check_without_gateway,
     policy_headers,
 )
-from kagent_render.compiler.bundles.egress import check_certificates, check_egress, check_full_names
-from kagent_render.compiler.bundles.placeholders import check_placeholders
+from kagent_render.compiler.bundles.egress import (
+    check_certificates,
+    check_egress,
+    check_full_names,
+    check_usable_destinations,
+)
+from kagent_render.compiler.bundles.placeholders import check_model_names, check_placeholders
 from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.capabilities.requirements import check_requirements
 from kagent_render.compiler.model.bundle import Bundle, ResolvedSkill
@@ -79,6 +84,7 @@ def compile_boundary(
     diagnostics = [
         *output.diagnostics,
         *check_placeholders(bundle, output),
+        *check_model_names(bundle),
         *_drop_already_reported(output.diagnostics, check_requirements(bundle.requirements, record, adapter)),
         *check_harness_env(output.env, harness_env, adapter, target.RESERVED, generated),
         *check_collisions(exclusive, frozenset(variable.name for variable in harness_env)),
@@ -87,6 +93,7 @@ def compile_boundary(
         *_check_output_schemas(bundle),
         *_check_approvals(bundle),
         *target.check_bundle(bundle),
+        *_drop_already_reported(gateway_diagnostics, check_usable_destinations(bundle, adapter, policy)),
         *_drop_already_reported(output.diagnostics if bundle.stock else (), gateway_diagnostics),
     ]
     return CompiledBoundary(bundle, output, env, bindings), diagnostics

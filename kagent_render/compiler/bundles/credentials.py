@@ -19,6 +19,7 @@ from kagent_render.compiler.adapters.base import Adapter
 from kagent_render.compiler.adapters.checks import is_header_name
 from kagent_render.compiler.bundles.egress import (
     EgressUse,
+    can_have_public_certificate,
     describe_object,
     egress_uses,
     model_uses,
@@ -363,13 +364,23 @@ def _limit_headers(bound: BoundHeaders) -> tuple[BoundHeaders, list[Diagnostic]]
 
 def _check_plaintext(uses: Iterable[SecretHeader]) -> Iterator[Diagnostic]:
     for use in uses:
-        if use.destination.scheme == "http":
+        host = use.destination.host
+        if use.destination.scheme != "http":
+            continue
+        if can_have_public_certificate(host):
             yield _credential_diagnostic(
                 use.origin,
-                f"requests to `{use.destination.host}` do not use TLS, so the egress gateway will either send"
-                " the Secret unencrypted or leave it out",
+                f"requests to `{host}` do not use TLS, so the egress gateway will either send the Secret"
+                " unencrypted or leave it out",
                 "enable TLS on the host and use an `https://` URL",
                 Severity.WARNING,
+            )
+        else:  # The gateway trusts only public certificates, so `https` would be no remedy.
+            yield _credential_diagnostic(
+                use.origin,
+                f"the egress gateway sends the credential to `{host}` unencrypted",
+                "to encrypt it, give the host a public name and a publicly trusted certificate",
+                Severity.INFO,
             )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from fnmatch import fnmatchcase
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, deduplicate
@@ -29,6 +30,13 @@ MAX_RULES: Final = 256
 """The maximum number of rules in a Substrate egress policy."""
 
 _TOP_LEVEL_DOMAIN: Final = re.compile(r"\.(com|net|org|io|example|test|internal|local|localhost|lan)$")
+_HOST_NAME: Final = re.compile(r"[a-z0-9.-]+")
+_LOGIN_DOMAINS: Final = {
+    "AnthropicVertexAI": ".googleapis.com",
+    "Bedrock": ".amazonaws.com",
+    "GeminiVertexAI": ".googleapis.com",
+}
+"""Where the client of each provider may exchange its credentials for a token."""
 _PRIVATE_DOMAINS: Final = (".local", ".internal", ".lan", ".corp", ".home.arpa")
 """Domains for which no public authority issues certificates. Full Service names end in `.local`."""
 
@@ -66,6 +74,12 @@ def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) 
 
     Hosts from `kagent-render.yaml` are included only if the caller passes that file's settings as `policy`.
     """
+    yield from _own_uses(bundle, adapter, policy)
+    yield from policy_uses(bundle)
+
+
+def _own_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None) -> Iterator[EgressUse]:
+    """Yield the hosts that the runtime's configuration tells it to call."""
     if policy is not None and bundle.calls_controller:
         for url in policy.controller_urls:
             yield from _url_uses(url, None, None)
@@ -77,7 +91,6 @@ def egress_uses(bundle: Bundle, adapter: Adapter, policy: Policy | None = None) 
             yield from _skill_uses(skill, policy)
     for model in bundle.harness_models:
         yield from model_uses(model.provider, adapter)
-    yield from policy_uses(bundle)
 
 
 def policy_uses(bundle: Bundle) -> Iterator[EgressUse]:
@@ -146,6 +159,34 @@ def check_egress(bundle: Bundle, adapter: Adapter, policy: Policy) -> Iterator[D
     """Report connections that a sandbox needs but that a Substrate egress policy cannot allow."""
     uses = list(egress_uses(bundle, adapter, policy))
     yield from deduplicate([*_check_hosts(uses), *_check_schemes(uses), *_check_rule_count(uses)])
+
+
+def check_usable_destinations(bundle: Bundle, adapter: Adapter, policy: Policy) -> Iterator[Diagnostic]:
+    """Warn about what an EgressPolicy allows in vain. On kagent, such a policy serves the agent's shell."""
+    if not bundle.on_kagent_runtime or not bundle.egress_policies:
+        return
+    called = [use.destination for use in _own_uses(bundle, adapter, policy)]
+    # A Harness's variables can name a trace collector, a proxy or another endpoint, with or without a scheme.
+    named = {host for entry in bundle.harness.env for host in _HOST_NAME.findall((entry.value or "").lower())}
+    login_domains = tuple(
+        _LOGIN_DOMAINS[provider.model.provider]
+        for provider in bundle.providers
+        if provider.model.provider in _LOGIN_DOMAINS
+    )
+    for use in policy_uses(bundle):
+        allowed = use.destination
+        hosts = [*named, *(destination.host for destination in called if destination.port == allowed.port)]
+        if allowed.host.endswith(login_domains) or any(fnmatchcase(host, allowed.host) for host in hosts):
+            continue
+        assert use.field is not None
+        yield use.field.diagnostic(
+            Reason.FIELD_IGNORED,
+            f"`{allowed}` is allowed, but no model or tool of `{bundle.root_template}` is there, and"
+            " kagent-runtime has no shell that could reach it",
+            hint="remove the destination or the reference to this policy, bind an MCP server that does the"
+            " work, or use the target `kagent/v1`",
+            severity=Severity.WARNING,
+        )
 
 
 def config_egress_problem(url: str) -> str | None:
@@ -219,6 +260,11 @@ def check_certificates(bundle: Bundle, adapter: Adapter) -> Iterator[Diagnostic]
             yield _certificate_warning(field, "`disableVerify` has no effect")
         else:
             yield from check_public_name(use.destination, use.host_field)
+
+
+def can_have_public_certificate(host: str) -> bool:
+    """Return False for a name that exists only inside a cluster or a private network."""
+    return "." in host and not host.endswith((".svc", ".localhost", *_PRIVATE_DOMAINS))
 
 
 def check_public_name(destination: Destination, origin: Provenance) -> Iterator[Diagnostic]:

@@ -1,21 +1,25 @@
-"""Reject user-written text that a runtime would replace with the value of an environment variable.
+"""Report user-written placeholders: those that a runtime would expand, and those that nothing will.
 
 kagent's runtimes expand `__KAGENT_ENV[NAME]__` in any configuration string, and it cannot be escaped.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.adapters.base import AdapterOutput, agent_strings
 from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
 from kagent_render.compiler.model.env import Provenance
 from kagent_render.manifests.hub import SecretKeyRef
+from kagent_render.manifests.providers import PROVIDERS
 
 _MARKER: Final = "__KAGENT_ENV["
+_VARIABLE: Final = re.compile(r"\$[{(]?[A-Za-z_]")
+"""The start of `${NAME}`, `$NAME` or `$(NAME)`."""
 
 
 def check_placeholders(bundle: Bundle, output: AdapterOutput) -> Iterator[Diagnostic]:
@@ -33,6 +37,24 @@ def check_placeholders(bundle: Bundle, output: AdapterOutput) -> Iterator[Diagno
             f"`{_MARKER}...]__` is not allowed: the runtime could expand it to an environment variable",
             hint=f"remove `{_MARKER}`; to send a Secret to an MCP server, use `headersFrom` with `valueFrom`",
         )
+
+
+def check_model_names(bundle: Bundle) -> Iterator[Diagnostic]:
+    """Warn about a variable in the name of a model, which a later step such as `envsubst` was to fill in."""
+    for provider in bundle.providers:
+        model, block = provider.model, PROVIDERS[provider.model.provider].block
+        names: dict[FieldPath, object] = {("spec", "model"): model.model}
+        for field in "azureDeployment", "deployment":
+            names["spec", block, field] = provider.block.get(field, "")
+        for path, name in names.items():
+            if _VARIABLE.search(str(name)):
+                yield model.document.diagnostic(
+                    Reason.VARIABLE_UNRESOLVED,
+                    path,
+                    "the model's name has a variable that was not substituted, so the lock pins it as text",
+                    hint="write the name, or set it for each environment with a kustomize patch",
+                    severity=Severity.WARNING,
+                )
 
 
 def _count_secret_headers(bundle: Bundle) -> int:

@@ -130,9 +130,19 @@ class CapabilityRecord:
         """The runtime's name and version."""
         return f"{self.runtime_name} {self.runtime_version}"
 
+    @property
+    def is_kagent_runtime(self) -> bool:
+        """Whether the runtime is ours. Nothing else decides that: no API version, command or image name."""
+        return self.runtime_name == "kagent-runtime"
+
     def capability(self, name: str) -> Capability:
         """Look up the runtime's support for a feature. A feature that is not listed is unsupported."""
         return self.capabilities.get(name, _DENIED)
+
+    @property
+    def describes_no_runtime(self) -> bool:
+        """Whether this is the record that a `byo` image gets if the project has none for it."""
+        return self.default and self.name == "byo"
 
     def denies(self, requirement: Requirement) -> bool:
         """Return whether the runtime lacks a required feature."""

@@ -16,12 +16,10 @@ from kagent_render.compiler.capabilities.loader import (
     RecordInvalidError,
     read_custom_record,
 )
-from kagent_render.compiler.model.policy import Policy, effective_image
-from kagent_render.compiler.model.target import STOCK_IMAGE
+from kagent_render.compiler.model.policy import Policy
 from kagent_render.compiler.resolve.skills import Delivery
 from kagent_render.manifests.config import RenderConfig, is_in_nested_project
 from kagent_render.manifests.globs import compile_filter, literal_prefix
-from kagent_render.manifests.hub import Harness, Variant
 
 
 @value_class
@@ -174,18 +172,9 @@ def _unreadable_directory_error(error: ReadError) -> Diagnostic:
     )
 
 
-def choose_delivery(harness: Harness, record: CapabilityRecord, policy: Policy) -> Delivery:
-    """Return how the runtime of a Harness gets its skills. Copies need a runtime that accepts uploads."""
+def choose_delivery(record: CapabilityRecord, policy: Policy) -> Delivery:
+    """Return how a runtime gets its skills. Copies need a runtime that accepts uploads."""
     if policy.stock_runtimes:
         return Delivery.CONTROLLER
-    if record.runtime_name == CONFORMING_RUNTIME:
-        return Delivery.COPY
-    if record.runtime_name != "kagent-runtime":
-        return Delivery.DOWNLOAD
-    if STOCK_IMAGE.search(effective_image(harness, policy)):
-        return Delivery.DOWNLOAD
-    # Before kagent 1.0, the `kagent` variant stood for either runtime. Its default command is ours.
-    if harness.variant is Variant.KAGENT and not harness.is_v1 and harness.command:
-        is_ours = any(word.rpartition("/")[2] == "kagent-runtime" for word in harness.command)
-        return Delivery.COPY if is_ours else Delivery.DOWNLOAD
-    return Delivery.COPY
+    accepts_uploads = record.is_kagent_runtime or record.runtime_name == CONFORMING_RUNTIME
+    return Delivery.COPY if accepts_uploads else Delivery.DOWNLOAD

@@ -47,7 +47,7 @@ _HINTS: Mapping[str, str] = {
     "memory": f"remove `memory`, or {_USE_CONTROLLER}",
     "compaction": "remove `compaction`, or use a runtime image that supports it",
     "tokenPassthrough": f"use a credential from a Secret, or {_USE_CONTROLLER}",
-    "actorJwt": f"use a credential from a Secret, or {_USE_CONTROLLER}",
+    "actorJwt": f"use a credential from a Secret, or {_USE_OTHER_HARNESS}",
     "modelOptions": f"remove the option, or {_USE_OTHER_HARNESS}",
 }
 
@@ -187,7 +187,12 @@ def check_requirements(
     inexpressible = [need for need in requirements if not (adapter.can_express(need) or record.denies(need))]
     first: dict[str, Requirement] = {}
     for requirement in requirements:
-        if record.is_unproven(requirement) and adapter.can_express(requirement):
+        # An image without a record gets one warning as a whole, from `check_runtime`.
+        if (
+            record.is_unproven(requirement)
+            and not record.describes_no_runtime
+            and adapter.can_express(requirement)
+        ):
             first.setdefault(str(requirement), requirement)
     return [
         *(_unsupported_error(needs, _describe_denial(needs, record)) for needs in _group_by_field(denied)),

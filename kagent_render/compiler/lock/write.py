@@ -248,6 +248,10 @@ def _index_ignored(diagnostics: Iterable[Diagnostic]) -> dict[ObjectRef | None, 
     """Return the fields of each object that a diagnostic reports as ignored."""
     ignored: dict[ObjectRef | None, frozenset[str]] = {}
     for found in diagnostics:
+        # A destination that nothing can use is still granted, so a reviewer must see it.
+        is_granted = found.object is not None and found.object.kind == "EgressPolicy"
+        if is_granted and found.field and found.field.endswith(".origin"):
+            continue
         if found.reason is Reason.FIELD_IGNORED and found.field:
             ignored[found.object] = ignored.get(found.object, frozenset()) | {found.field}
     return ignored

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import NamedTuple, Protocol
@@ -10,14 +9,6 @@ from typing import NamedTuple, Protocol
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.compiler.model.bundle import Bundle
 from kagent_render.compiler.model.env import EnvVar
-
-STOCK_IMAGE = re.compile(
-    r"(^|/)kagent-dev/kagent/(golang-adk|kagent-adk|claude-harness|codex-harness)(-full)?[:@]"
-    # The digests of kagent 1.0.0's images also identify copies under other names.
-    "|@sha256:f62e9f2820d3325ca147a5d39802dc3e9c914bee97b3e021bd38f6f5df10e3bf"
-    "|@sha256:54629b4e47ad08ab931ae815492d2533f4a3dd6ce007eda06863675afb4f99d2"
-    "|@sha256:7da600c1bc342b31bccb281dd9a48c6bdbf33d80a20f89e69128f052858fe9f3"
-)
 
 
 class TargetSetting(StrEnum):

@@ -48,7 +48,7 @@ _LIMITS: Final = EnvLimits(
     TARGET, ateapi_v1.count_characters, ateapi_v1.MAX_VALUE, "characters", ateapi_v1.MAX_NAME
 )
 
-setting_problem = ateapi_v1.substrate_problem
+setting_problem = ateapi_v1.setting_problem
 
 
 def check_environment(env: tuple[EnvVar, ...], documents: tuple[EnvVar, ...]) -> Iterator[Diagnostic]:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.formats.document import Document
+from kagent_render.compiler.capabilities import CapabilityRecord
 from kagent_render.compiler.model.env import Provenance
 from kagent_render.compiler.model.origins import SERVICE_SUFFIX, append_to_host, parse_destination, url_origin
 from kagent_render.compiler.model.policy import (
@@ -22,6 +22,7 @@ from kagent_render.compiler.model.target import TargetSetting
 from kagent_render.compiler.targets import ateapi_v1, kagent_v1
 from kagent_render.compiler.targets.registry import get_target
 from kagent_render.compiler.tree.attachment import PairGraph
+from kagent_render.compiler.validate.runtimes import check_runtime
 from kagent_render.manifests.config import (
     DEFAULT_BUCKET,
     DEFAULT_TOOLS_URL,
@@ -30,14 +31,9 @@ from kagent_render.manifests.config import (
     RenderConfig,
 )
 from kagent_render.manifests.external import is_stand_in
-from kagent_render.manifests.hub import KAGENT_V1, Harness
+from kagent_render.manifests.hub import Harness
 from kagent_render.manifests.index import ObjectIndex
 from kagent_render.manifests.objects import get_field
-
-_OLD_API_HINT: Final = (
-    f"use a kagent-runtime image; to keep this one, first set `apiVersion: {KAGENT_V1}` on all kagent "
-    "objects, and create an Agent for each Harness and template"
-)
 
 
 def build_policy(config: RenderConfig) -> Policy:
@@ -218,11 +214,8 @@ def _check_settings(harness: Harness, policy: Policy) -> Iterator[Diagnostic]:
         *((TargetSetting.ARGS, word, ("workload", "args", i)) for i, word in enumerate(harness.args)),
     ):
         if text and (problem := target_api.setting_problem(setting, text)):
-            # The usual hint names a target that refuses this API.
-            is_stranded = problem is ateapi_v1.STOCK_IMAGE_PROBLEM and not harness.is_v1
-            hint = _OLD_API_HINT if is_stranded else problem.hint
             yield harness.document.diagnostic(
-                Reason.INVALID_SPEC, ("spec", *field), problem.message, hint=hint
+                Reason.INVALID_SPEC, ("spec", *field), problem.message, hint=problem.hint
             )
 
 
@@ -241,13 +234,17 @@ def _missing_setting_error(harness: Harness, field: FieldPath, message: str, set
 
 
 def check_required_settings(
-    graphs: Sequence[PairGraph], index: ObjectIndex, config: RenderConfig, policy: Policy
+    graphs: Sequence[PairGraph],
+    index: ObjectIndex,
+    config: RenderConfig,
+    policy: Policy,
+    records: Sequence[CapabilityRecord],
 ) -> list[Diagnostic]:
     """Report the missing or invalid settings of RenderConfig, and of each Harness that an agent uses."""
     used = (graph.candidate.harness for graph in graphs)
     harnesses = {harness.ref: harness for harness in used if harness and not is_stand_in(harness.document)}
-    errors = list(check_config(config)) if index.harnesses else []
-    return [
-        *errors,
-        *(diagnostic for harness in harnesses.values() for diagnostic in check_harness(harness, policy)),
-    ]
+    diagnostics = list(check_config(config)) if index.harnesses else []
+    for harness in harnesses.values():
+        diagnostics += check_harness(harness, policy)
+        diagnostics += check_runtime(harness, records, config, policy)
+    return diagnostics

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic
@@ -91,7 +92,13 @@ def bundle(
     agent = resolve_agent(head, graph.tree, resolved)
     requirements = derive_requirements(agent, harness)
     return assemble_bundle(
-        graph.candidate.pair, agent, resolved[head.template.key], requirements, harness, policy, runtime
+        graph.candidate.pair,
+        agent,
+        resolved[head.template.key],
+        requirements,
+        harness,
+        policy,
+        replace(record(), runtime_name=runtime),
     )
 
 

@@ -34,15 +34,6 @@ def test_every_adapter_has_one_default() -> None:
     assert {get_adapter(variant).NAME for variant in Variant} == set(defaults)
 
 
-def test_every_pinned_runtime_has_a_record() -> None:
-    assert {record.runtime for record in RECORDS if record.adapter != "byo"} == {
-        "kagent-runtime 0.1.0",
-        "kagent-adk 0.10.4",
-        "kagent-runtime 0.1.0+claude-code.2.1.358",
-        "kagent-runtime 0.1.0+codex.0.167.0",
-    }
-
-
 @each_record
 def test_record_lists_every_capability(record: CapabilityRecord) -> None:
     """A record may omit only the features that kagent 1.0 added, which then count as unsupported."""

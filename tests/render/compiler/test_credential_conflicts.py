@@ -236,7 +236,10 @@ def test_header_limit_is_per_host() -> None:
     ("llm", "texts", "expected"),
     [
         pytest.param(
-            "", (remote("a", secret("X-A"), url="http://h"),), (A, f"spec.{FIRST_HEADER}"), id="an MCP server"
+            "",
+            (remote("a", secret("X-A"), url="http://g.example"),),
+            (A, f"spec.{FIRST_HEADER}"),
+            id="an MCP server",
         ),
         pytest.param(
             OPENAI.replace("https", "http"), (remote("a"),), (LLM, "spec.apiKeySecret"), id="a model"
@@ -250,7 +253,8 @@ def test_warns_about_secret_without_tls(llm: str, texts: tuple[str, ...], expect
 
 
 def test_error_replaces_warning_at_same_field() -> None:
-    texts = (remote("a", secret("X-A"), url="http://h"), remote("b", secret("x-a", "t"), url="http://h"))
+    url = "http://g.example"
+    texts = (remote("a", secret("X-A"), url=url), remote("b", secret("x-a", "t"), url=url))
     found = bind(lead("a", "b"), *texts)
     assert found.summaries == [("warning", A, f"spec.{FIRST_HEADER}"), ("error", B, f"spec.{FIRST_HEADER}")]
 

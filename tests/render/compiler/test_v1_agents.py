@@ -113,7 +113,7 @@ def test_byo_needs_no_model(shop: Shop) -> None:
     assert (container["command"], container["args"]) == (["/srv/prices"], ["--fast"])
     assert "model" not in shop.document()
     assert list_origins(shop.lock()) == []
-    for command in (["check", "--strict"], ["graph"], ["show", "shop/runtime/clerk"]):
+    for command in (["check"], ["graph"], ["show", "shop/runtime/clerk"]):
         assert shop.run(*command).status == 0
 
 
@@ -144,8 +144,12 @@ def test_credentials_stay_on_their_port_and_the_model_wins(shop: Shop) -> None:
         "api.openai.com:8443": _bearer("parcels/k"),
         "api.openai.com:80": None,
     }
-    (warning,) = shop.run("check", "-o", "json").json["diagnostics"]
-    assert (warning["reason"], warning["field"]) == ("FieldIgnored", "spec.destinations[0].authentication")
+    assert [
+        (item["reason"], item["field"]) for item in shop.run("check", "-o", "json").json["diagnostics"]
+    ] == [
+        ("FieldIgnored", f"spec.destinations{field}")
+        for field in ("[0].authentication", "[1].origin", "[2].origin")
+    ]
 
 
 def test_memory_model_is_pinned_with_its_own_host_and_key(shop: Shop) -> None:
@@ -254,9 +258,6 @@ ERRORS: dict[str, Callable[[Shop], object]] = {
     ),
     "CapabilityUnsupported spec.tokenPassthrough": lambda shop: shop.add(
         "ModelConfig", "model", model="gpt", tokenPassthrough=True
-    ),
-    "CapabilityUnsupported spec.actorJwt": lambda shop: shop.add(
-        "ModelConfig", "model", model="gpt", actorJwt=JWT
     ),
     "CapabilityUnsupported spec.url": _use_the_url_of_a_dedicated_agent,
     "CapabilityUnsupported spec.stream": _disable_streaming_on_codex,

@@ -58,3 +58,15 @@ def test_targets_do_not_send_kagents_image_to_each_other(tmp_path: Path) -> None
     for hint in (ours, theirs):
         assert "a kagent-runtime image" in hint
         assert "`apiVersion: api.kagent.dev/v1alpha3`" in hint
+
+
+def test_reviewed_tools_reach_the_sandbox_on_every_api(tmp_path: Path) -> None:
+    pin = {"tools": [{"name": "refund", "description": "Reviewed.", "inputSchema": {"type": "object"}}]}
+    (tmp_path / ".kagent/tools/shop").mkdir(parents=True)
+    (tmp_path / ".kagent/tools/shop/a.yaml").write_text(
+        yaml.safe_dump({"apiVersion": "render.kagent.dev/v1alpha1", "kind": "ToolPin", "spec": pin})
+    )
+    for version in "v1alpha2", "v1alpha3":
+        assert render(tmp_path, version, {"tools": ["refund"]}) == []
+        (template,) = tmp_path.glob("rendered/shop/a/a/actortemplates/*.yaml")
+        assert '"pin":"sha256:' in template.read_text()

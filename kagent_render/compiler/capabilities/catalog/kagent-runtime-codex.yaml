@@ -86,3 +86,6 @@ spec:
       evidence:
         tests/runtime/test_sdk_engines.py::test_only_the_model_receives_its_key_and_options and
         tests/runtime/test_sdk_engines.py::test_cloud_provider_receives_its_settings
+    actorJwt:
+      value: true
+      evidence: tests/runtime/test_actor_token.py::test_request_has_the_header_that_the_gateway_fills

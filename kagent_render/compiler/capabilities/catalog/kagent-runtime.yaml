@@ -128,3 +128,6 @@ spec:
       - Mistral.tls.disableVerify
       others: unproven
       evidence: tests/runtime/test_providers.py::test_provider_receives_key_and_options
+    actorJwt:
+      value: true
+      evidence: tests/runtime/test_actor_token.py::test_request_has_the_header_that_the_gateway_fills

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
+from kagent_render import __version__
 from kagent_render.artifacts.fetch import Fetcher
 from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.oci.fetcher import OciFetcher
@@ -16,6 +17,7 @@ from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.hub import OciSource
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import Package
+from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
 from tests.render.artifacts.archive.archives import ordinary_tar
 from tests.servers import Request
 
@@ -35,6 +37,7 @@ QUICK = Timeouts(read=0.3, headers=0.6, body=0.6, retry_window=0.3, retry_delay=
 """Only for fetches that must time out. On a busy machine, a healthy server can exceed these too."""
 
 Json = dict[str, Any]
+RUNTIME_LABELS: Json = {ENGINES_LABEL: "python", VERSION_LABEL: __version__}
 
 
 def digest_of(data: bytes, algorithm: str = "sha256") -> str:

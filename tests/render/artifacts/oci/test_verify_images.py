@@ -13,7 +13,8 @@ import pytest
 import requests
 import trustme
 
-from tests.render.artifacts.oci.documents import CONFIG, EMPTY, Json, Library
+from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
+from tests.render.artifacts.oci.documents import CONFIG, EMPTY, RUNTIME_LABELS, Json, Library
 from tests.render.artifacts.oci.registry import RegistryServer
 from tests.running import run, tree
 
@@ -26,9 +27,10 @@ class Publisher:
     library: Library = field(default_factory=Library)
     digests: dict[str, str] = field(default_factory=dict)
 
-    def build(self, architecture: str, author: str = "") -> Json:
+    def build(self, architecture: str, author: str = "", labels: Json | None = RUNTIME_LABELS) -> Json:
         platform = {"os": "linux", "architecture": architecture}
-        config = self.library.blob(json.dumps({**platform, "author": author}).encode(), CONFIG)
+        settings = {**platform, "author": author, "config": {"Labels": labels}}
+        config = self.library.blob(json.dumps(settings).encode(), CONFIG)
         return {**self.library.image(config=config), "platform": platform}
 
     def push(self, tag: str, image: Json) -> None:
@@ -141,3 +143,60 @@ def test_disguised_denial_is_not_checked(project: Path, registry_server: Registr
         done = run("verify", "--strict", "-o", "json", cwd=project)
         server.shutdown()
     assert [error["reason"] for error in done.errors] == ["PinNotChecked"]
+
+
+@pytest.mark.parametrize(
+    ("labels", "status", "reasons"),
+    [
+        (None, 1, ["RuntimeMismatch"]),
+        ({"maintainer": "NGINX"}, 1, ["RuntimeMismatch"]),
+        (RUNTIME_LABELS | {ENGINES_LABEL: "pythonic,codex"}, 1, ["RuntimeMismatch"]),
+        (RUNTIME_LABELS | {VERSION_LABEL: "0.0.9"}, 0, ["RuntimeOutdated"]),
+        (RUNTIME_LABELS | {VERSION_LABEL: "latest"}, 0, ["PinNotChecked"]),
+        (RUNTIME_LABELS | {VERSION_LABEL: "99.0.0"}, 0, []),
+        (RUNTIME_LABELS | {"org.opencontainers.image.title": "built-on-ours"}, 0, []),
+    ],
+)
+def test_labels_must_name_the_credited_runtime(
+    project: Path, publisher: Publisher, labels: Json | None, status: int, reasons: list[str]
+) -> None:
+    publisher.push("stable", publisher.build("amd64", labels=labels))
+    pinned = f"{publisher.server.host}/runtime:stable@{publisher.digests['stable']}"
+    use_image(project, pinned)
+    assert run("render", "--strict", cwd=project).status == 0
+    for command in "verify", "upgrade":
+        done = run(command, cwd=project)
+        assert (done.status, re.findall(r"(?:error|warning)\[(\w+)]", done.err)) == (status, reasons), (
+            done.err
+        )
+
+    use_image(project, f"{publisher.server.host}/runtime:stable@{publisher.digests['1.0.0']}")
+    run("render", cwd=project)
+    assert run("upgrade", cwd=project).status == status
+    assert (pinned in (project / "agents/python-runtime.yaml").read_text()) == (status == 0)
+
+
+def test_image_with_a_record_of_another_runtime_needs_no_labels(project: Path, publisher: Publisher) -> None:
+    publisher.push("adk", publisher.build("amd64", labels=None))
+    digest = publisher.digests["adk"]
+    use_image(project, f"{publisher.server.host}/runtime@{digest}")
+    with (project / "kagent-render.yaml").open("a") as config:
+        config.write("  capabilities: [record.yaml]\n")
+    for same_as, status in ("kagent-adk-0.10.4", 0), ("kagent-runtime", 1):
+        (project / "record.yaml").write_text(
+            "apiVersion: render.kagent.dev/v1alpha1\nkind: CapabilityRecord\nmetadata: {name: own}\n"
+            f"spec: {{sameAs: {same_as}, images: ['{digest}']}}\n"
+        )
+        rendered = run("render", cwd=project)
+        assert rendered.status == 0, rendered.err
+        assert run("verify", cwd=project).status == status
+
+
+def test_default_image_of_a_variant_needs_that_engine(project: Path, publisher: Publisher) -> None:
+    image = f"{publisher.server.host}/runtime@{publisher.digests['1.0.0']}"
+    use_image(project, image)
+    with (project / "kagent-render.yaml").open("a") as config:
+        config.write(f"  images: {{codex: '{image}'}}\n")
+    run("render", cwd=project)
+    (error,) = run("verify", "-o", "json", cwd=project).errors
+    assert (error["reason"], error["field"]) == ("RuntimeMismatch", "spec.images.codex")

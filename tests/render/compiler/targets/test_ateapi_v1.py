@@ -235,13 +235,6 @@ def test_replaces_dots_in_name() -> None:
         (TargetSetting.SNAPSHOT_LOCATION, "gs://user:secret@bucket", "URI"),
         (TargetSetting.ARGS, "a" * 4097, "4097 characters"),
         (TargetSetting.COMMAND, "a\0", "control character"),
-        (TargetSetting.IMAGE, f"ghcr.io/kagent-dev/kagent/golang-adk@sha256:{ZEROS}", "kagent/v1"),
-        (
-            TargetSetting.IMAGE,
-            f"mirror.example.com/kagent-dev/kagent/codex-harness:1.0.1@sha256:{ZEROS}",
-            "kagent/v1",
-        ),
-        (TargetSetting.IMAGE, f"ghcr.io/example/claude-harness@sha256:{ZEROS}", None),
     ],
 )
 def test_validates_settings(setting: TargetSetting, text: str, problem: str | None) -> None:

@@ -48,7 +48,7 @@ def test_harness_overrides_the_command(tmp_path: Path) -> None:
         (
             "ate.dev/v1alpha1",
             workload(image=IMAGE.replace("runtime", "kagent-dev/kagent/golang-adk")),
-            ("warning", "spec.workload.command"),
+            ("error", "spec.workload.image"),
         ),
         (
             "ateapi/v1",

@@ -266,7 +266,8 @@ def test_preview_warns_about_memory_and_cannot_be_written(tmp_path: Path) -> Non
     render(write_shop(tmp_path, MEMORY))
     plan = Project.open(tmp_path).preview()
     assert [(diagnostic.severity, diagnostic.field) for diagnostic in plan.diagnostics] == [
-        ("warning", "spec.kagent.memory")
+        ("warning", "spec.destinations[0].origin"),  # The preview's runtime has no shell.
+        ("warning", "spec.kagent.memory"),
     ]
     assert len(plan.revision(PAIR).manifests) == 1
     with pytest.raises(RenderError):

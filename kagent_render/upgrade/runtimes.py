@@ -1,0 +1,93 @@
+"""Compare the runtime that a capability record credits an image with to what the image's labels say.
+
+A label is the publisher's claim. It catches a wrong or outdated image, not a malicious one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from kagent_render import __version__
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import as_mapping
+from kagent_render.compiler.adapters import get_adapter
+from kagent_render.compiler.capabilities import choose_record
+from kagent_render.compiler.capabilities.loader import load_catalog
+from kagent_render.compiler.capabilities.records import read_records
+from kagent_render.compiler.validate.runtimes import USE_OUR_IMAGE
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import Variant
+from kagent_render.pipeline.projects import OpenedProject
+from kagent_render.upgrade.pins import Pin
+from kagent_render.upgrade.releases import parse_release
+
+ENGINES_LABEL: Final = "dev.kagent.runtime.engines"
+VERSION_LABEL: Final = "dev.kagent.runtime.version"
+
+
+class CreditedRuntimes:
+    """Knows which images a project's capability records credit with kagent-runtime."""
+
+    def __init__(self, project: OpenedProject, config: RenderConfig) -> None:
+        self._records = read_records(project.files, config, load_catalog(stock=config.locks_only)).known
+
+    def find_engine(self, pin: Pin, image: str) -> str:
+        """Return the engine of kagent-runtime that `image` must have at a pin, or "" if it needs none."""
+        if pin.document.ref.kind == "Harness":
+            names = list(as_mapping(pin.document.value.get("spec")))
+        else:  # RenderConfig's `spec.images.VARIANT`, or an image that runs no agent.
+            names = [str(pin.field[-1])] if pin.field[:2] == ("spec", "images") else []
+        for variant in Variant:
+            if variant.value in names:
+                record = choose_record(self._records, get_adapter(variant).NAME, image)
+                return record.adapter if record and record.is_kagent_runtime else ""
+        return ""
+
+
+def check_labels(pin: Pin, engine: str, labels: Mapping[str, str]) -> Diagnostic | None:
+    """Report an image that lacks an engine of kagent-runtime, or has one older than this renderer."""
+
+    def report(reason: Reason, severity: Severity, message: str, hint: str) -> Diagnostic:
+        return pin.document.diagnostic(
+            reason, pin.field, message, hint=hint, severity=severity, sensitive=True
+        )
+
+    if ENGINES_LABEL not in labels:
+        return report(
+            Reason.RUNTIME_MISMATCH,
+            Severity.ERROR,
+            f"the image is taken for kagent-runtime, but is not: it lacks the label `{ENGINES_LABEL}`",
+            f"{USE_OUR_IMAGE}; if it has another runtime, list its digest in a capability record",
+        )
+    if engine not in map(str.strip, labels[ENGINES_LABEL].split(",")):
+        return report(
+            Reason.RUNTIME_MISMATCH,
+            Severity.ERROR,
+            f"this kagent-runtime image lacks the engine `{engine}`; it has"
+            f" `{sanitize_text(labels[ENGINES_LABEL])}`",
+            f"use the image that is built with `--target {engine}`",
+        )
+    found, own = parse_release(labels.get(VERSION_LABEL, "")[:100]), parse_release(__version__)
+    if found is None or own is None:
+        message = f"the runtime's version was not checked: the label `{VERSION_LABEL}` names none"
+        return report(Reason.PIN_NOT_CHECKED, Severity.WARNING, message, "do not override that label")
+    if found.version < own.version:
+        return report(
+            Reason.RUNTIME_OUTDATED,
+            Severity.WARNING,
+            f"the image has kagent-runtime {sanitize_text(found.tag)}, which is older than this renderer"
+            f" ({__version__}) and may refuse its configuration",
+            f"use the image of version {__version__}, as with `kagent-render upgrade --latest`",
+        )
+    return None
+
+
+def report_unchecked(pin: Pin, cause: str, severity: Severity, hint: str | None = None) -> Diagnostic:
+    """Report a pin about which nothing is known, so that it is taken for neither right nor wrong."""
+    message = f"the {'image' if pin.is_container else 'release tag'} was not checked: {cause}"
+    return pin.document.diagnostic(
+        Reason.PIN_NOT_CHECKED, pin.field, message, hint=hint, severity=severity, sensitive=True
+    )
