@@ -97,4 +97,5 @@ def test_the_health_check_is_added_to_argo_cds_settings(tmp_path: Path) -> None:
         "url",
         "resource.customizations.health.ate.dev_ActorTemplate",
         "resource.customizations.health.render.kagent.dev_PreparedRevision",
+        "resource.customizations.health.kubeagents.x-k8s.io_AgentPlugin",
     }
