@@ -70,6 +70,28 @@ class StalePermitError(Exception):
     """A message has another permit than the one that the actor issued last."""
 
 
+class Permit:
+    """An actor's permit for its next message.
+
+    A frozen replica of kagent-apply can deliver a message long after another has ended its task. The other
+    replica has asked for a permit by then. Permits are not saved, so a restart revokes them too.
+    """
+
+    def __init__(self) -> None:
+        self._valid = ""
+
+    def issue(self) -> str:
+        """Return a new permit, and revoke the previous one."""
+        self._valid = secrets.token_hex(16)
+        return self._valid
+
+    def use(self, permit: str) -> None:
+        """Accept a message's permit, or a message without one. Raises StalePermitError."""
+        if permit and permit != self._valid:
+            raise StalePermitError
+        self._valid = ""
+
+
 class EventLog:
     """A task's events, in a file with one base64-encoded event per line."""
 
@@ -278,26 +300,23 @@ class Actor:
     """Runs an actor's tasks one at a time, using `engine` to produce the replies.
 
     `directory` holds the saved tasks, and the constructor does not read it. `card` is the A2A agent card as
-    JSON.
+    JSON. A caller that does not keep the actor in memory between calls must keep its `permit`.
     """
 
-    def __init__(self, engine: Engine, directory: Path, card: str = "{}") -> None:
+    def __init__(
+        self, engine: Engine, directory: Path, card: str = "{}", permit: Permit | None = None
+    ) -> None:
         self.engine = engine
         self.directory = directory
         self.card = card
         self._run: _Run | None = None
         self._starting = asyncio.Lock()
-        self._permit = ""
+        self._permit = permit or Permit()
 
     async def issue_permit(self) -> str:
-        """Return a permit for one message, and revoke the previous one.
-
-        A frozen replica of kagent-apply can deliver a message long after another has ended its task. The
-        other replica has asked for a permit by then. Permits are not saved, so a restart revokes them too.
-        """
+        """Return a permit for one message. A message that has used the previous one has started by then."""
         async with self._starting:
-            self._permit = secrets.token_hex(16)
-            return self._permit
+            return self._permit.issue()
 
     async def start(
         self, message: a2a_pb2.Message, token: str, previous: str | None = None, permit: str = ""
@@ -315,9 +334,7 @@ class Actor:
             StalePermitError: The message has a `permit` that was used or revoked.
         """
         async with self._starting:
-            if permit and permit != self._permit:
-                raise StalePermitError
-            self._permit = ""
+            self._permit.use(permit)
             if log := self.attach(message.task_id, token):
                 if log.waiting and log.position(message.message_id) is None:
                     self._continue(log, message, token)

@@ -6,11 +6,11 @@ import asyncio
 import copy
 import hashlib
 import re
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Awaitable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 from uuid import uuid4
 from weakref import WeakValueDictionary
 
@@ -68,6 +68,8 @@ from kagent_runtime.protocol.attachments import detach_files, media_type
 from kagent_runtime.protocol.values import MAX_TASK_VALUES, count_values
 
 __all__ = ["LOST_KEY", "Conversations", "MemberTask", "read_card", "validate_message"]
+
+T = TypeVar("T")
 
 LOST_KEY: Final = "kagent.dev/lost"
 """The task metadata key that is set if a crash made the agent forget this turn for good."""
@@ -142,7 +144,7 @@ class Conversations:
         files = await self._convert_attachments(instance, path, message)
         validate_message(message, instance.id)
         if message.task_id:
-            return await asyncio.shield(self._answer(instance, path, message, refusal))
+            return await _shield(self._answer(instance, path, message, refusal))
         first = _first_event(instance, message)
         new = NewTask(
             id=first.task.id,
@@ -160,7 +162,7 @@ class Conversations:
         )
         while True:
             # If the client disconnects during the commit, the task must still start.
-            match await asyncio.shield(self._admit(instance, new)):
+            match await _shield(self._admit(instance, new)):
                 case StoredTask() as stored:
                     return (
                         first.task
@@ -465,6 +467,13 @@ def validate_message(message: Message, instance_id: str = "") -> None:
     if not is_encodable(StreamResponse(task=Task(history=[message]))):
         problem = "the message's metadata contains NaN or infinity, or is nested too deeply"
         raise _invalid(problem, "send such values as strings")
+
+
+def _shield(work: Coroutine[Any, Any, T]) -> Awaitable[T]:
+    """Run `work` to its end even if the caller leaves. asyncio would then log a store's error as a bug."""
+    task = asyncio.create_task(work)
+    task.add_done_callback(lambda done: done.cancelled() or done.exception())
+    return asyncio.shield(task)
 
 
 def _was_sent(answer: Message, task: Task) -> bool:

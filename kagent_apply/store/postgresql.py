@@ -6,7 +6,6 @@ import logging
 import re
 from collections.abc import Generator, Mapping
 from dataclasses import dataclass
-from functools import partial
 from typing import Any, Final, TypeVar
 
 import psycopg
@@ -226,7 +225,7 @@ def _engine(parameters: Parameters, response_timeout: float, *, is_pooled: bool)
         pool_size=_POOL_SIZE,
         pool_timeout=10,
     )
-    event.listen(engine, "do_connect", partial(_connect, response_timeout))
+    event.listen(engine, "do_connect", _Connector(response_timeout).connect)
     event.listen(engine, "handle_error", _leave_read_only_server)
     if is_pooled:
         settings = "; ".join(f"SET LOCAL {name} = '{value}'" for name, value in _SESSION_SETTINGS.items())
@@ -269,15 +268,36 @@ class TimeoutConnection(psycopg.Connection[Any]):
             raise
 
 
-def _connect(seconds: float, _dialect: Any, _record: Any, args: Any, kwargs: Any) -> TimeoutConnection:
-    try:
-        connection = TimeoutConnection.connect(*args, **kwargs)
-    except (psycopg.Error, UnicodeError) as error:
-        # libpq gives these errors no SQLSTATE, but callers must know that nothing was written.
-        reason = _describe_connect_error(error, kwargs)
-        raise psycopg.errors.SqlclientUnableToEstablishSqlconnection(reason) from None
-    connection.response_timeout = seconds
-    return connection
+@dataclass(slots=True)
+class _Connector:
+    """Opens the connections of one pool. `primary` is the host and port of the last that succeeded."""
+
+    response_timeout: float
+    primary: tuple[str, str] = ("", "")
+
+    def connect(self, _dialect: Any, _record: Any, args: Any, kwargs: Any) -> TimeoutConnection:
+        try:
+            connection = TimeoutConnection.connect(*args, **{**kwargs, **self._order_hosts(kwargs)})
+        except (psycopg.Error, UnicodeError) as error:
+            # libpq gives these errors no SQLSTATE, but callers must know that nothing was written.
+            reason = _describe_connect_error(error, kwargs)
+            raise psycopg.errors.SqlclientUnableToEstablishSqlconnection(reason) from None
+        connection.response_timeout = self.response_timeout
+        self.primary = connection.pgconn.host.decode(), connection.pgconn.port.decode()
+        return connection
+
+    def _order_hosts(self, parameters: Parameters) -> Parameters:
+        """Put the primary first. Otherwise each connection would wait for a dead host that precedes it."""
+        hosts, ports = parameters.get("host", "").split(","), parameters.get("port", "").split(",")
+        if len(ports) == 1:
+            ports *= len(hosts)
+        if len(hosts) == 1 or len(hosts) != len(ports) or "hostaddr" in parameters:
+            return {}
+        host, port = self.primary
+        ordered = sorted(
+            zip(hosts, ports, strict=True), key=lambda pair: pair not in ((host, port), (host, ""))
+        )
+        return {"host": ",".join(pair[0] for pair in ordered), "port": ",".join(pair[1] for pair in ordered)}
 
 
 def _describe_connect_error(error: Exception, parameters: Parameters) -> str:

@@ -30,6 +30,7 @@ from tests.apply.store.builders import (
     with_state,
 )
 from tests.links import Link, lose_commit_reply
+from tests.ports import free_port
 from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.server
@@ -70,6 +71,20 @@ def test_follows_a_failover(address: str, caplog: pytest.LogCaptureFixture) -> N
         for query in "", "?target_session_attrs=any":
             with pytest.raises(StoreOpenError, match="read-only"):
                 check_store(old.url() + query, Path())
+
+
+def test_new_connections_pass_over_a_host_that_failed(postgresql_server: PostgreSQL) -> None:
+    url, own = postgresql_server.fresh_database(), postgresql_server.port
+    with (
+        Link(free_port()) as dead,
+        patch.object(dead, "_serve", side_effect=lambda client: client.close()) as serve,
+    ):
+        store = open_store(url.replace(f":{own}/", f":{dead.port},127.0.0.1:{own}/"))
+        store.ping()
+        attempts = serve.call_count
+        store.database.read(lambda _: store.ping())  # This needs a second connection.
+        store.close()
+    assert serve.call_count == attempts > 0
 
 
 @pytest.mark.parametrize("encoding", ["SQL_ASCII", "LATIN1"])
