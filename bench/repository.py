@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bench.installation import CURRENT, Installation
 from bench.measure import Cost, measure_peak, run
-from tests.git_repositories import commit_files
+from tests.git_repositories import commit_all
 
 FIRST_AGENT = ("team-000", "python-runtime", "agent-00000")
 """The namespace, Harness and name of an agent that every generated repository has."""
@@ -114,7 +114,7 @@ class Repository:
         return measure_peak(program, command, "--offline", self.root, environment=self._environment)
 
     def commit(self) -> None:
-        commit_files(self.root, {})
+        commit_all(self.root)
 
     def clear_cache(self) -> None:
         shutil.rmtree(self.directory / "cache", ignore_errors=True)

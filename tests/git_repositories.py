@@ -34,6 +34,11 @@ def git(directory: Path, *arguments: str) -> str:
     return result.stdout.strip()
 
 
+def _ensure_repository(directory: Path) -> None:
+    if not (directory / ".git").exists():
+        git(directory, "init", "--quiet", "--initial-branch=main", ".")
+
+
 def stage_files(
     directory: Path,
     files: Mapping[str, bytes],
@@ -41,8 +46,7 @@ def stage_files(
     links: Mapping[str, str] | None = None,
 ) -> None:
     """Write and stage files, initializing the repository if needed."""
-    if not (directory / ".git").exists():
-        git(directory, "init", "--quiet", "--initial-branch=main", ".")
+    _ensure_repository(directory)
     for path, data in files.items():
         (directory / path).parent.mkdir(parents=True, exist_ok=True)
         (directory / path).write_bytes(data)
@@ -53,11 +57,18 @@ def stage_files(
     git(directory, "add", "--all", "--force", ".")
 
 
-def commit_files(directory: Path, files: Mapping[str, bytes], **kinds: object) -> str:
-    """Commit files and return the commit hash."""
-    stage_files(directory, files, **kinds)  # type: ignore[arg-type]
-    git(directory, "commit", "--quiet", "--allow-empty", "--message", "change")
+def commit_all(directory: Path, message: str = "change") -> str:
+    """Commit what Git does not ignore, initializing the repository if needed, and return the commit hash."""
+    _ensure_repository(directory)
+    git(directory, "add", "--all")
+    git(directory, "commit", "--quiet", "--allow-empty", "--message", message)
     return git(directory, "rev-parse", "HEAD")
+
+
+def commit_files(directory: Path, files: Mapping[str, bytes], **kinds: object) -> str:
+    """Write files as `stage_files` does, commit them even if they are ignored, and return the commit hash."""
+    stage_files(directory, files, **kinds)  # type: ignore[arg-type]
+    return commit_all(directory)
 
 
 def revision_of(

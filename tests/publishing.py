@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from kagent_render.manifests.packages.plugin import SCHEMA
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.running import Run, run
 
 URL = "https://git.example.com/kit"
@@ -25,14 +25,6 @@ _API = "api.kagent.dev/v1alpha3"
 def skill_text(name: str, body: str = "Check the receipt.\n", front_matter: str = "") -> str:
     """Return a SKILL.md. `front_matter` has further lines."""
     return f"---\nname: {name}\ndescription: Handles returns.\n{front_matter}---\n{body}"
-
-
-def commit_all(directory: Path) -> str:
-    """Commit everything in a directory, which need not be a repository yet, and return the commit."""
-    git(directory, "init", "--quiet", "--initial-branch=main", ".")
-    git(directory, "add", "--all")
-    git(directory, "commit", "--quiet", "--allow-empty", "--message", "Change")
-    return git(directory, "rev-parse", "HEAD")
 
 
 def source(commit: str, path: str = "", url: str = URL) -> dict[str, Any]:

@@ -18,8 +18,8 @@ from typing import Any
 
 import yaml
 
-from tests.git_repositories import ENVIRONMENT, git
-from tests.review.cli.gated import add_tool, commit
+from tests.git_repositories import ENVIRONMENT, commit_all, git
+from tests.review.cli.gated import add_tool
 from tests.support import REPOSITORY
 
 Json = dict[str, Any]
@@ -128,7 +128,7 @@ class GitHub:
     def gain(self, tool: str = "k8s_get_resources") -> str:
         """Commit a risky change to the current branch."""
         add_tool(self.path, tool)
-        return commit(self.path)
+        return commit_all(self.path)
 
     def make_event(self, action: str, sender: str = "ann", label: str = LABEL) -> Json:
         """Record an event of the pull request and return its payload, without starting a job."""
@@ -171,7 +171,7 @@ class GitHub:
         git(self.path, "switch", "--quiet", "main")
         before = git(self.path, "rev-parse", "main")
         git(self.path, "merge", "--quiet", "--no-commit", method, "topic")
-        commit(self.path)
+        commit_all(self.path)
         self.pull["merged_at"] = self.pull["updated_at"]
         for merged in git(self.path, "rev-list", f"{before}..main").split():
             self.resources[f"commits/{merged}/pulls"] = [self.pull]

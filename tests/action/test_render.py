@@ -15,8 +15,8 @@ import pytest
 import yaml
 
 from tests.docs.markdown import code_blocks, read_page
-from tests.git_repositories import git
-from tests.publishing import AGENT, Shop, commit_all, skill_text
+from tests.git_repositories import commit_all, git
+from tests.publishing import AGENT, Shop, skill_text
 from tests.support import find_program
 
 pytestmark = pytest.mark.server

@@ -13,9 +13,8 @@ import pytest
 
 from action.review import Record
 from tests.action.github import TOKEN, GitHub, Json
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.team import edit
-from tests.review.cli.gated import commit
 
 pytestmark = pytest.mark.server
 
@@ -86,19 +85,19 @@ def test_payload_decides_if_label_events_are_unavailable(github: GitHub) -> None
 def test_widening_is_approved_for_one_commit_and_its_merge(github: GitHub) -> None:
     github.job.variables.update(INPUT_FAIL_ON="widening", INPUT_AUTHOR_MAY_APPROVE="true")
     approve(github)
-    commit(github.path)
+    commit_all(github.path)
     assert (github.send("synchronize"), github.relabel("ann")) == (1, 0)
     before = github.merge("--ff")
     assert github.push(before) == 0
     edit(github.path / "agents.yaml", "prometheus_query_tool", "prometheus_query_tool, k8s_get_pod_logs")
-    commit(github.path)
+    commit_all(github.path)
     assert github.push(before) == 1
 
 
 def test_approved_finding_does_not_excuse_a_later_compile_error(github: GitHub) -> None:
     approve(github)
     edit(github.path / "agents.yaml", "Explain the cluster's metrics.", "[1]")
-    commit(github.path)
+    commit_all(github.path)
     assert github.send("synchronize") == 1
 
 
@@ -129,14 +128,14 @@ def test_fork_is_approved_for_one_commit_and_its_merge(github: GitHub) -> None:
     github.resources[f"commits/{github.pull['head']['sha']}/check-runs"] = {"check_runs": [check]}
     github.resources["check-runs/5/annotations"] = [{"title": title, "message": message}]
     assert (github.send("labeled", "ann", "urgent"), github.enqueue()) == (0, 0)
-    commit(github.path)
+    commit_all(github.path)
     assert github.send("synchronize") == 1
     assert "approves only the commit" in github.job.summary
     assert github.relabel("ann") == 1
 
 
 def test_comment_is_optional_and_separate_for_each_job(github: GitHub) -> None:
-    commit(github.path)
+    commit_all(github.path)
     assert (github.send("opened"), github.job.outputs) == (0, {"changed": "false"})
     github.gain()
     event = github.make_event("synchronize")
@@ -177,7 +176,7 @@ def test_late_run_for_a_removed_label_sees_that_it_is_back(github: GitHub) -> No
 
 
 def test_checkout_of_another_commit_fails(github: GitHub) -> None:
-    before, earlier = git(github.path, "rev-parse", "main"), commit(github.path)
+    before, earlier = git(github.path, "rev-parse", "main"), commit_all(github.path)
     event = github.make_event("synchronize")
     risky = github.gain()
     current = github.make_event("synchronize")
@@ -210,7 +209,7 @@ def test_base_that_is_the_pushed_commit_excuses_nothing(github: GitHub) -> None:
 def test_tag_does_not_replace_the_base_branch(github: GitHub) -> None:
     git(github.path, "update-ref", "refs/remotes/origin/main", "main")
     git(github.path, "tag", "main", github.gain())
-    commit(github.path)
+    commit_all(github.path)
     assert github.job.review("workflow_dispatch", {}, INPUT_BASE="main") == 1
 
 
@@ -232,7 +231,7 @@ def test_authors_merge_commit_cannot_choose_the_base(github: GitHub) -> None:
 
 
 def test_retargeted_pull_request_needs_a_merge_with_its_new_target(github: GitHub) -> None:
-    commit(github.path)
+    commit_all(github.path)
     event = github.make_event("edited") | {"changes": {"base": {"ref": {"from": "other"}}}}
     assert github.deliver(event) == 0
     git(github.path, "switch", "--quiet", "main")
@@ -254,7 +253,7 @@ def test_event_without_a_base_says_so(github: GitHub) -> None:
 
 
 def test_shallow_checkout_fetches_the_base_of_a_force_push(github: GitHub, tmp_path: Path) -> None:
-    before = commit(github.path)
+    before = commit_all(github.path)
     git(github.path, "reset", "--quiet", "main")
     github.gain()
     git(tmp_path, "clone", "--quiet", "--depth=1", github.path.as_uri(), "shallow")

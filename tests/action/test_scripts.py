@@ -10,10 +10,9 @@ from pathlib import Path
 import pytest
 
 from tests.action.github import Job
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.team import add_warning, append, edit, write_team
 from tests.review.access.objects import agent, model, to_yaml, uses
-from tests.review.cli.gated import commit
 from tests.running import run
 
 pytestmark = pytest.mark.server  # `install` needs a package index
@@ -24,13 +23,13 @@ def job(tmp_path: Path, forked_render: Path) -> Job:
     checkout = write_team(tmp_path / "checkout")
     assert run("render", cwd=checkout).status == 0
     git(checkout, "init", "--quiet")
-    commit(checkout)
+    commit_all(checkout)
     return Job(tmp_path, checkout, forked_render)
 
 
 def test_output_branch_needs_no_input(job: Job) -> None:
     append(job.checkout / "kagent-render.yaml", "  outputBranch: deploy\n")
-    base = commit(job.checkout)
+    base = commit_all(job.checkout)
     git(job.checkout, "config", "user.name", "Test")
     git(job.checkout, "config", "user.email", "test@example.com")
     assert run("commit", cwd=job.checkout).status == 0
@@ -40,7 +39,7 @@ def test_output_branch_needs_no_input(job: Job) -> None:
     git(job.checkout, "branch", "--delete", "--force", "deploy")
 
     git(job.checkout, "rm", "--quiet", "-r", "rendered")
-    commit(job.checkout)
+    commit_all(job.checkout)
     assert (job.run("check").returncode, job.review("push", {"before": base})) == (0, 0)
     edit(job.checkout / "lead.yaml", "name: aws", "name: missing")
     assert job.run("check").returncode == 1
@@ -66,7 +65,7 @@ def test_stale_lock_is_annotated_and_fails(job: Job) -> None:
 def test_strict_input_fails_on_warnings(job: Job) -> None:
     add_warning(job.checkout)
     run("render", cwd=job.checkout)
-    commit(job.checkout)
+    commit_all(job.checkout)
     assert job.run("check").returncode == 0
     assert job.run("check", INPUT_STRICT="true").returncode == 1
 
@@ -87,10 +86,10 @@ def test_job_looks_only_at_its_own_path(job: Job, tmp_path: Path) -> None:
     billing = billing.rename(job.checkout / "billing")
     (job.checkout / "shop").mkdir()
     (job.checkout / "shop/agent.yaml").write_text(to_yaml([model(), agent()]))
-    before = commit(job.checkout)
+    before = commit_all(job.checkout)
     edit(billing / "lead.yaml", "You lead.", "You decide.")
     (billing / "new.yaml").write_text(to_yaml([agent(uses("erase"), name="other")]))
-    commit(job.checkout)
+    commit_all(job.checkout)
     for path, status in (("shop", 0), ("billing", 1), ("billing/rendered", 1), (".", 1)):
         assert job.run("check", INPUT_PATH=path).returncode == status, path
     assert job.review("push", {"before": before}, INPUT_PATH="shop") == 0, job.summary

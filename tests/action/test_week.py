@@ -16,9 +16,8 @@ import yaml
 
 from tests.action.github import HOST, LABEL, TOKEN, GitHub, Job, Json
 from tests.docs.markdown import code_blocks, read_page
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.team import edit
-from tests.review.cli.gated import commit
 from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.server
@@ -70,13 +69,13 @@ def team(github: GitHub) -> GitHub:
         (directory / name / "action.yml").write_text(json.dumps({"name": name, "runs": runs}))
     (github.path / ".github/workflows").mkdir(parents=True)
     (github.path / ".github/workflows/kagent-render.yaml").write_text(WORKFLOW)
-    git(github.path, "branch", "--force", "main", commit(github.path))
+    git(github.path, "branch", "--force", "main", commit_all(github.path))
     return github
 
 
 def test_pull_request_from_first_edit_to_merge(team: GitHub) -> None:
     edit(team.path / "agents.yaml", "Find out why", "Explain why")
-    commit(team.path)
+    commit_all(team.path)
     assert team.send("opened") == 0
     assert "Explain why" in team.comment
 
@@ -92,7 +91,7 @@ def test_pull_request_from_first_edit_to_merge(team: GitHub) -> None:
     assert team.send("edited") == 0
     git(team.path, "switch", "--quiet", "main")
     edit(team.path / "agents.yaml", "metadata: {name: medic", "# On call\nmetadata: {name: medic")
-    commit(team.path)
+    commit_all(team.path)
     git(team.path, "switch", "--quiet", "topic")
     git(team.path, "merge", "--quiet", "--no-edit", "main")
     assert team.send("synchronize", "bob") == 0
@@ -123,6 +122,6 @@ def test_bot_fork_and_direct_push(team: GitHub) -> None:
     assert team.enqueue() == 1
 
     before = git(team.path, "rev-parse", "main")
-    commit(team.path)  # The gain is not in the last commit of the push.
+    commit_all(team.path)  # The gain is not in the last commit of the push.
     assert team.push(before) == 1
     assert "revert it" in team.job.log

@@ -9,7 +9,7 @@ import pytest
 from scripts.screenshot import record_pictures
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
-from tests.git_repositories import commit_files, git
+from tests.git_repositories import commit_all, git
 from tests.running import copy_example
 from tests.support import REPOSITORY
 
@@ -26,7 +26,7 @@ def test_quick_start(page: str, tmp_path: Path) -> None:
 
 def test_lock_diff_is_that_of_the_example(tmp_path: Path) -> None:
     root = copy_example(tmp_path / "incident")
-    commit_files(root, {})
+    commit_all(root)
     proxy = "  env: [{name: HTTPS_PROXY, value: 'http://proxy.example.net:3128'}]\n"
     for path in root.glob("agents/*"):
         text = path.read_text().replace("  python: {}\n", "  python: {}\n" + proxy)

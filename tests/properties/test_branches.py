@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from tests.git_repositories import ENVIRONMENT, git, stage_files
+from tests.git_repositories import ENVIRONMENT, commit_all, git
 from tests.properties import manifests as make
 from tests.properties.repositories import check, pair_of, render, to_yaml
 from tests.running import copy_example, object_name, tree
@@ -27,13 +27,8 @@ AGENTS = "agents/specialists.yaml"
 def repository(tmp_path: Path) -> Path:
     """Commit the rendered example to a new repository."""
     root = copy_example(tmp_path / "repository")
-    commit(root, "the example")
+    commit_all(root, "the example")
     return root
-
-
-def commit(root: Path, message: str) -> None:
-    stage_files(root, {})
-    git(root, "commit", "--quiet", "--message", message)
 
 
 def on_branch(root: Path, name: str, sources: Mapping[str, bytes]) -> None:
@@ -42,7 +37,7 @@ def on_branch(root: Path, name: str, sources: Mapping[str, bytes]) -> None:
     for path, content in sources.items():
         (root / path).write_bytes(content)
     render(root)
-    commit(root, name)
+    commit_all(root, name)
 
 
 def new_template(name: str) -> dict[str, bytes]:

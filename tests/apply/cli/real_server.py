@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.apply.cli.calling import call
+from tests.git_repositories import commit_all
 from tests.running import Run
 from tests.support import REPOSITORY
 
@@ -127,13 +128,7 @@ def commit(directory: Path, example: Path | None = None) -> Path:
     """Commit a directory to `main`, after copying `example` into it if one is given."""
     if example is not None:
         shutil.copytree(example, directory, dirs_exist_ok=True)
-    who = ("-c", "user.name=t", "-c", "user.email=t@example.com")
-    for command in (
-        ("init", "-q", "-b", "main"),
-        ("add", "-A"),
-        (*who, "commit", "-qm", "x", "--allow-empty"),
-    ):
-        subprocess.run(["git", *command], cwd=directory, check=True, capture_output=True)
+    commit_all(directory)
     return directory
 
 

@@ -19,7 +19,7 @@ from kagent_render.manifests.hub import ArtifactSource, GitSource
 from tests.apply.cli.calling import call
 from tests.cached import cache_package, read_package
 from tests.docs.markdown import code_blocks, read_page
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.team import edit
 from tests.running import run
 from tests.support import REPOSITORY
@@ -67,11 +67,6 @@ def record(root: Path, reply: str = "Fine.", *, passed: bool = True) -> None:
 def stale(root: Path) -> set[str]:
     cases = kagent_render.Project.open(root).check().tests.cases.values()
     return {case.agent.removeprefix("agent-team/") for case in cases if case.state != "passed"}
-
-
-def commit(root: Path) -> None:
-    for arguments in (("init", "-q"), ("add", "-A"), ("commit", "-qm", "Test the agent")):
-        git(root, *arguments)
 
 
 def script(request: ModelRequest) -> Reply:
@@ -290,7 +285,7 @@ def test_only_what_the_model_sees_makes_a_transcript_stale(project: Path) -> Non
 
 def test_new_pin_of_a_skill_is_stale_only_if_its_files_differ(project: Path) -> None:
     def pin_head() -> None:
-        commit(project)
+        commit_all(project)
         text, head = (project / AGENT).read_text(), git(project, "rev-parse", "HEAD").strip()
         (project / AGENT).write_text(re.sub(r"commit: \S+", f"commit: '{head}'", text))
 
@@ -305,7 +300,7 @@ def test_new_pin_of_a_skill_is_stale_only_if_its_files_differ(project: Path) -> 
 def test_review_shows_behavior_but_a_transcript_decides_nothing(project: Path) -> None:
     write_cases(project, case("kept"), case("dropped"))
     record(project)
-    commit(project)
+    commit_all(project)
     write_cases(project, case("kept"))
     edit(project / AGENT, "Say so", "Never say so")
     assert run("render", cwd=project).status == 0
@@ -340,7 +335,7 @@ TOKEN = "ghp_" + "Zx8Qw3Er7Ty1Ui5Op9As2Df6Gh4Jk0LmNbVc"
 )
 def test_check_rejects_a_key_and_nothing_shows_it(project: Path, path: str, word: str) -> None:
     record(project)
-    commit(project)
+    commit_all(project)
     edit(project / path, word, TOKEN)
     assert "CredentialLiteral" in [
         error["reason"] for error in run("check", "-o", "json", cwd=project).errors

@@ -9,10 +9,9 @@ from pathlib import Path
 import pytest
 
 from kagent_local.conformance.model import scripted_model
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.compiler.targets.shop import write_shop
 from tests.render.migrate.samples import MODEL, SERVER, agent, tool, write
-from tests.review.cli.review_repository import commit
 from tests.running import run, tree
 
 pytestmark = pytest.mark.process
@@ -39,7 +38,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     )
     git(root, "init", "--quiet")
     assert run("render", cwd=root).status == 0
-    commit(root, "start")
+    commit_all(root, "start")
     return root
 
 

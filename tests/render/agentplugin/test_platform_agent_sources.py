@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.agentplugin.platform import (
     AGENT_FILES,
     DIRECTORY,
@@ -25,13 +25,8 @@ from tests.running import run, tree
 @pytest.fixture
 def repository(platform: Path) -> Path:
     git(platform, "init", "--quiet", "--initial-branch=main", ".")
-    commit(platform)
+    commit_all(platform)
     return platform
-
-
-def commit(directory: Path) -> None:
-    git(directory, "add", "--all", "--force", ".")
-    git(directory, "commit", "--quiet", "--message", "change")
 
 
 def test_staged_edit_requires_staged_output(repository: Path) -> None:
@@ -49,7 +44,7 @@ def test_staged_edit_requires_staged_output(repository: Path) -> None:
 def test_rev_reads_manifests_and_output_from_commit(repository: Path) -> None:
     git(repository, "tag", "good")
     edit(repository / "stockout.yaml", "- stockout", "- stock")
-    commit(repository)
+    commit_all(repository)
     (repository / "stockout.yaml").write_text("# not committed\n" * 40)
     assert check(repository, "--rev", "good").status == 0
     result = check(repository, "--rev", "HEAD")

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.git_repositories import ENVIRONMENT, git
+from tests.git_repositories import ENVIRONMENT, commit_all, git
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
 from tests.render.team import LOCK, MEMBER, PAIR_DIRECTORY, edit
-from tests.review.cli.gated import add_tool, commit, copy_example
+from tests.review.cli.gated import add_tool, copy_example
 from tests.running import tree
 from tests.support import REPOSITORY, find_program, skip_or_fail
 
@@ -306,7 +306,7 @@ def risk_repo(hooks: Hooks, tmp_path: Path) -> Path:
     directory = copy_example(tmp_path / "agents")
     git(directory, "switch", "--quiet", "--create", "risky")
     add_tool(directory)
-    commit(directory)
+    commit_all(directory)
     git(directory, "switch", "--quiet", "main")
     hooks.install(directory, 'kagent-render-risk\n    args: ["--fail-on=ability,exposure"]')
     return directory

@@ -11,7 +11,7 @@ from unittest.mock import patch
 import pytest
 import yaml
 
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.team import CONFIG, PAIR_DIRECTORY, edit, switch_to_june, write_team
 from tests.running import Run, run, tree
 from tests.support import find_program
@@ -27,7 +27,7 @@ def rendered(tmp_path_factory: pytest.TempPathFactory) -> Path:
     directory = write_team(tmp_path_factory.mktemp("packaged") / "team")
     assert run("render", cwd=directory).status == 0
     git(directory, "init", "--quiet", "--initial-branch=main", "--template=", ".")
-    commit(directory)
+    commit_all(directory)
     return directory
 
 
@@ -36,15 +36,10 @@ def team(rendered: Path, tmp_path: Path) -> Path:
     return shutil.copytree(rendered, tmp_path / "team")
 
 
-def commit(directory: Path) -> None:
-    git(directory, "add", "--all", ".")
-    git(directory, "commit", "--quiet", "--message", "save")
-
-
 def revise(directory: Path, before: str, after: str) -> None:
     edit(directory / "lead.yaml", before, after)
     assert run("render", cwd=directory).status == 0
-    commit(directory)
+    commit_all(directory)
 
 
 def run_kustomize(directory: Path) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.git_repositories import git
+from tests.git_repositories import commit_all
 from tests.render.team import LOCK, edit, switch_to_june
 from tests.running import run, tree
 
@@ -23,17 +23,12 @@ FORMATTERS: dict[str, Callable[[str], str]] = {
 }
 
 
-def commit(directory: Path) -> None:
-    git(directory, "add", "--all")
-    git(directory, "commit", "--quiet", "--message", "change")
-
-
 @pytest.fixture
 def revised(committed: Path) -> Path:
     """Return the team with a second commit."""
     edit(committed / "inputs.yaml", "some-model", "other-model")
     assert run("render", cwd=committed).status == 0
-    commit(committed)
+    commit_all(committed)
     return committed
 
 
@@ -49,7 +44,7 @@ def test_render_undoes_committed_formatting(revised: Path, formatter: str) -> No
     before = tree(revised / "rendered")
     for path in (revised / "rendered").rglob("*.yaml"):
         path.write_text(FORMATTERS[formatter](path.read_text()))
-    commit(revised)
+    commit_all(revised)
     assert run("check", cwd=revised).status == 1
     assert run("render", cwd=revised).status == 0
     assert tree(revised / "rendered") == before

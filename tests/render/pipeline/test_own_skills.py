@@ -8,16 +8,11 @@ import pytest
 
 import kagent_apply
 from kagent_render import Project, RenderError
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.team import edit
 from tests.running import run
 
 _SKILL = "skills/triage/SKILL.md"
-
-
-def _commit(root: Path) -> None:
-    git(root, "add", "-A")
-    git(root, "commit", "-qm", "Change")
 
 
 def _previewed_skill(root: Path, **skills: Path) -> str:
@@ -35,14 +30,14 @@ def project(tmp_path: Path, request: pytest.FixtureRequest) -> Path:
     (tmp_path / _SKILL).write_text("---\nname: triage\ndescription: Finds faults.\n---\nFirst.\n")
     if hasattr(request, "param"):
         assert "git add skills/triage" in run("add-skill", "skills/triage", cwd=tmp_path).err
-    _commit(tmp_path)
+    commit_all(tmp_path)
     added = run("add-skill", "skills/triage", cwd=tmp_path)
     if not hasattr(request, "param"):
         edit(tmp_path / "agents/assistant.yaml", f'"{"0" * 40}"', "main")
         added = run("upgrade", "triage", cwd=tmp_path)
     assert added.status == 0, added.err
     assert "1 pin added" in added.out + added.err
-    _commit(tmp_path)
+    commit_all(tmp_path)
     return tmp_path
 
 
@@ -50,7 +45,7 @@ def test_upgrade_moves_the_pin_only_if_the_skill_changed(project: Path) -> None:
     assert run("upgrade", "triage", cwd=project).status == 0
     assert git(project, "status", "--short") == ""
     edit(project / _SKILL, "First", "Second")
-    _commit(project)
+    commit_all(project)
     assert "+Second." in run("upgrade", "triage", cwd=project).out
     assert run("check", "--offline", "--no-cache", "-o", "json", cwd=project).json["diagnostics"] == []
 
@@ -83,16 +78,16 @@ def _pin_on_a_branch(root: Path, old: str, new: str) -> None:
     assert "SkillPinOutdated" in run("upgrade", "triage", cwd=root).err
     assert _reasons(root) == ["SkillPinOutdated"]
     assert run("diff", "main", cwd=root).out.count(f"+{new}.") == 1
-    _commit(root)
+    commit_all(root)
     assert run("upgrade", "triage", cwd=root).status == 0
-    _commit(root)
+    commit_all(root)
     assert run("diff", "main", "HEAD", cwd=root).out.count(f"+{new}.") == 1
 
 
 def _squash(root: Path) -> None:
     git(root, "switch", "-q", "main")
     git(root, "merge", "--squash", "edit")
-    _commit(root)
+    commit_all(root)
     git(root, "branch", "-D", "edit")
 
 
@@ -151,7 +146,7 @@ def test_failed_addition_changes_nothing(project: Path) -> None:
     (project / "skills/other").mkdir()
     (project / "skills/other/SKILL.md").write_text("---\nname: other\ndescription: More.\n---\nText.\n")
     edit(project / "agents/assistant.yaml", "provider: OpenAI", "provider: Nobody")
-    _commit(project)
+    commit_all(project)
     for arguments in (["skills/other"], ["skills/triage"], ["skills"], ["skills/other", "nobody"]):
         assert run("add-skill", *arguments, cwd=project).status in (1, 2)
         assert git(project, "status", "--short") == ""

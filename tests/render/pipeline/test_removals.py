@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.team import MEMBER, edit
 from tests.running import run, tree
 from tests.support import LINUX_ONLY, skip_or_fail
@@ -20,11 +20,6 @@ EXTRA = MEMBER.format("extra")
 CIPHERTEXT = "ENC[AES256_GCM,data:YWJj,iv:YWJj,tag:YWJj,type:str]"
 COMMIT = ("commit", "--branch", "deploy")
 MODES = [("render",), ("render", "--staged"), COMMIT]
-
-
-def commit(directory: Path) -> None:
-    git(directory, "add", "--all")
-    git(directory, "commit", "--quiet", "--allow-empty", "--message", "change")
 
 
 def findings(directory: Path, *args: str) -> set[tuple[str, str, str]]:
@@ -49,7 +44,7 @@ def project(committed: Path) -> Path:
     (committed / "more").mkdir()
     (committed / "more/extra.yaml").write_text(EXTRA)
     assert run("render", cwd=committed).status == 0
-    commit(committed)
+    commit_all(committed)
     assert run(*COMMIT, cwd=committed).status == 0
     return committed
 
@@ -78,7 +73,7 @@ HIDE: dict[str, Callable[[Path], object]] = {
 def test_unread_source_keeps_its_agent_until_excluded(project: Path, how: str) -> None:
     before = tree(project / "rendered")
     HIDE[how](project / "more/extra.yaml")
-    commit(project)
+    commit_all(project)
     for mode in (*MODES, ("render", "--keep-going")):
         errors = [path for severity, _, path in findings(project, *mode) if severity == "error"]
         assert [path.split("/")[0] for path in errors] == ["more"], mode
@@ -93,7 +88,7 @@ def test_unrelated_links_do_not_stop_rendering(project: Path) -> None:
     (project / "README").touch()
     for name, target in {"alias": "more", "NOTES": "README", "result": "/nowhere"}.items():
         (project / name).symlink_to(target)
-    commit(project)
+    commit_all(project)
     for mode in ((), ("--staged",), ("--rev", "HEAD")):
         assert findings(project, "check", *mode) - before == {("warning", "SourceUnreadable", "result")}
     edit(project / "kagent-render.yaml", "spec:\n", 'spec:\n  sources: ["*.yaml", "more/**"]\n')
@@ -120,10 +115,10 @@ def test_sparse_checkout_is_reported(project: Path, index: str) -> None:
 def test_submodule_is_read_or_reported(project: Path, tmp_path: Path) -> None:
     origin = (project / "more").rename(tmp_path / "more")
     git(origin, "init", "--quiet")
-    commit(origin)
-    commit(project)
+    commit_all(origin)
+    commit_all(project)
     git(project, "-c", "protocol.file.allow=always", "submodule", "add", str(origin), "more")
-    commit(project)
+    commit_all(project)
     for mode in MODES:
         assert run(*mode, "--locked", cwd=project).status == 0, mode
     git(project, "submodule", "deinit", "more")
@@ -137,14 +132,14 @@ def test_submodule_is_read_or_reported(project: Path, tmp_path: Path) -> None:
 @pytest.mark.parametrize("mode", MODES, ids=" ".join)
 def test_removing_every_agent_needs_a_flag(project: Path, mode: tuple[str, ...]) -> None:
     exclude(project, "**/*.yaml")
-    commit(project)
+    commit_all(project)
     before = tree(project / "rendered")
     refused = run(*mode, cwd=project)
     assert refused.status == 2
     assert "--allow-empty" in refused.err
     assert tree(project / "rendered") == before
     assert "removed team/extra" in run(*mode, "--allow-empty", cwd=project).err
-    commit(project)
+    commit_all(project)
     assert run(*mode, "--locked", cwd=project).status == 0
     git(project, "cat-file", "-e", f"{'deploy' if mode == COMMIT else 'HEAD'}:rendered/kustomization.yaml")
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.agentplugin.platform import LOCK as AGENT_LOCK
 from tests.render.team import HARNESS, LOCK, MEMBER, PAIR_DIRECTORY, edit
 from tests.running import Run, run, tree
@@ -183,12 +183,6 @@ def test_supports_platform_agents(platform: Path) -> None:
     assert render(platform).status == 0
     git(platform, "rm", "--quiet", "lab.yaml")
     assert {path.split("/")[1] for path in render(platform).json["unstaged"]} == {"lab"}
-
-
-def commit_all(directory: Path) -> None:
-    git(directory, "init", "--quiet", "--initial-branch=main", ".")
-    git(directory, "add", "--all", ".")
-    git(directory, "commit", "--quiet", "--message", "start")
 
 
 def test_works_before_first_commit(team: Path) -> None:

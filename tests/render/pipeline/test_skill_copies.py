@@ -19,8 +19,8 @@ from kagent_render.compiler.lock.model import LockedArtifact, LockedSkill
 from kagent_render.compiler.output.copies import verify_skills
 from kagent_render.manifests.packages.package import Package, PackageFile, SkillFiles, tree_digest
 from kagent_render.manifests.packages.prepared import encode_skill
-from tests.git_repositories import git
-from tests.publishing import AGENT, PLUGIN_MANIFEST, Shop, commit_all, skill_text, source
+from tests.git_repositories import commit_all, git
+from tests.publishing import AGENT, PLUGIN_MANIFEST, Shop, skill_text, source
 from tests.render.team import edit
 from tests.running import run, tree
 

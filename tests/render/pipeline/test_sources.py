@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.team import FILES, LEAD, LOCK, PAIR_DIRECTORY, edit, write_team
 from tests.running import Run, run, tree
 
@@ -21,12 +21,6 @@ def reasons(result: Run) -> list[str]:
     return [error["reason"] for error in result.errors]
 
 
-def commit(directory: Path) -> str:
-    git(directory, "add", "--all", "--force", ".")
-    git(directory, "commit", "--quiet", "--message", "change")
-    return git(directory, "rev-parse", "HEAD")
-
-
 @pytest.fixture
 def stale_head(committed: Path) -> Path:
     """Create a repository whose first commit is up to date and whose second is stale."""
@@ -34,7 +28,7 @@ def stale_head(committed: Path) -> Path:
     git(committed, "tag", "--annotate", "--message", "all is well", "good-annotated")
     git(committed, "branch", "older")
     edit(committed / "lead.yaml", "You lead.", "You decide.")
-    commit(committed)
+    commit_all(committed)
     return committed
 
 
@@ -106,7 +100,7 @@ def test_staged_sees_staged_deletion(committed: Path) -> None:
 def test_root_in_subdirectory_works_with_every_source(tmp_path: Path, rendered_team: Path) -> None:
     root = shutil.copytree(rendered_team, tmp_path / "deploy/agents")
     git(tmp_path, "init", "--quiet", "--initial-branch=main", ".")
-    commit(tmp_path)
+    commit_all(tmp_path)
     for source in ([], ["--staged"], ["--rev", "HEAD"]):
         for directory in (tmp_path, tmp_path / "deploy", root):
             assert check(directory, *source).status == 0, (source, directory)
@@ -286,7 +280,7 @@ def test_a_linked_work_tree_has_its_own_head(committed: Path, tmp_path: Path) ->
     git(committed, "worktree", "add", "--quiet", "-b", "other", str(linked))
     edit(linked / "lead.yaml", "You lead.", "You decide.")
     run("render", cwd=linked)
-    commit(linked)
+    commit_all(linked)
     assert check(linked).status == 0
     assert check(linked, "--rev", "HEAD").status == 0
     assert check(linked, "--staged").status == 0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.golden.rendering import NEW, OLD, set_target
 from tests.render.agentplugin.platform import AGENT_FILES
 from tests.render.compiler.ateapi_project import ACCESS_KEYS, write_project
@@ -17,11 +17,6 @@ def render(root: Path, target: str) -> dict[str, bytes]:
     done = run("render", "--offline", cwd=root)
     assert done.status == 0, done.err
     return tree(root / "rendered")
-
-
-def commit(root: Path) -> None:
-    git(root, "add", "--all", "--force", ".")
-    git(root, "commit", "--quiet", "--message", "state")
 
 
 def test_switching_back_restores_output(tmp_path: Path) -> None:
@@ -45,7 +40,7 @@ def test_platform_agent_output_is_independent_of_target(tmp_path: Path) -> None:
         for target in (OLD, NEW)
     ]
     assert outputs[0] == outputs[1] != {}
-    commit(root)
+    commit_all(root)
     render(root, OLD)
     assert all(agent["kind"] == "Agent" for agent in run("diff", "-o", "json", cwd=root).json["agents"])
 

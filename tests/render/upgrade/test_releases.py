@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from kagent_render.upgrade.releases import find_newer_release, parse_release
-from tests.git_repositories import git
-from tests.publishing import URL, Shop, commit_all, skill_text, source
+from tests.git_repositories import commit_all, git
+from tests.publishing import URL, Shop, skill_text, source
 from tests.render.team import edit
 from tests.running import run, tree
 

@@ -5,15 +5,9 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.team import edit
 from tests.support import REPOSITORY
-
-
-def commit(directory: Path) -> str:
-    git(directory, "add", "--all")
-    git(directory, "commit", "--quiet", "--allow-empty", "--message", "change")
-    return git(directory, "rev-parse", "HEAD")
 
 
 def copy_example(directory: Path, name: str = "abilities") -> Path:
@@ -21,7 +15,7 @@ def copy_example(directory: Path, name: str = "abilities") -> Path:
     ignored = shutil.ignore_patterns("rendered", "kagent-render.yaml")
     shutil.copytree(REPOSITORY / "examples" / name, directory, ignore=ignored, dirs_exist_ok=True)
     git(directory, "init", "--quiet", "--initial-branch=main")
-    commit(directory)
+    commit_all(directory)
     return directory
 
 

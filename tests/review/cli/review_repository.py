@@ -7,7 +7,7 @@ from pathlib import Path
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cached import cache_package
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.agentplugin.platform import AGENT_FILES, plugin
 from tests.render.team import ONES, append, edit, write_team
 from tests.running import run
@@ -37,7 +37,7 @@ def write_base(directory: Path) -> Path:
     cache_skill(COMMIT, SKILL)
     render(directory)
     git(directory, "init", "--quiet", "--initial-branch=main", ".")
-    commit(directory, "start")
+    commit_all(directory, "start")
     return directory
 
 
@@ -51,13 +51,6 @@ def render(directory: Path) -> None:
     """Render offline and assert that it succeeds."""
     result = run("render", "--offline", cwd=directory)
     assert result.status == 0, result.err
-
-
-def commit(directory: Path, message: str) -> str:
-    """Commit all files and return the commit ID."""
-    git(directory, "add", "--all", "--force", ".")
-    git(directory, "commit", "--quiet", "--allow-empty", "--message", message)
-    return git(directory, "rev-parse", "HEAD")
 
 
 def edit_everything(directory: Path) -> None:

@@ -7,11 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render import team
 from tests.render.artifacts.archive.archives import ordinary_zip
 from tests.render.team import edit
-from tests.review.cli.review_repository import commit
 from tests.review.diff.projects import SKILL
 from tests.running import run
 from tests.servers import Request, serving
@@ -48,7 +47,7 @@ def with_skill(project: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]
         edit(project / "kagent-render.yaml", "spec:\n", settings)
         git(project, "init", "--quiet")
         assert run("render", cwd=project).status == 0
-        commit(project, "base")
+        commit_all(project, "base")
         yield project
 
 

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from kagent_review.access.rules.table import RULES
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.team import LOCK, edit
-from tests.review.cli.gated import add_tool, commit, copy_example
+from tests.review.cli.gated import add_tool, copy_example
 from tests.running import run
 from tests.support import REPOSITORY
 
@@ -30,7 +30,7 @@ def test_id_survives_moves_unrelated_commits_and_other_processes(tmp_path: Path)
     (first,) = list_ids(tmp_path)
     git(tmp_path, "checkout", ".")
     edit(tmp_path / "agents.yaml", "Explains metrics.", "Explains.\n\n# moved\n")
-    commit(tmp_path)
+    commit_all(tmp_path)
     add_tool(tmp_path)
     (tmp_path / "moved.yaml").write_text("\n\n" + (tmp_path / "agents.yaml").read_text())
     (tmp_path / "agents.yaml").unlink()

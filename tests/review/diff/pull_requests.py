@@ -16,10 +16,10 @@ from kagent_render.compiler.lock.model import Lock
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cached import cache_package
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.compiler.lock.locks import reseal
 from tests.render.team import CONFIG, JUNE_CONFIG, LOCK, ZEROS
-from tests.review.cli.review_repository import commit, render
+from tests.review.cli.review_repository import render
 from tests.running import run
 
 KINDS = ("image", "secret", "host", "tool", "skill")
@@ -81,7 +81,7 @@ def write_workspace(directory: Path, target: str = "ateapi/v1") -> Path:
         render(root)
     repository = directory / "repository"
     git(repository, "init", "--quiet", "--initial-branch=main", ".")
-    git(repository, "tag", "base", commit(repository, "base"))
+    git(repository, "tag", "base", commit_all(repository, "base"))
     return directory
 
 
@@ -109,7 +109,7 @@ class PullRequest:
         git(self.repository, "tag", "--force", "base")
 
     def commit(self) -> None:
-        commit(self.repository, "change")
+        commit_all(self.repository, "change")
 
     def render(self) -> None:
         _cache_and_render(self.root)

@@ -12,10 +12,9 @@ from kagent_render.manifests.decoding import KIND_VERSIONS, KindVersion
 from kagent_render.manifests.hub import KAGENT_V1
 from kagent_render.manifests.schemas.api_kagent_dev import agents
 from kagent_render.manifests.schemas.kagent_dev.harness import Workload
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.compiler.targets.shop import CLAUDE, CODEX, IMAGE, LOCK, Overrides, binding, write_shop
 from tests.render.team import edit
-from tests.review.cli.review_repository import commit
 from tests.review.diff.versions import commit_versions
 from tests.running import Run, run
 
@@ -82,7 +81,7 @@ def test_builtin_tool_of_an_old_agent_widens(tmp_path: Path) -> None:
             "spec": spec,
         }
         (tmp_path / "agent.yaml").write_text(yaml.safe_dump(agent))
-        commit(tmp_path, "change")
+        commit_all(tmp_path, "change")
     result = gate(tmp_path)
     assert (result.status, "Erase" in result.out) == (1, True)
 
@@ -113,7 +112,7 @@ def test_shared_objects_use_the_secrets_of_their_own_namespace(tmp_path: Path, r
         for text in ("platform/model:", "secret: platform/llm/token", "secret: platform/orders/token")
     )
     assert [run(command, cwd=tmp_path).status for command in ("check", "show", "graph")] == [0, 0, 0]
-    commit(tmp_path, "base")
+    commit_all(tmp_path, "base")
     edit(tmp_path / "model.yaml", "apiKeySecret: llm", "apiKeySecret: admin")
     assert "LockStale" in run("check", cwd=tmp_path).err
     assert "platform/admin" in gate(tmp_path, "HEAD").out
@@ -137,6 +136,6 @@ def test_label_that_admits_a_namespace_widens(tmp_path: Path) -> None:
     for labels in ({}, {"ai": "yes"}):
         namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": labels}}
         (tmp_path / "namespace.yaml").write_text(yaml.safe_dump(namespace))
-        commit(tmp_path, "change")
+        commit_all(tmp_path, "change")
     result = gate(tmp_path)
     assert (result.status, "Namespace shop" in result.out) == (1, True)

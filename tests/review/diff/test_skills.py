@@ -12,7 +12,8 @@ import pytest
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cached import cache_package
-from tests.publishing import AGENT, URL, Shop, commit_all, skill_text, source
+from tests.git_repositories import commit_all
+from tests.publishing import AGENT, URL, Shop, skill_text, source
 from tests.render.artifacts.archive.archives import ordinary_zip
 from tests.render.team import edit
 from tests.running import Run, run

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.git_repositories import git
+from tests.git_repositories import commit_all, git
 from tests.render.compiler.targets.shop import Overrides, write_shop
-from tests.review.cli.review_repository import commit
 from tests.running import run
 
 
@@ -16,4 +15,4 @@ def commit_versions(root: Path, *versions: Overrides, target: str = "kagent/v1")
         write_shop(root, {}, version, target=target)
         done = run("render", "--allow-empty", cwd=root)
         assert done.status == 0, done.err
-        commit(root, "render")
+        commit_all(root, "render")

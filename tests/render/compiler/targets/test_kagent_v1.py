@@ -11,7 +11,7 @@ import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render import Project, RenderError
-from tests.git_repositories import ENVIRONMENT, git
+from tests.git_repositories import ENVIRONMENT, commit_all, git
 from tests.render.compiler.lock.locks import list_headers, list_origins
 from tests.render.compiler.targets.shop import (
     CLAUDE,
@@ -25,7 +25,6 @@ from tests.render.compiler.targets.shop import (
     write_shop,
 )
 from tests.render.team import edit
-from tests.review.cli.review_repository import commit
 from tests.running import run, tree
 from tests.support import find_program
 
@@ -70,7 +69,7 @@ def test_commands_work_without_actor_templates(tmp_path: Path, layer: Overrides)
             layer,
         )
     )
-    commit(tmp_path, "start")
+    commit_all(tmp_path, "start")
     for command in (
         "check --frozen --strict",
         "diff --exit-code",

@@ -13,7 +13,8 @@ from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.packages.selection import select_skill
 from kagent_render.manifests.packages.servers import read_servers
 from kagent_runtime.tools import _skill_description
-from tests.publishing import AGENT, PLUGIN_MANIFEST, Shop, commit_all, skill_text, source
+from tests.git_repositories import commit_all
+from tests.publishing import AGENT, PLUGIN_MANIFEST, Shop, skill_text, source
 from tests.running import run
 
 SKILL = "skills/returns/SKILL.md"
