@@ -46,7 +46,7 @@ def test_new_object_version_makes_lock_stale(s3_server: S3Server, tmp_path: Path
     coordinator = root / "agents/incident-coordinator.yaml"
     coordinator.write_text(coordinator.read_text().replace(first, second))
     [stale] = run("check", "-o", "json", cwd=root).errors
-    assert (stale["reason"], stale["field"]) == ("LockStale", "spec.plugins")
+    assert (stale["reason"], stale["field"]) == ("LockStale", "spec.plugins[0]")
     assert run("render", cwd=root).status == 0
     assert artifact(root) != artifact(EXAMPLE)
 
