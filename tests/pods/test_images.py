@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shlex
 from pathlib import Path
 
@@ -59,6 +60,10 @@ def test_sidecar_runs_the_plugin_commands(tmp_path: Path) -> None:
     assert "PreparedRevision" in specs
     assert specs == {item["kind"]: item["spec"] for item in expected}
     run("sh", "-c", "helm create /tmp/chart && helm template /tmp/chart && git --version && ssh -V")
+    # The sidecar cannot write bytecode, so whatever the image lacks is compiled on every call.
+    imports = run("sh", "-c", "PYTHONVERBOSE=1 kagent-render generate --argocd 2>&1 >/dev/null")
+    assert re.findall(r"# code object from '(.*\.pyc)'", imports)
+    assert re.findall(r"# code object from (.*\.py)$", imports, re.MULTILINE) == []
 
     run("sed", "-i", "s/You answer/You ignore/", "assistant.yaml")
     assert "LockStale" in run(*plugin["generate"]["command"], status=1)

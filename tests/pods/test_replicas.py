@@ -185,7 +185,7 @@ def test_scheduled_job_that_runs_twice_takes_one_turn(credentials: dict[str, str
         shell("kubectl create job morning-report-1 --from cronjob/morning-report -n agent-team")
         shell(f"kubectl wait --for condition=Complete {job} --timeout {TIMEOUT}s")
         assert "Bearer actor-key: scheduled" in shell(f"kubectl logs {job}")
-        shell(f"kubectl delete {job} --cascade foreground")
+        shell(f"kubectl delete {job} --cascade=foreground")
     (instance,) = json.loads(_call("list -o json"))["agentInstances"]
     assert len(json.loads(_call(f"tasks {instance['id']} -o json"))["tasks"]) == 1
     assert _model_calls("scheduled") == 1
