@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from kagent_render.agentplugin.model import PluginImage, PullFailure, ResolvedImages
-from kagent_render.agentplugin.registry import mark_uninspected, resolve_images
+from kagent_render.agentplugin.registry import find_unpullable, mark_uninspected, resolve_images
 from kagent_render.artifacts.fetch import FetchOptions
 from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.diagnostics.reasons import Reason
@@ -38,7 +38,8 @@ def select_images(
 ) -> ResolvedImages:
     """Resolve the image references of AgentPlugins to digests.
 
-    A digest recorded in a lock is reused, unless `options.update_images` is set.
+    A digest recorded in a lock is reused, unless `options.update_images` is set. If its image was never
+    inspected, the registry is asked whether it exists.
 
     `kagent-render verify` sets `options.refresh`, which also looks up each tag in its registry, so that
     a tag that now points to another image can be reported. With `verify --offline`, the images are read
@@ -55,6 +56,7 @@ def select_images(
     unreachable = {} if options.downloads_everything else _unreachable_images(outcomes)
     selected = {**outcomes, **{name: _uninspected_image(name) for name in unreachable}}
     if not options.resolves_image_tags:
+        selected.update(find_unpullable((locked[name] for name in references if name in locked), context))
         return ResolvedImages(selected, locked, unverified=unreachable, lock_errors=locks.damaged)
     current = {name: image for name, image in outcomes.items() if not isinstance(image, ArtifactError)}
     if not options.update_images:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -112,6 +112,21 @@ def mark_uninspected(image: PluginImage) -> PluginImage:
     return dataclasses.replace(image, manifest=None, note=_UNINSPECTED_NOTE)
 
 
+def find_unpullable(pinned: Iterable[PluginImage], resources: FetchOptions) -> dict[str, PullFailure]:
+    """Return a failure for each image that was pinned without being inspected, and that its registry refuses.
+
+    Such an image was pinned offline or during an outage, so it may never have existed. A registry that does
+    not answer is not reported or tried again, because the lock already says that the image was not inspected.
+    """
+    references = [image.reference for image in pinned if image.note == _UNINSPECTED_NOTE]
+    if not references or not resources.online:
+        return {}
+    timeouts = dataclasses.replace(resources.context.timeouts, retry_window=0)
+    context = dataclasses.replace(resources.context, timeouts=timeouts)
+    digests = _fetch_digests(references, dataclasses.replace(resources, context=context))
+    return {found.reference: found for found in digests if isinstance(found, PullFailure)}
+
+
 def _pin_from_reference(reference: str) -> ImageOutcome:
     try:
         image = parse_image(reference)
@@ -145,19 +160,23 @@ def _resolve_online(references: Sequence[str], resources: FetchOptions) -> dict[
     """Fetch all digests in parallel, then download and inspect the images."""
     if not references:
         return {}
-    progress = FetchProgress(len(references), resources.on_progress)
-    fetcher = resources.fetchers[OciSource]
-    assert isinstance(fetcher, OciFetcher)
-    context = dataclasses.replace(resources.context, on_received=progress.add_bytes)
-    digests = run_parallel(
-        [partial(_fetch_digest, name, fetcher, context, progress) for name in references], resources.jobs
-    )
+    digests = _fetch_digests(references, resources)
     sources = {pin.reference: _artifact_source(pin) for pin in digests if isinstance(pin, PluginImage)}
     packages = resolve_sources(sources.values(), resources)
     return {
         name: _inspect_image(pin, packages[sources[name]]) if isinstance(pin, PluginImage) else pin
         for name, pin in zip(references, digests, strict=True)
     }
+
+
+def _fetch_digests(references: Sequence[str], resources: FetchOptions) -> Sequence[ImageOutcome]:
+    progress = FetchProgress(len(references), resources.on_progress)
+    fetcher = resources.fetchers[OciSource]
+    assert isinstance(fetcher, OciFetcher)
+    context = dataclasses.replace(resources.context, on_received=progress.add_bytes)
+    return run_parallel(
+        [partial(_fetch_digest, name, fetcher, context, progress) for name in references], resources.jobs
+    )
 
 
 def _fetch_digest(

@@ -235,6 +235,21 @@ def test_update_inspects_digest_pinned_offline(scenario: Scenario) -> None:
     assert scenario.run("verify").status == 0
 
 
+def test_missing_image_that_was_pinned_offline_fails_online(scenario: Scenario) -> None:
+    scenario.push(CONTENT)
+    scenario.write("stockout.yaml", plugin("stockout", image=f"{scenario.image}@sha256:{'7' * 64}"))
+    assert scenario.run("render", "--offline").status == 0
+    before = scenario.output()
+    for command in (["render"], ["render", "--keep-going"], ["check"]):
+        assert summarize_errors(scenario.run(*command)) == [
+            ("ImagePullFailed", "AgentPlugin/stockout", "spec.image")
+        ]
+    assert scenario.output() == before
+    assert scenario.run("check", "--frozen").status == 0
+    scenario.stop()
+    assert scenario.run("check", "--strict").status == 0
+
+
 @pytest.mark.parametrize("refused", [False, True], ids=["unknown", "refused"])
 def test_unpullable_image_stops_the_render(scenario: Scenario, refused: bool) -> None:
     scenario.push(CONTENT)
