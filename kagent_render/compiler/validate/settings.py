@@ -243,7 +243,8 @@ def check_required_settings(
     """Report the missing or invalid settings of RenderConfig, and of each Harness that an agent uses."""
     used = (graph.candidate.harness for graph in graphs)
     harnesses = {harness.ref: harness for harness in used if harness and not is_stand_in(harness.document)}
-    diagnostics = list(check_config(config)) if index.harnesses else []
+    # A kagent 0.x agent has no Harness, but its project can still have settings that do nothing.
+    diagnostics = list(check_config(config)) if index.harnesses or config.locks_only else []
     for harness in harnesses.values():
         diagnostics += check_harness(harness, policy)
         diagnostics += check_runtime(harness, records, config, policy)

@@ -150,6 +150,20 @@ def test_says_what_is_unknown(tmp_path: Path, target: str) -> None:
     assert set(spec["models"]["model"]) == set(spec["servers"]["orders"]) == {"external", "note"}
 
 
+@pytest.mark.parametrize("target", ["kagent/v1", "kagent/v0"])
+@pytest.mark.parametrize(
+    ("section", "name", "value"),
+    [("images", "kagent", IMAGE), ("substrate", "pauseImage", IMAGE), ("substrate", "snapshots", "files")],
+)
+def test_reports_a_setting_that_kagent_never_reads(
+    tmp_path: Path, target: str, section: str, name: str, value: str
+) -> None:
+    shop = make_shop(tmp_path, target, ["track"])
+    shop.config[section] = {name: value}
+    diagnostics = shop.run("render", "-o", "json").json["diagnostics"]
+    assert f"spec.{section}.{name}" in [found["field"] for found in diagnostics]
+
+
 @pytest.mark.parametrize("target", TARGETS)
 def test_hides_a_credential_but_shows_that_it_changed(tmp_path: Path, target: str) -> None:
     shop, specs = make_shop(tmp_path, target, ["track"]), []
