@@ -41,7 +41,7 @@ from kagent_render.compiler.model.connections import Provider, ResolvedServer
 from kagent_render.compiler.model.env import Provenance
 from kagent_render.compiler.model.policy import Policy
 from kagent_render.compiler.resolve.mcp import CREDENTIAL_PREFIX, credential_env, format_headers
-from kagent_render.manifests.hub import Compaction, McpProtocol
+from kagent_render.manifests.hub import Compaction, McpProtocol, ModelConfig
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.manifests.toolpins import digest_definitions
 
@@ -255,9 +255,7 @@ def model_settings(
     """Build the `model` object of the runtime's configuration, and report bad numbers and ignored fields."""
     model, info = provider.model, PROVIDERS[provider.model.provider]
     settings: dict[str, Any] = {"type": info.runtime_type, "model": provider.model_name[0]}
-    settings.update(_common_settings(model.spec))
-    if model.actor_jwt and on_kagent_runtime:
-        settings["actor_jwt"] = True
+    settings.update(_common_settings(model, on_kagent_runtime=on_kagent_runtime))
     options = {option.key: option for option in info.options if option.key}
     diagnostics = list(check_ignored_model_fields(provider, {option.field for option in options.values()}))
     for key, option in options.items():
@@ -286,13 +284,16 @@ def _sort_keys(value: Any) -> Any:
     return [_sort_keys(item) for item in value] if isinstance(value, list) else value
 
 
-def _common_settings(spec: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
+def _common_settings(model: ModelConfig, *, on_kagent_runtime: bool) -> Iterator[tuple[str, Any]]:
+    spec = model.spec
     if headers := spec.get("defaultHeaders"):
         yield "headers", dict(sorted(headers.items()))
     tls = spec.get("tls") or {}
     yield from tls_settings(bool(tls.get("disableVerify")), bool(tls.get("disableSystemCAs")))
     if spec.get("apiKeyPassthrough"):
         yield "api_key_passthrough", True
+    if model.actor_jwt and on_kagent_runtime:
+        yield "actor_jwt", True
 
 
 def tls_settings(disable_verify: bool, disable_system_cas: bool) -> Iterator[tuple[str, Any]]:
