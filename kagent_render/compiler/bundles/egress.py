@@ -31,10 +31,11 @@ MAX_RULES: Final = 256
 
 _TOP_LEVEL_DOMAIN: Final = re.compile(r"\.(com|net|org|io|example|test|internal|local|localhost|lan)$")
 _HOST_NAME: Final = re.compile(r"[a-z0-9.-]+")
-_LOGIN_DOMAINS: Final = {
-    "AnthropicVertexAI": ".googleapis.com",
-    "Bedrock": ".amazonaws.com",
-    "GeminiVertexAI": ".googleapis.com",
+_GOOGLE_TOKEN_HOSTS: Final = ("oauth2.googleapis.com", "sts.googleapis.com", "iamcredentials.googleapis.com")
+_TOKEN_HOSTS: Final = {
+    "AnthropicVertexAI": _GOOGLE_TOKEN_HOSTS,
+    "Bedrock": ("sts.amazonaws.com", "sts.*.amazonaws.*", "sts-fips.*.amazonaws.com"),
+    "GeminiVertexAI": _GOOGLE_TOKEN_HOSTS,
 }
 """Where the client of each provider may exchange its credentials for a token."""
 _PRIVATE_DOMAINS: Final = (".local", ".internal", ".lan", ".corp", ".home.arpa")
@@ -168,15 +169,15 @@ def check_usable_destinations(bundle: Bundle, adapter: Adapter, policy: Policy) 
     called = [use.destination for use in _own_uses(bundle, adapter, policy)]
     # A Harness's variables can name a trace collector, a proxy or another endpoint, with or without a scheme.
     named = {host for entry in bundle.harness.env for host in _HOST_NAME.findall((entry.value or "").lower())}
-    login_domains = tuple(
-        _LOGIN_DOMAINS[provider.model.provider]
-        for provider in bundle.providers
-        if provider.model.provider in _LOGIN_DOMAINS
-    )
+    token_hosts: list[str] = []
+    for provider in bundle.providers:
+        token_hosts += _TOKEN_HOSTS.get(provider.model.provider, ())
     for use in policy_uses(bundle):
         allowed = use.destination
         hosts = [*named, *(destination.host for destination in called if destination.port == allowed.port)]
-        if allowed.host.endswith(login_domains) or any(fnmatchcase(host, allowed.host) for host in hosts):
+        if any(fnmatchcase(host, allowed.host) for host in hosts):
+            continue
+        if any(fnmatchcase(allowed.host, pattern) for pattern in token_hosts):
             continue
         assert use.field is not None
         yield use.field.diagnostic(

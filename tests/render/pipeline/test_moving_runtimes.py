@@ -90,6 +90,19 @@ def test_destination_that_nothing_calls_is_reported_but_stays_in_the_lock(
     assert not list_problems(shop)
 
 
+@pytest.mark.parametrize(("service", "is_usable"), [("sts", True), ("bedrock-runtime", True), ("s3", False)])
+def test_cloud_model_uses_only_its_own_host_and_that_for_tokens(
+    shop: Shop, service: str, is_usable: bool
+) -> None:
+    shop.write()
+    change(shop, "ModelConfig", provider="Bedrock", bedrock={"region": "us-east-1"})
+    origin = f"https://{service}.us-east-1.amazonaws.com"
+    add_object(shop, "EgressPolicy", {"destinations": [{"origin": origin}]})
+    change(shop, "Agent", egressPolicyRefs=[{"name": "extra"}])
+    reasons = [item["reason"] for item in list_problems(shop) if item["field"].endswith(".origin")]
+    assert reasons == ([] if is_usable else ["FieldIgnored"])
+
+
 @pytest.mark.parametrize("target", ["ateapi/v1", "kagent/v1"])
 @pytest.mark.parametrize(
     ("host", "passes"), [("litellm.llm.svc.cluster.local:4000", True), ("llm.example.com", False)]
