@@ -21,6 +21,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
+from a2a.types.a2a_pb2 import SendMessageRequest
 from google.protobuf.message import Message
 
 from kagent_apply.bodies import UPLOAD_SECONDS
@@ -36,7 +37,11 @@ _QUICK_THREADS: Final = 16
 """The size of the thread pool for quick RPCs. Create, suspend, resume and delete use another pool."""
 
 _UPLOADS_PER_CALLER: Final = 8
-"""How many requests that may be large one caller can have in memory. Its others wait, unread."""
+"""How many requests that may be large one caller can have in memory. Its others wait, unread.
+
+Messages and other requests are counted separately. gRPC does not announce sizes, so a caller could otherwise
+not cancel or read anything while its large messages wait, as for an update of their instances.
+"""
 _SMALL_BYTES: Final = 64 << 10
 
 _STOPPING: Final = RpcFailure(
@@ -117,7 +122,7 @@ class Dispatcher:
         self._lifecycle = ThreadPoolExecutor(limits.max_waiting_operations, thread_name_prefix="call")
         # An issuer that is slow to send its signing keys must not use up the threads that reach the store.
         self._identifying = ThreadPoolExecutor(_QUICK_THREADS, thread_name_prefix="authenticate")
-        self._uploads: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
+        self._uploads: WeakValueDictionary[tuple[str, bool], asyncio.Semaphore] = WeakValueDictionary()
         self._active: set[RpcContext] = set()
         self._became_idle = asyncio.Event()
 
@@ -241,7 +246,9 @@ class Dispatcher:
         """Read a request. Unless it turns out to be small, it keeps one of its caller's slots for uploads."""
         incoming = call.incoming
         if not _is_small(incoming):
-            slots = self._uploads.setdefault(call.caller.subject, asyncio.Semaphore(_UPLOADS_PER_CALLER))
+            may_be_message = incoming.method is None or incoming.method.request is SendMessageRequest
+            key = call.caller.subject, may_be_message
+            slots = self._uploads.setdefault(key, asyncio.Semaphore(_UPLOADS_PER_CALLER))
             await slots.acquire()
             call.upload.callback(slots.release)
         try:

@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from typing import Any, Final
 
+import h11
 import uvicorn
 from starlette.types import ASGIApp, Scope
 from uvicorn.protocols.http.h11_impl import H11Protocol
@@ -22,7 +23,9 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from kagent_apply.background import FailureLog
 from kagent_apply.errors import ApplyError, ConfigError
 from kagent_apply.loop import run_on_loop
+from kagent_apply.model.errors import Reason
 from kagent_apply.server.tls import ServerTls
+from kagent_runtime.protocol.values import MAX_REQUEST_VALUES
 
 _REQUEST_TIMEOUT_SECONDS: Final = 30.0
 _BACKLOG: Final = 2048
@@ -186,14 +189,47 @@ def serve_http(app: ASGIApp, listen: str, flag: str) -> Iterator[str]:
             run_on_loop(listener.stop())
 
 
+class _TooManyChunksError(Exception):
+    """A request's body has more chunks than a request may have values."""
+
+
+class _Parser(h11.Connection):
+    """Counts the chunks of a body, which are parsed one by one even after the request was refused.
+
+    A megabyte of one-byte chunks would hold the event loop for over a second.
+    """
+
+    _chunks = 0
+
+    def next_event(self) -> Any:
+        event = super().next_event()
+        if isinstance(event, h11.Request):
+            self._chunks = 0
+        elif isinstance(event, h11.Data) and event.chunk_start:
+            self._chunks += 1
+            if self._chunks > MAX_REQUEST_VALUES:
+                raise _TooManyChunksError
+        return event
+
+
 class _Protocol(H11Protocol):
-    """Extends uvicorn with a timeout for slow headers, and with client certificates."""
+    """Extends uvicorn with a timeout for slow headers, a limit on chunks, and client certificates."""
 
     def connection_made(self, transport: Any) -> None:
         self.closed = asyncio.Event()
+        self.conn = _Parser(h11.SERVER)
         super().connection_made(transport)
         self.app_state = {"tls": transport.get_extra_info("ssl_object")}
         self._start_timer()
+
+    def handle_events(self) -> None:
+        try:
+            super().handle_events()
+        except _TooManyChunksError:
+            self.cycle.disconnected = True  # The application must not send a response of its own.
+            if not self.cycle.response_started:
+                self.send_400_response(f"{Reason.LIMIT_EXCEEDED}: too many chunks; send larger ones")
+            self.transport.close()
 
     def on_response_complete(self) -> None:
         self._timer.cancel()

@@ -8,6 +8,7 @@ import gc
 import json
 import select
 import socket
+import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from dataclasses import replace
@@ -15,10 +16,11 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
-from a2a.types.a2a_pb2 import Task
+from a2a.types.a2a_pb2 import Message as A2AMessage
+from a2a.types.a2a_pb2 import SendMessageRequest, Task
 from google.protobuf.message import Message
 
-from kagent_apply.server.a2a import A2AHandlers
+from kagent_apply.server.a2a import A2A, A2AHandlers
 from kagent_apply.server.auth.limits import LimitExceededError
 from kagent_apply.server.listener import Server
 from kagent_runtime.protocol.values import MAX_REQUEST_VALUES
@@ -48,12 +50,13 @@ def caller(server: Server, binding: str) -> Caller:
     return Caller(Mock(address=f"127.0.0.1:{server.port}", http_url=server.http_url), binding, TENANT)
 
 
-def send_headers(server: Server, route: str, token: str, length: int) -> socket.socket:
+def send_headers(server: Server, route: str, token: str, length: int | None) -> socket.socket:
     """Begin a request. The server answers `100 Continue` when it starts to read the body."""
+    framing = "Transfer-Encoding: chunked" if length is None else f"Content-Length: {length}"
     connection = socket.create_connection(("127.0.0.1", int(server.http_url.rpartition(":")[2])), 60)
     connection.sendall(
         f"POST /agents/{TENANT}/{route} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {token}\r\n"
-        f"Content-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: {length}\r\n\r\n".encode()
+        f"Content-Type: application/json\r\nExpect: 100-continue\r\n{framing}\r\n\r\n".encode()
     )
     return connection
 
@@ -96,6 +99,39 @@ def test_unfinished_uploads_hold_up_only_their_callers_large_requests(
         assert select.select([second], [], [], 0)[0] == []
         first.close()
         assert read_status(second) == 100
+
+
+def test_waiting_messages_hold_up_no_other_grpc_request(monkeypatch: pytest.MonkeyPatch) -> None:
+    is_waiting = threading.Event()
+
+    async def submit(*_arguments: object) -> None:
+        is_waiting.set()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr("kagent_apply.server.dispatch._UPLOADS_PER_CALLER", 1)
+    monkeypatch.setattr(A2AHandlers, "_submit", submit)
+    request = SendMessageRequest(message=A2AMessage(parts=[{"text": "x" * 100_000}]))
+    with serving(Fakes()) as (_, client):
+        sending = client.channel.unary_unary(f"/{A2A.full_name}/SendMessage").future(
+            request.SerializeToString()
+        )
+        wait_until(is_waiting.is_set)
+        assert client.call("ListAgentInstances", namespace="payments").code == "OK"
+        sending.cancel()
+
+
+@pytest.mark.parametrize("token", ["ann", "nobody"])
+def test_body_with_too_many_chunks_ends_the_connection(
+    server: Server, token: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kagent_apply.server.http_listener.MAX_REQUEST_VALUES", 3)
+    monkeypatch.setattr("kagent_apply.server.http_listener._REQUEST_TIMEOUT_SECONDS", 600)
+    with send_headers(server, "", token, None) as connection:
+        assert read_status(connection) == (100 if token == "ann" else 401)
+        connection.sendall(b"1\r\n \r\n" * 4)
+        with connection.makefile("rb") as stream:
+            rest = stream.read()  # It returns once the server has closed the connection.
+        assert (b"LIMIT_EXCEEDED" in rest) == (token == "ann")
 
 
 @pytest.mark.parametrize("binding", BINDINGS)
