@@ -115,7 +115,9 @@ def parse_url(url: str) -> Parameters:
         raise StoreOpenError("the store URL contains a control character, such as a newline", _URL_HINT)
     after_credentials = re.sub(r"^\w+://([^@/]*@)?", "", url)
     if "@" in after_credentials.partition("?")[0]:
-        raise StoreOpenError("the store URL contains an unescaped `@` or `/` in its credentials", _URL_HINT)
+        raise StoreOpenError(
+            "the store URL contains an unescaped `@` or `/` in its credentials or database name", _URL_HINT
+        )
     try:
         parameters = conninfo_to_dict(url)
     except (psycopg.Error, UnicodeError) as error:
@@ -134,7 +136,7 @@ def open_postgresql(parameters: Parameters) -> PostgreSQLDatabase:
         _LOGGER.warning(
             "requests may fail under load", extra={"error": shortage.message, "hint": shortage.hint}
         )
-    engine = _engine(parameters, _RESPONSE_TIMEOUT, is_pooled=server.is_pooled)
+    engine = _engine({**parameters, "options": server.options}, _RESPONSE_TIMEOUT, is_pooled=server.is_pooled)
     autocommit = engine if server.is_pooled else engine.execution_options(isolation_level="AUTOCOMMIT")
     return PostgreSQLDatabase(engine, autocommit)
 
@@ -151,10 +153,13 @@ class _Server:
 
     Attributes:
         is_pooled: Whether the connection leads through a pooler, such as PgBouncer.
+        options: The user's session options, such as a `search_path`. They may come from `PGOPTIONS` or a
+            service file, which libpq ignores once we pass options of our own.
         shortage: The problem, if one replica may not open as many connections as it needs.
     """
 
     is_pooled: bool
+    options: str
     shortage: StoreOpenError | None
 
 
@@ -168,7 +173,8 @@ def _run_migrations(parameters: Parameters, *, commit: bool) -> _Server:
             # At login, a pooler announces a process ID of its own making.
             announced = connection.connection.pgconn.backend_pid
             is_pooled: bool = connection.scalar(text("SELECT pg_backend_pid()")) != announced
-            server = _Server(is_pooled, None if is_pooled else _find_shortage(connection))
+            options = connection.connection.pgconn.options.decode()
+            server = _Server(is_pooled, options, None if is_pooled else _find_shortage(connection))
             if commit:
                 connection.commit()
             return server

@@ -171,6 +171,7 @@ def test_reports_rejected_login(postgresql_server: PostgreSQL) -> None:
         postgresql_server.url(password=SECRET) + "?sslmode=require": "does not support SSL",
         postgresql_server.url(password=SECRET) + f"?sslmode={SECRET}": "invalid sslmode",
         postgresql_server.url(password=f"a@{SECRET}"): "unescaped",
+        postgresql_server.url("a@b"): "database name",
         postgresql_server.url(password=f"a@{SECRET}?b"): "missing key.value separator",
     }
     for url, reason in reasons.items():

@@ -252,6 +252,25 @@ def test_url_can_override_lock_timeout(postgresql_server: PostgreSQL) -> None:
     store.close()
 
 
+@pytest.mark.parametrize("source", ["environment", "service"])
+def test_keeps_options_from_outside_the_url(
+    postgresql_server: PostgreSQL, source: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    url = postgresql_server.fresh_database()
+    with psycopg.connect(url) as connection:
+        connection.execute("CREATE SCHEMA agents")
+    if source == "environment":
+        monkeypatch.setenv("PGOPTIONS", "-c search_path=agents")
+    else:
+        (tmp_path / "services").write_text("[kagent]\noptions=-c search_path=agents\n")
+        monkeypatch.setenv("PGSERVICEFILE", str(tmp_path / "services"))
+        url += "?service=kagent"
+    with closing(open_store(url)) as store:
+        created = insert_ready(store)
+    with psycopg.connect(url) as connection:
+        assert connection.execute("SELECT id FROM agents.instance").fetchall() == [(created.id,)]
+
+
 @pytest.mark.parametrize("mode", ["session", "transaction"])
 def test_works_through_pgbouncer(postgresql_server: PostgreSQL, mode: str) -> None:
     with postgresql.pooled(postgresql_server, mode) as url, closing(open_store(url)) as store:
