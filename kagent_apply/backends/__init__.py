@@ -1,1 +1,1 @@
-"""The drivers that run actors on Substrate. The one for local processes is in `kagent_local.backend`."""
+"""The driver that runs actors on Substrate. The one for local processes is in `kagent_local.backend`."""

@@ -7,9 +7,6 @@ rules:
 - apiGroups: [render.kagent.dev]
   resources: [preparedrevisions, preparedactortemplates, preparedskills]
   verbs: [list]
-- apiGroups: [ate.dev]
-  resources: [actortemplates]
-  verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

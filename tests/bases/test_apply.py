@@ -233,6 +233,11 @@ def test_component_grants_only_the_documented_permissions(cluster: list[Any]) ->
     assert binding["roleRef"]["name"] == _one(cluster, "ClusterRole")["metadata"]["name"]
 
 
+def test_trial_grants_nothing_that_the_component_does_not(cluster: list[Any]) -> None:
+    for rule in _one(build("kustomize/trial"), "Role")["rules"]:
+        assert rule in _one(cluster, "ClusterRole")["rules"]
+
+
 def test_component_enables_the_controller(
     cluster: list[Any],
 ) -> None:
