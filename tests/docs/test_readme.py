@@ -35,7 +35,7 @@ def test_lock_diff_is_that_of_the_example(tmp_path: Path) -> None:
     assert run_command("kagent-render render --offline", root)[0] == 0
     (block,) = code_blocks(read_page("README.md"), "diff")
     real = git(root, "diff", "*/incident-coordinator/revision.lock.yaml")
-    assert matches_output(f"…\n{block.text}", real), real
+    assert matches_output(f"…\n{block.text}…\n", real), real
 
 
 def test_plugins_example(tmp_path: Path) -> None:
