@@ -9,7 +9,7 @@ spec:
     workerPoolRef:
       name: shared-pool # ../platform/worker-pool.yaml
     snapshotPolicy:
-      location: s3://unused/agent-team # Required, but ignored with `previewGates: []`.
+      location: default # Substrate's own bucket; see kagent-render.yaml
   workload:
     # A placeholder. Set your kagent-runtime image and tag, then run `kagent-render upgrade` to pin it.
     image: registry.example.com/kagent-runtime:v0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000

@@ -201,7 +201,7 @@ def test_does_not_write_through_a_symbolic_link(tmp_path: Path, name: str) -> No
 
 def test_platform_agent_renders_after_init(tmp_path: Path) -> None:
     shutil.copytree(REPOSITORY / "examples/plugins/agents", tmp_path / "agents")
-    assert "spec.kubeVersion" in run("init", cwd=tmp_path).err
+    assert "pluginTarget: operator" in run("init", cwd=tmp_path).err
     shutil.copytree(REPOSITORY / "examples/plugins/rendered", tmp_path / "rendered")  # for the image digests
     assert run("render", "--offline", "-o", "json", cwd=tmp_path).errors == []
 

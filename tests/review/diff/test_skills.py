@@ -160,12 +160,8 @@ def test_ci_sends_no_credentials(shop: Shop, server: tuple[str, list[str]], kind
     shop.write(None)
     commit_all(shop.root)
     bucket = {"bucket": {"s3": {"endpoint": url, "bucket": "skills", "key": "a.zip", "versionId": "1"}}}
-    shop.write(
-        None,
-        skills=[
-            {"name": "returns", "source": bucket if kind == "bucket" else source("a" * 40, url=f"{url}/a")}
-        ],
-    )
+    skill = {"name": "returns", "source": bucket if kind == "bucket" else source("a" * 40, url=f"{url}/a")}
+    shop.write(None, skills=[skill])
     commit_all(shop.root)
     (shop.root.parent / "netrc").write_text("machine localhost login me password s3cret\n")
     with (shop.root.parent / "gitconfig").open("a") as settings:
@@ -180,7 +176,9 @@ def test_ci_sends_no_credentials(shop: Shop, server: tuple[str, list[str]], kind
     done = run("diff", "HEAD~", "HEAD", "--no-cache", "-v", *CI, cwd=shop.root, env=environment)
     assert received == []
     assert re.search(EVIL if kind == "bucket" else r"requires\s+credentials", done.out)
-    run("diff", "HEAD~", "HEAD", "--no-cache", cwd=shop.root, env=environment)
+    # The same settings do send credentials with `render`, on a target that copies skills.
+    shop.write("ateapi/v1", skills=[skill])
+    run("render", "--no-cache", cwd=shop.root, env=environment)
     assert received
 
 

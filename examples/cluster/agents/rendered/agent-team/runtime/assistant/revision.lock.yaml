@@ -12,7 +12,7 @@ spec:
     kagent: {}
     workload.image: registry.example.com/kagent-runtime:v0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000
     substrate.workerPoolRef.name: shared-pool
-    substrate.snapshotPolicy.location: (ignored)
+    substrate.snapshotPolicy.location: default
   settings:
     substrate.previewGates: []
   runtime: kagent-runtime
@@ -40,4 +40,4 @@ spec:
   digests:
     /:
       actorTemplate: assistant-runtime-215aa5caa534@sha256:6644b755d4790c86a2c6906cfc6d98ac26d61ef479883e75390c160cdd5b680f
-  revision: sha256:dd4dd224d3ea7025b4ee93b8347982dd3ce5985fd2357c9186a1d0f0de4f4cea
+  revision: sha256:15878c2052d1bcb6698ec776644560ee292b44b8c52afc618d23046409230703
