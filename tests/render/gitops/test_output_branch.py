@@ -59,7 +59,8 @@ def test_check_validates_the_sources_without_any_output(project: Path) -> None:
 def test_verify_compares_with_the_branch(project: Path) -> None:
     assert run("verify", "--offline", cwd=project).status == 0
     edit(project / "lead.yaml", "You lead.", "You direct.")
-    assert run("verify", "--offline", cwd=project).status == 1
+    stale = run("verify", "--offline", cwd=project)
+    assert (stale.status, "run `kagent-render commit`" in stale.err) == (1, True)
 
 
 def test_only_render_by_hand_leaves_files(project: Path) -> None:

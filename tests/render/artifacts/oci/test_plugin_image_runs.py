@@ -18,7 +18,6 @@ from kagent_render.agentplugin.lock import (
 )
 from kagent_render.common.net import Backoff
 from kagent_render.compiler.lock.io import seal_spec
-from kagent_render.pipeline.drift import _UPDATE_IMAGES_HINT
 from tests.git_repositories import ENVIRONMENT, git, stage_files
 from tests.render.agentplugin.platform import (
     KEEPER,
@@ -229,7 +228,7 @@ def test_update_inspects_digest_pinned_offline(scenario: Scenario) -> None:
     assert scenario.run("render").json["changed"] == []
     for command in (["verify"], ["check", "--update-images"]):
         [stale] = scenario.run(*command).errors
-        assert (stale["reason"], stale["hint"]) == ("LockStale", _UPDATE_IMAGES_HINT)
+        assert (stale["reason"], "render --update-images" in stale["hint"]) == ("LockStale", True)
     assert scenario.run("render", "--update-images").status == 0
     assert "version: v1" in (scenario.root / LOCK).read_text()
     assert scenario.run("verify").status == 0
