@@ -40,11 +40,8 @@ DEFAULTS: Final[dict[str, tuple[tuple[str, Any], ...]]] = {
 """The defaults that an API server sets in each provider block."""
 
 
-def providers(version: str, *, june: bool = False) -> list[str]:
-    """List the providers that `harness(version)` supports on the default target, or on `ate.dev/v1alpha1`."""
-    # kagent-runtime has no SAP AI Core client, and the egress gateway cannot insert its client secret.
-    if june and version == "v1alpha3":
-        return sorted(PROVIDERS)
+def providers() -> list[str]:
+    """List the providers that kagent-runtime supports. It has no SAP AI Core client."""
     return sorted(PROVIDERS.keys() - {"SAPAICore"})
 
 

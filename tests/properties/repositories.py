@@ -117,7 +117,7 @@ def namespaces(draw: Callable[..., Any], namespace: str = "team", *, june: bool 
     env = draw(
         st.lists(st.sampled_from(make.JUNE_ENV if june else make.ENV), unique_by=lambda entry: entry["name"])
     )
-    provider = draw(st.sampled_from(make.providers(version, june=june)))
+    provider = draw(st.sampled_from(make.providers()))
     models = [make.model(version, provider, name, namespace) for name in ("model", "model-b")]
     servers = [
         make.server(version, "plain", namespace),

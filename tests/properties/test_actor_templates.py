@@ -76,12 +76,12 @@ def test_generated_repositories(oracle: CrdOracle, manifests: list[Manifest]) ->
 @pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
 def test_every_provider(oracle: CrdOracle, tmp_path: Path, version: str) -> None:
     objects = [make.harness(version, "runtime", env=make.JUNE_ENV), *make.supporting(june=True)]
-    for provider in make.providers(version, june=True):
+    for provider in make.providers():
         name = provider.lower()
         objects.append(make.model(version, provider, name))
         objects.append(make.template(version, name, ["runtime"], modelConfig={"name": name}))
     output = render_objects(tmp_path, objects)
-    assert_all_stored_as_written(oracle, output, len(make.providers(version, june=True)))
+    assert_all_stored_as_written(oracle, output, len(make.providers()))
     assert len(make.PROVIDERS) == 10
 
 

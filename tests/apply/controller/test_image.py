@@ -54,7 +54,7 @@ def _forbidden_modules() -> set[str]:
     contracts = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["tool"]["importlinter"][
         "contracts"
     ]
-    contract = next(item for item in contracts if item.get("source_modules") == ["kagent_apply"])
+    contract = next(item for item in contracts if item["name"].startswith("The service reads formats"))
     return {*contract["forbidden_modules"], "kagent_local", "kagent_review"}
 
 
@@ -113,6 +113,4 @@ def test_whole_life_of_a_tree_with_a_skill(
     assert "Traceback" not in server.log_text
     imported = (tmp_path / "image/modules.txt").read_text().split()
     assert _forbidden_modules().isdisjoint(imported)
-    assert {name for name in imported if name.startswith("kagent_runtime.")} == {
-        f"kagent_runtime.{name}" for name in ("approvals", "attachments", "errors", "protocol", "usage")
-    }
+    assert {name.split(".")[1] for name in imported if name.startswith("kagent_runtime.")} == {"protocol"}
