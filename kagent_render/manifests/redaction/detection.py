@@ -1,8 +1,8 @@
 """Find the credentials in a value or in the text of a file, so that `display.py` can hide them.
 
 The four rules are those of "Redaction" in docs/reference/review.md. A file may be a template, a script or
-invalid, so its structure is read from its indentation and never parsed. Locks do not use this module, because
-a better rule here must not make them stale.
+invalid, so its structure is read from its indentation and never parsed. Locks hide what these rules find, so
+a changed rule makes a lock stale if it has a value that the rule now judges differently.
 """
 
 from __future__ import annotations
@@ -214,7 +214,8 @@ _LINE_START: Final = re.compile(r"[ \t]*(-[ \t]+)*")
 _BLOCK: Final = re.compile(
     r"""variable +"(?P<variable>[\w-]+)" *\{.*"""
     r"""|(?P<block>\w+( +"[\w-]+")+) *\{.*"""
-    r"""|["']?(?P<key>[\w./-]+)["']? *(:( +&\S+)?( +[|>][-+\d]*)?|[:=]? *(\w*[{\[(]+|<<-?\w+))[ \t]*(#.*)?"""
+    # Without `++` and `*+`, a long word or a long gap would take quadratic time.
+    r"""|["']?(?P<key>[\w./-]++)["']? *+(:( +&\S+)?( +[|>][-+\d]*)?|[:=]? *(\w*[{\[(]+|<<-?\w+))[ \t]*(#.*)?"""
 )
 """Matches a line of YAML, JSON or Terraform whose value is in the following lines."""
 _ASSIGNMENT: Final = re.compile(

@@ -184,6 +184,7 @@ def test_saved_chat_passes_but_another_model_is_not_current(project: Path) -> No
     origin = GitSource("https://github.com/example/agents.git", "aefe56e928c40071f1de90b2491dffa1e6cb528f")
     cache_package(ArtifactSource(origin, "skills/triage"), read_package(project / "skills/triage"))
     edit(project / "kagent-render.yaml", "ateapi/v1", "kagent/v1")
+    edit(project / "agents/python-runtime.yaml", "location: default", "location: s3://snapshots/team")
     edit(project / AGENT, "  annotations:\n    render.kagent.dev/dedicated: writer\n", "")
     (project / TESTS).unlink()
     with scripted_model(script) as model:

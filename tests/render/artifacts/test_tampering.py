@@ -152,8 +152,7 @@ def change_cached_content(world: World) -> str:
 def change_digest_in_lock(world: World) -> str:
     """Forge a self-consistent lock whose artifact digest does not match the source."""
     document = world.lock()
-    digests = document["spec"]["digests"]["/"]
-    digests.update({key: f"sha256:{ZEROS}" for key in digests if key != "actorTemplate"})
+    document["spec"]["digests"]["/"]["skills.from-registry"] = f"sha256:{ZEROS}"
     document["spec"]["revision"] = compute_revision(document["spec"])
     (world.root / LOCK).write_text(dump_yaml(document))
     return f"`sha256:{ZEROS}`"

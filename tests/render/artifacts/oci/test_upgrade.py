@@ -182,7 +182,7 @@ def test_s3_object_moves_to_latest_version(s3_server: S3Server, tmp_path: Path) 
 
 def test_moves_only_named_plugin_tag_in_lock(root: Path, push: Push) -> None:
     old = {name: push(name, "one") for name in ("alpha", "beta")}
-    append(root / "kagent-render.yaml", "  kubeVersion: '1.35'\n")
+    append(root / "kagent-render.yaml", "  pluginTarget: kustomize\n  kubeVersion: '1.35'\n")
     (root / "platform.yaml").write_text(platform.PLATFORM_AGENT)
     for name, image in old.items():
         (root / f"{name}.yaml").write_text(platform.plugin(name, image=tag_of(image)))
