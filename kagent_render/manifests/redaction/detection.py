@@ -215,7 +215,8 @@ _BLOCK: Final = re.compile(
     r"""variable +"(?P<variable>[\w-]+)" *\{.*"""
     r"""|(?P<block>\w+( +"[\w-]+")+) *\{.*"""
     # Without `++` and `*+`, a long word or a long gap would take quadratic time.
-    r"""|["']?(?P<key>[\w./-]++)["']? *+(:( +&\S+)?( +[|>][-+\d]*)?|[:=]? *(\w*[{\[(]+|<<-?\w+))[ \t]*(#.*)?"""
+    r"""|["']?(?P<key>[\w./-]++)["']? *+"""
+    r"""(:( +&\S+)?( +[|>][-+\d]*)?|[:=]? *(\w*[{\[(]+|<<-?\w+))[ \t]*(#.*)?"""
 )
 """Matches a line of YAML, JSON or Terraform whose value is in the following lines."""
 _ASSIGNMENT: Final = re.compile(
