@@ -30,7 +30,12 @@ REPO_SERVER = {
 }
 """The parts of Argo CD's repo-server Deployment that the sidecar uses."""
 
-SETTINGS = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "argocd-cm"}, "data": {"url": "x"}}
+SETTINGS: dict[str, Any] = {
+    "apiVersion": "v1",
+    "kind": "ConfigMap",
+    "metadata": {"name": "argocd-cm"},
+    "data": {"url": "x"},
+}
 
 APPLY = {
     "apiVersion": "apps/v1",

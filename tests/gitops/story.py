@@ -20,14 +20,15 @@ from tests.render.team import edit
 from tests.running import run
 
 _REVISIONS = "/apis/render.kagent.dev/v1alpha1/namespaces/agent-team/preparedrevisions"
-_OLD_HOST = "archive.example.com"
+# The example Application is strict, so each destination must be one that the agent can use.
+_OLD_HOST = "*.openai.com"
 _COURIER = f"""\
 apiVersion: api.kagent.dev/v1alpha3
 kind: Agent
 metadata: {{namespace: agent-team, name: courier}}
 spec:
   harnessRef: {{name: runtime}}
-  egressPolicyRefs: [{{name: parcels}}]
+  egressPolicyRefs: [{{name: models}}]
   template:
     inline:
       modelConfig: {{name: default-model}}
@@ -35,10 +36,10 @@ spec:
 ---
 apiVersion: api.kagent.dev/v1alpha3
 kind: EgressPolicy
-metadata: {{namespace: agent-team, name: parcels}}
+metadata: {{namespace: agent-team, name: models}}
 spec:
   destinations:
-  - origin: https://parcels.example.com
+  - origin: https://api.openai.com
   - origin: https://{_OLD_HOST}
 """
 
@@ -48,7 +49,7 @@ def create_repository(directory: Path) -> Path:
     project = shutil.copytree(EXAMPLE / "agents", directory / "agents")
     edit(project / "runtime.yaml", "0" * 64, "ab" * 32)
     (project / "courier.yaml").write_text(_COURIER)
-    render_and_commit(directory)
+    render_and_commit(directory, "--strict")
     return directory
 
 

@@ -58,7 +58,7 @@ def test_placement_is_listed_and_passes(fleet: Fleet) -> None:
     assert (result.status, result.json["agents"], result.json["unchanged"]) == (0, [], 5)
     assert len(list_fields(result, "placement")) == len(edits) + 2  # The namespace and the resources.
     listing = fleet.print("diff", "--projects", "staging", "prod").out
-    assert "~ substrate.resources.memory 4Gi → 1Gi" in listing
+    assert "~ removes substrate.resources.memory 4Gi" in listing
 
 
 def test_projects_can_be_named_from_inside_one(fleet: Fleet) -> None:

@@ -49,7 +49,8 @@ def test_missing_objects_are_locked_by_name(repo: Repository, harness: str) -> N
     agent = CHART_USER.replace("kagent-default", harness)
     repo.write({"base/agents.yaml": agent})
     lock = repo.render()
-    assert all(f"name: {name}\n" in lock for name in (harness, "web", "default-model-config", "expert"))
+    for line in (f"name: {harness}", "web:", "default-model-config:", "template: expert"):
+        assert f" {line}\n" in lock
     # The others come with kagent's chart, so their absence is no cause for a warning.
     missing = {reason for reason, _ in repo.findings("warning") if reason.endswith("NotFound")}
     assert missing == {"EgressPolicyNotFound", "TemplateNotFound"}

@@ -47,7 +47,7 @@ def test_build_has_no_annotations_that_the_deployer_lacks(repo: Repository) -> N
     undo = patch("apiKeySecret", "openai")
     undo["target"]["annotationSelector"] = "config.kubernetes.io/origin"
     repo.write({OVERLAY: overlay(patches=[patch("apiKeySecret", "admin"), undo])})
-    assert "name: admin" in repo.render()
+    assert "apiKeySecret: admin" in repo.render()
 
 
 @pytest.mark.parametrize("version", ["v1", "render.kagent.dev/v1alpha1"])
