@@ -65,7 +65,7 @@ from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.external import STAND_IN_PATH
 from kagent_render.manifests.hub import KUBEAGENTS_GROUP, AgentPlugin, PlatformAgent, Secret
 from kagent_render.manifests.index import ObjectIndex
-from kagent_render.manifests.objects import suggest_kind
+from kagent_render.manifests.objects import has_mistyped_group, suggest_kind
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.syntax import is_dns_subdomain
 
@@ -261,9 +261,11 @@ def _find_blocked(
 
 
 def _is_undecoded(document: Document, kind: str, known: Collection[tuple[str, str]]) -> bool:
-    """Return whether a document is of `kind`, or a misspelling of it, but is not among the `known` names."""
+    """Return whether a document may be meant as a `kind`, but is not among the `known` names."""
     ref = document.ref
-    is_kind = ref.group == KUBEAGENTS_GROUP and (suggest_kind(ref.group, ref.kind) or ref.kind) == kind
+    if ref.group != KUBEAGENTS_GROUP and not has_mistyped_group(ref.group, ref.kind):
+        return False
+    is_kind = not ref.kind or (suggest_kind(ref.group, ref.kind) or ref.kind) == kind
     return is_kind and (ref.namespace, ref.name) not in known
 
 

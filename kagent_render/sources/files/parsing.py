@@ -160,7 +160,7 @@ def mentions_deployer(data: bytes) -> bool:
 
 def may_contain_input(data: bytes) -> bool:
     """Return False if a quick search shows that a file has no object that the renderer uses."""
-    return _mentions(data, (*_PRIMARY_GROUPS, *_SUPPORTING_WORDS, b"!!binary"))
+    return _mentions(data, (*_PRIMARY_GROUPS, *_SUPPORTING_WORDS, b"AgentPlugin", b"!!binary"))
 
 
 def may_contain_variable(data: bytes) -> bool:

@@ -201,7 +201,7 @@ def test_plugin_works_by_itself(tmp_path: Path) -> None:
     rendered = run("render", "--offline", "--strict", cwd=tmp_path)
     assert rendered.status == 0
     for text in (rendered.err, (tmp_path / LOCK).read_text()):
-        assert "not in the project, so the plugins were not checked against its name" in text
+        assert "the project lacks this PlatformAgent" in text
         assert "Applied, but the image was not inspected" in text
     assert list_reasons(check(tmp_path), "info").count("PluginNotChecked") == 2
     assert generate(tmp_path) == [yaml.safe_load(STOCKOUT)]
@@ -234,6 +234,10 @@ MISTAKES: dict[str, dict[str, str]] = {
     "invalid name": {"stockout.yaml": plugin("stock-out")},
     "invalid image": {"stockout.yaml": plugin("stockout", image="No Image")},
     "invalid YAML": {"stockout.yaml": f"{STOCKOUT}spec: ["},
+    "mistyped group": {"stockout.yaml": STOCKOUT.replace("kubeagents.", "kubeagent.")},
+    "no group": {"stockout.yaml": STOCKOUT.replace("kubeagents.x-k8s.io/", "")},
+    "no apiVersion": {"stockout.yaml": STOCKOUT.replace("apiVersion:", "#")},
+    "no kind": {"stockout.yaml": STOCKOUT.replace("kind: AgentPlugin", "")},
     "deleted agent": {"agent.yaml": ""},
     "moved to an agent that fails": {
         "stockout.yaml": plugin("stockout", of="second", config="logging: {}"),
