@@ -605,9 +605,11 @@ class TaskReader:
 
     def _give_up(self, failure: Failure) -> StreamResponse:
         """Build the final event of a task whose actor stayed unavailable, as when no worker became free."""
-        return self._failed(
-            replace(failure, reason=Reason.NOT_DELIVERED) if self._may_be_repeated else failure
-        )
+        if not self._is_answer and not self._delivery.is_dispatched:
+            failure = replace(failure, message=f"{failure.message} (the agent has not seen this message)")
+        if self._may_be_repeated:
+            failure = replace(failure, reason=Reason.NOT_DELIVERED)
+        return self._failed(failure)
 
     def _is_retryable(self, final: StreamResponse) -> bool:
         failure = protocol.read_failure(final.status_update.status) if self._may_be_repeated else None

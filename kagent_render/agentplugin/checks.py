@@ -228,7 +228,7 @@ def _report_deleted_tag(plugin: AgentPlugin, before: str, now: PullFailure) -> D
 def _report_uninspected(plugin: AgentPlugin, image: PluginImage) -> Iterator[Diagnostic]:
     if image.note:
         yield plugin.document.diagnostic(
-            Reason.PLUGIN_IMAGE_MISMATCH,
+            Reason.PLUGIN_NOT_CHECKED,
             IMAGE_FIELD,
             f"the contents of `{plugin.image}` were not checked: {image.note}",
             hint="check that the image has `plugin.yaml` and `__init__.py` at its root",

@@ -30,7 +30,7 @@ UPSTREAM: Final = "gke-labs/kube-agents@f4e8b934"
 """The kube-agents operator commit whose behaviour this package reproduces."""
 
 UNKNOWN_AGENT_NOTE: Final = (
-    "not in the project, so the plugins were not checked against its name, settings, variables and volumes"
+    "the project lacks this PlatformAgent, so its name, settings, variables and volumes were not checked"
 )
 
 APPLIED: Final = "Applied"

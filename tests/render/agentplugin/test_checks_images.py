@@ -131,7 +131,8 @@ def test_unexpected_or_uninspected_contents(
     known: PluginImage, severity: str, snapshot: SnapshotAssertion
 ) -> None:
     (found,) = check([known], plugin())
-    assert (found.reason.value, found.severity.value) == ("PluginImageMismatch", severity)
+    reason = "PluginNotChecked" if severity == "info" else "PluginImageMismatch"
+    assert (found.reason.value, found.severity.value) == (reason, severity)
     assert found.message == snapshot
 
 
