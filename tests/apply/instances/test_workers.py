@@ -215,26 +215,30 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
                 await actors.suspend(instance, "", _LEASE)
                 await actors.suspend(instance, "child", _LEASE)
 
-        async def call_sub_agent(instance: Instance) -> bool:
+        async def call_sub_agent(instance: Instance) -> None:
             woken = threading.Event()
             ticket = workers.enter(instance, Purpose.NEW_TURN, woken.set)
-            for attempt in range(2):
+            # A turn can be woken while another is still giving its workers back. It then waits again.
+            for _ in range(10):
+                woken.clear()
                 with suppress(PoolFullError):
                     async with (
                         actors.connect(instance, "", _LEASE, ticket),
                         actors.connect(instance, "child", _LEASE, None),
                     ):
-                        return True
-                if attempt == 0:
-                    assert await asyncio.to_thread(woken.wait, TIMEOUT)
+                        started.append(instance)
+                        return
+                await asyncio.to_thread(wait_for, lambda: woken.is_set() or len(started) == 2)
+                if len(started) == 2:
+                    break
             workers.leave(ticket)
-            return False
 
+        started: list[Instance] = []
         run_on_loop(suspend(instances))
         _collide(control)
-        results = list(threads.map(lambda instance: run_on_loop(call_sub_agent(instance)), instances))
-        assert results.count(True) == 2
-        run_on_loop(suspend([instance for instance, woke in zip(instances, results, strict=True) if woke]))
+        list(threads.map(lambda instance: run_on_loop(call_sub_agent(instance)), instances))
+        assert len(started) == 2
+        run_on_loop(suspend(started))
         assert control.busy_workers() == 0
         run_on_loop(actors.close())
 
