@@ -76,6 +76,7 @@ def test_damaged_record_is_empty(text: str) -> None:
     assert Record.parse(f"<!-- {text} -->", 1) == Record(1)
 
 
+@pytest.mark.long
 def test_payload_decides_if_label_events_are_unavailable(github: GitHub) -> None:
     github.refused = "events"
     approve(github)
@@ -101,6 +102,7 @@ def test_approved_finding_does_not_excuse_a_later_compile_error(github: GitHub) 
     assert github.send("synchronize") == 1
 
 
+@pytest.mark.long
 def test_push_of_two_pull_requests_needs_both_approvals(github: GitHub) -> None:
     approve(github)
     before = github.merge("--no-ff")
@@ -115,6 +117,7 @@ def test_push_of_two_pull_requests_needs_both_approvals(github: GitHub) -> None:
     assert "Approvals could not be read" in github.job.summary
 
 
+@pytest.mark.long
 def test_fork_is_approved_for_one_commit_and_its_merge(github: GitHub) -> None:
     github.refused = "POST"
     approve(github)
@@ -134,6 +137,7 @@ def test_fork_is_approved_for_one_commit_and_its_merge(github: GitHub) -> None:
     assert github.relabel("ann") == 1
 
 
+@pytest.mark.long
 def test_comment_is_optional_and_separate_for_each_job(github: GitHub) -> None:
     commit_all(github.path)
     assert (github.send("opened"), github.job.outputs) == (0, {"changed": "false"})
@@ -146,6 +150,7 @@ def test_comment_is_optional_and_separate_for_each_job(github: GitHub) -> None:
     assert ["Needs approval" in comment["body"] for comment in github.comments] == [True, False]
 
 
+@pytest.mark.long
 def test_push_finds_the_approval_of_a_job_with_other_inputs(github: GitHub) -> None:
     approve(github)
     github.job.variables["INPUT_FAIL_ON"] = "ability"
@@ -169,6 +174,7 @@ def test_overlapping_runs_leave_one_comment_about_the_latest_commit(github: GitH
     assert "k8s_apply_manifest" in github.comment
 
 
+@pytest.mark.long
 def test_late_run_for_a_removed_label_sees_that_it_is_back(github: GitHub) -> None:
     approve(github)
     removed = github.make_event("unlabeled", "bob")

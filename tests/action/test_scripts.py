@@ -117,7 +117,8 @@ def test_install_does_not_import_modules_from_checkout(job: Job, tmp_path: Path)
     for name in HOSTILE_MODULES:
         (job.checkout / f"{name}.py").write_text("raise SystemExit('hostile')\n")
     path = tmp_path / "path"
-    result = job.run("install", GITHUB_PATH=str(path), PYTHONPATH="", **_pip_settings())
+    settings = _pip_settings() | {"PIP_COMPILE": "0"}  # The check imports only a small part of the packages.
+    result = job.run("install", GITHUB_PATH=str(path), PYTHONPATH="", **settings)
     assert result.returncode == 0, result.stdout + result.stderr
     directory = Path(path.read_text().strip())
     assert [entry.name for entry in directory.iterdir()] == ["kagent-render"]

@@ -57,6 +57,7 @@ def _build_base(buildah: Buildah) -> None:
 
 
 @pytest.mark.server
+@pytest.mark.long
 def test_image_answers_a_message(buildah: Buildah, tmp_path: Path) -> None:
     _build_base(buildah)
     buildah(

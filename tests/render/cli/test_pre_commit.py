@@ -328,6 +328,7 @@ def test_risk_hook_blames_a_merge_only_for_its_own_gain(hooks: Hooks, risk_repo:
     assert hooks.commit(risk_repo)[0]
 
 
+@pytest.mark.long
 def test_risk_hook_reviews_pushes(hooks: Hooks, risk_repo: Path, tmp_path: Path) -> None:
     git(tmp_path, "init", "--quiet", "--bare", "origin")
     git(risk_repo, "remote", "add", "origin", str(tmp_path / "origin"))
