@@ -24,8 +24,9 @@ class ProviderOption:
         category: `url` and `connection` say how to reach the model. Any other field is a model option, which
             the runtime must list as supported. `diff` reports a change to a `tuning` option as neutral. It
             reports a raised `limit`, or a change to any other option, as widening access.
-        form: How to write the value. `number` parses a decimal string, `always` writes the key even if the
-            field is unset, `unless default` omits `default`, and `guardrail` keeps Bedrock's key order.
+        form: How to write the value. `value` omits false, zero and empty values, as kagent's controller does.
+            `unless default` omits only `default`. `number` parses a decimal string, `always` writes the key
+            even if the field is unset, and `guardrail` keeps Bedrock's key order.
         default: The CRD's default, which counts as unset.
         portable: Whether the option still applies when `kagent-apply run --base-url` replaces the provider.
     """

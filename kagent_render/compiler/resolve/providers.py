@@ -283,8 +283,10 @@ def model_options(provider: Provider) -> Iterator[tuple[str, FieldPath]]:
     model, info = provider.model, PROVIDERS[provider.model.provider]
     connection = {option.field for option in info.options if option.category in ("url", "connection")}
     defaults = {option.field: option.default for option in info.options}
+    keeps_false = {option.field for option in info.options if option.form == "unless default"}
     for name, value in provider.block.items():
-        if name not in connection and value not in _UNSET and value != defaults.get(name):
+        is_set = value is not None if name in keeps_false else value not in _UNSET
+        if is_set and name not in connection and value != defaults.get(name):
             yield f"{model.provider}.{name}", ("spec", info.block, name)
     for name, field in _common_options(model.spec):
         yield f"{model.provider}.{name}", field
