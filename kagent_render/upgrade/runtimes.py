@@ -26,6 +26,7 @@ from kagent_render.upgrade.releases import parse_release
 
 ENGINES_LABEL: Final = "dev.kagent.runtime.engines"
 VERSION_LABEL: Final = "dev.kagent.runtime.version"
+TITLE_LABEL: Final = "org.opencontainers.image.title"
 
 
 class CreditedRuntimes:
@@ -55,6 +56,10 @@ def check_labels(pin: Pin, engine: str, labels: Mapping[str, str]) -> Diagnostic
             reason, pin.field, message, hint=hint, severity=severity, sensitive=True
         )
 
+    # An image that calls itself kagent-runtime is not known to be wrong, even if it says no more.
+    if ENGINES_LABEL not in labels and labels.get(TITLE_LABEL) == "kagent-runtime":
+        message = f"the runtime's engines and version were not checked: the image lacks `{ENGINES_LABEL}`"
+        return report(Reason.PIN_NOT_CHECKED, Severity.INFO, message, USE_OUR_IMAGE)
     if ENGINES_LABEL not in labels:
         return report(
             Reason.RUNTIME_MISMATCH,

@@ -150,6 +150,7 @@ def test_disguised_denial_is_not_checked(project: Path, registry_server: Registr
     [
         (None, 1, ["RuntimeMismatch"]),
         ({"maintainer": "NGINX"}, 1, ["RuntimeMismatch"]),
+        ({"org.opencontainers.image.title": "kagent-runtime"}, 0, []),
         (RUNTIME_LABELS | {ENGINES_LABEL: "pythonic,codex"}, 1, ["RuntimeMismatch"]),
         (RUNTIME_LABELS | {VERSION_LABEL: "0.0.9"}, 0, ["RuntimeOutdated"]),
         (RUNTIME_LABELS | {VERSION_LABEL: "latest"}, 0, ["PinNotChecked"]),
