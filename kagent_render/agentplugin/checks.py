@@ -71,10 +71,10 @@ def report_assumptions(compiled: CompiledAgent) -> Iterator[Diagnostic]:
         if compiled.note:
             get = f"kubectl get platformagent {agent.name} -n {agent.namespace} -o yaml"
             hint = f"to check them, save the output of `{get}` in `{EXTERNAL_DIRECTORY}/`"
-            yield report(("spec", "agentRef"), f"PlatformAgent `{agent.name}` is {compiled.note}", hint=hint)
+            yield report(("spec", "agentRef"), f"`{agent.name}`: {compiled.note}", hint=hint)
         if compiled.image_volumes.decided_by == BY_DEFAULT:
             message = "plugins need Kubernetes 1.35 for image volumes, and the cluster's version is unknown"
-            yield report(IMAGE_FIELD, message, hint="to check it, set `spec.kubeVersion` of the RenderConfig")
+            yield report(("kind",), message, hint="to check it, set `spec.kubeVersion` of the RenderConfig")
 
 
 def _check_profile(plugin: AgentPlugin, *, front_door: bool) -> Iterator[Diagnostic]:
