@@ -8,7 +8,10 @@ import random
 import socket
 
 _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-_PORTS = range(30_000 + _WORKER, 32_768, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
+_WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+# `make test-integration` runs two halves at once, whose workers have the same numbers.
+_HALF = int(os.environ.get("KAGENT_TEST_HALF", "0"))
+_PORTS = range(30_000 + _HALF * _WORKERS + _WORKER, 32_768, 2 * _WORKERS)
 """This pytest worker's share of the ports between those of local actors and Linux's ephemeral range."""
 _CANDIDATES = itertools.cycle(random.sample(_PORTS, len(_PORTS)))
 
