@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
@@ -40,20 +42,38 @@ def object_index(*texts: str) -> ObjectIndex:
     return decoded
 
 
+def build_manifest(
+    api_version: str,
+    kind: str,
+    name: str,
+    /,
+    namespace: str | None = "team",
+    labels: dict[str, str] | None = None,
+    **content: Any,
+) -> dict[str, Any]:
+    """Build a Kubernetes object. `content` holds its top-level fields, such as `spec` or `data`."""
+    metadata: dict[str, Any] = {"name": name}
+    if namespace:
+        metadata["namespace"] = namespace
+    if labels:
+        metadata["labels"] = labels
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **content}
+
+
+def format_manifest(api_version: str, kind: str, name: str, spec: str) -> str:
+    """Return the YAML of an object in the namespace `team`. `spec` is a flow mapping, on line 4."""
+    metadata = f"{{namespace: team, name: {name}}}"
+    return f"apiVersion: {api_version}\nkind: {kind}\nmetadata: {metadata}\nspec: {spec}\n"
+
+
 def model(spec: str, name: str = "model") -> str:
     """Return the YAML of a ModelConfig. `spec` is a flow mapping."""
-    return (
-        "apiVersion: kagent.dev/v1alpha2\nkind: ModelConfig\n"
-        f"metadata: {{namespace: team, name: {name}}}\nspec: {spec}\n"
-    )
+    return format_manifest("kagent.dev/v1alpha2", "ModelConfig", name, spec)
 
 
 def server(spec: str, name: str = "server") -> str:
     """Return the YAML of a RemoteMCPServer. `spec` is a flow mapping."""
-    return (
-        "apiVersion: kagent.dev/v1alpha2\nkind: RemoteMCPServer\n"
-        f"metadata: {{namespace: team, name: {name}}}\nspec: {spec}\n"
-    )
+    return format_manifest("kagent.dev/v1alpha2", "RemoteMCPServer", name, spec)
 
 
 def reasons_and_fields(diagnostics: list[Diagnostic]) -> list[tuple[str, str | None]]:

@@ -15,6 +15,8 @@ from typing import Any
 import pytest
 import yaml
 
+from tests.sample_manifests import build_manifest
+
 TIMEOUT = 300
 """Seconds after which a command or a wait has failed."""
 
@@ -62,8 +64,7 @@ def kill_container(status: Any) -> None:
 
 
 def core_object(kind: str, namespace: str, name: str, **fields: Any) -> dict[str, Any]:
-    metadata = {"namespace": namespace, "name": name, "labels": {"app": name}}
-    return {"apiVersion": "v1", "kind": kind, "metadata": metadata, **fields}
+    return build_manifest("v1", kind, name, namespace, {"app": name}, **fields)
 
 
 def create_namespace(name: str) -> None:

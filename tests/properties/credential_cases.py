@@ -9,6 +9,7 @@ from typing import Any, Final
 from tests.properties import manifests as make
 from tests.properties.manifests import Manifest
 from tests.properties.repositories import CONFIG, one_file_each, to_yaml
+from tests.sample_manifests import build_manifest
 from tests.tokens import fake_token
 
 WORD: Final = fake_token("sk-", 30)
@@ -47,7 +48,7 @@ def _in_one_line(one: Manifest) -> str:
 
 
 def _secret(name: str = "llm", **content: Any) -> Manifest:
-    return make.manifest("v1", "Secret", name, **content)
+    return build_manifest("v1", "Secret", name, **content)
 
 
 def _template(**spec: Any) -> Manifest:
@@ -86,7 +87,7 @@ SECRETS: Final[dict[str, Files]] = {
     "data in the same file": _single_file(_secret(data={"token": ENCODED}), _INVALID),
     "stringData in the same file": _single_file(_secret(stringData={"token": WORD}), _INVALID),
     "an annotation of kubectl": _files(
-        make.manifest("v1", "Secret", "llm", data={})
+        build_manifest("v1", "Secret", "llm", data={})
         | {
             "metadata": {
                 "namespace": "team",
@@ -112,7 +113,7 @@ SECRETS: Final[dict[str, Files]] = {
         "again.yaml": to_yaml([_secret("aws", stringData={"AWS_SECRET_ACCESS_KEY": WORD})]).decode(),
     },
     "a SealedSecret": _files(
-        make.manifest("bitnami.com/v1alpha1", "SealedSecret", "llm", spec={"encryptedData": {"token": WORD}})
+        build_manifest("bitnami.com/v1alpha1", "SealedSecret", "llm", spec={"encryptedData": {"token": WORD}})
     ),
 }
 """Secrets in valid YAML."""
@@ -183,7 +184,7 @@ ADDRESSES: Final = {
     "SAP": _files(_model("SAPAICore", sapAICore={"authUrl": _USER})),
     "Foundry": _files(_model("Foundry", foundry={"endpoint": _USER})),
     "Foundry, from a ConfigMap": _files(
-        _model("Foundry"), make.manifest("v1", "ConfigMap", "texts", data={"foundry": _USER})
+        _model("Foundry"), build_manifest("v1", "ConfigMap", "texts", data={"foundry": _USER})
     ),
     "snapshot location": _files(
         make.harness("v1alpha2", "runtime")
@@ -267,7 +268,7 @@ FAULTY_LITERALS: Final = {
     "env in one line with another error": {
         **_files(),
         "harness.yaml": _in_one_line(
-            make.manifest(
+            build_manifest(
                 "kagent.dev/v1alpha2",
                 "Harness",
                 "h",
@@ -283,7 +284,7 @@ FAULTY_LITERALS: Final = {
         *_server("https://h/x", headersFrom=[{"name": "A", "value": "WORD", "valueFrom": {}}])
     ),
     "MCPServer": _files(
-        make.manifest(
+        build_manifest(
             "kagent.dev/v1alpha1",
             "MCPServer",
             "server",

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from tests.properties import manifests as make
 from tests.properties.repositories import CONFIG, one_file_each, to_yaml
+from tests.sample_manifests import build_manifest
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -108,8 +109,8 @@ def _as_lists(manifests: list[Manifest]) -> dict[str, bytes]:
 _UNUSED: Final = [
     make.model("v1alpha2", "OpenAI", "unused"),
     make.server("v1alpha3", "unused"),
-    make.manifest("v1", "ConfigMap", "unused", data={"prompt": "unused"}),
-    make.manifest("apps/v1", "Deployment", "unused", spec={"replicas": 1}),
+    build_manifest("v1", "ConfigMap", "unused", data={"prompt": "unused"}),
+    build_manifest("apps/v1", "Deployment", "unused", spec={"replicas": 1}),
     make.model("v1alpha2", "OpenAI", "model", "elsewhere"),
 ]
 

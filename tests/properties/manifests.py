@@ -5,6 +5,8 @@ from __future__ import annotations
 import copy
 from typing import Any, Final
 
+from tests.sample_manifests import build_manifest
+
 Manifest = dict[str, Any]
 
 ZEROS: Final = "0" * 64
@@ -45,14 +47,6 @@ def providers() -> list[str]:
     return sorted(PROVIDERS.keys() - {"SAPAICore"})
 
 
-def manifest(api: str, kind: str, name: str, namespace: str = "team", **content: Any) -> Manifest:
-    """Build a manifest. `labels` goes into the metadata; other keywords become top-level fields."""
-    metadata = {"namespace": namespace, "name": name}
-    if labels := content.pop("labels", None):
-        metadata["labels"] = labels
-    return {"apiVersion": api, "kind": kind, "metadata": metadata, **content}
-
-
 def harness(version: str, name: str, namespace: str = "team", env: list[Any] | None = None) -> Manifest:
     """Build a Harness that admits every template in its namespace."""
     spec: dict[str, Any] = {
@@ -67,7 +61,7 @@ def harness(version: str, name: str, namespace: str = "team", env: list[Any] | N
         }
     if env:
         spec["env"] = env
-    return manifest(f"kagent.dev/{version}", "Harness", name, namespace, spec=spec)
+    return build_manifest(f"kagent.dev/{version}", "Harness", name, namespace, spec=spec)
 
 
 def template(version: str, name: str, harnesses: list[str], namespace: str = "team", **spec: Any) -> Manifest:
@@ -75,7 +69,7 @@ def template(version: str, name: str, harnesses: list[str], namespace: str = "te
     content: dict[str, Any] = {"modelConfig": {"name": "model"}, **spec}
     if version == "v1alpha2":
         content["harnesses"] = {"include": [{"name": one} for one in harnesses]}
-    return manifest(
+    return build_manifest(
         f"kagent.dev/{version}", "AgentTemplate", name, namespace, spec=content, labels={"tier": "one"}
     )
 
@@ -83,13 +77,13 @@ def template(version: str, name: str, harnesses: list[str], namespace: str = "te
 def model(version: str, provider: str, name: str = "model", namespace: str = "team") -> Manifest:
     """Build a ModelConfig for `provider`."""
     spec = {"model": f"{name}-1", "provider": provider, **copy.deepcopy(PROVIDERS[provider])}
-    return manifest(f"kagent.dev/{version}", "ModelConfig", name, namespace, spec=spec)
+    return build_manifest(f"kagent.dev/{version}", "ModelConfig", name, namespace, spec=spec)
 
 
 def server(version: str, name: str, namespace: str = "team", **spec: Any) -> Manifest:
     """Build a RemoteMCPServer whose URL is derived from its name."""
     content = {"description": name, "url": f"https://{name}.example.com/mcp", **spec}
-    return manifest(f"kagent.dev/{version}", "RemoteMCPServer", name, namespace, spec=content)
+    return build_manifest(f"kagent.dev/{version}", "RemoteMCPServer", name, namespace, spec=content)
 
 
 def agent(name: str, target: str, isolation: str | None = None) -> dict[str, Any]:
@@ -133,8 +127,8 @@ def supporting(namespace: str = "team", *, june: bool = False) -> list[Manifest]
     }
     access_keys = {"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "", "AWS_SESSION_TOKEN": ""}
     return [
-        manifest("v1", "ConfigMap", "texts", namespace, data=texts),
-        manifest(
+        build_manifest("v1", "ConfigMap", "texts", namespace, data=texts),
+        build_manifest(
             "v1", "Secret", "aws", namespace, data=access_keys if june else {"AWS_BEARER_TOKEN_BEDROCK": ""}
         ),
     ]

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from tests.properties import manifests as make
 from tests.properties.repositories import CONFIG
+from tests.sample_manifests import build_manifest
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -49,13 +50,13 @@ HARNESSES: Final[tuple[dict[str, Any], ...]] = (
 def agent(name: str, namespace: str = "team", **spec: Any) -> Manifest:
     """Build a PlatformAgent. `harness` is merged with the required fields."""
     harness = {"clusterName": "c", "location": "l", "projectId": "p", **spec.pop("harness", {})}
-    return make.manifest(API, "PlatformAgent", name, namespace, spec={"harness": harness, **spec})
+    return build_manifest(API, "PlatformAgent", name, namespace, spec={"harness": harness, **spec})
 
 
 def plugin(name: str, agent_name: str, namespace: str = "team", **spec: Any) -> Manifest:
     """Build an AgentPlugin whose image is pinned by digest."""
     image = f"registry.example.com/plugins/{name}@sha256:{make.ZEROS}"
-    return make.manifest(
+    return build_manifest(
         API, "AgentPlugin", name, namespace, spec={"agentRef": agent_name, "image": image, **spec}
     )
 

@@ -18,6 +18,7 @@ from tests.properties import manifests as make
 from tests.properties.repositories import JUNE_CONFIG, one_file_each, render, repositories, write
 from tests.render.compiler.targets.substrate_rules import check_limits
 from tests.running import JUNE_EXAMPLE, RENDERED_TEMPLATES_DIR, copy_example
+from tests.sample_manifests import build_manifest
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -90,7 +91,7 @@ def test_servers_of_every_shape(oracle: CrdOracle, tmp_path: Path) -> None:
         make.server("v1alpha2", "events", protocol="SSE", sseReadTimeout="1m30s"),
         make.server("v1alpha2", "headers", headersFrom=make.HEADERS, timeout="5s"),
         make.server("v1alpha2", "tls", tls={"disableVerify": True}, terminateOnClose=False),
-        make.manifest(
+        build_manifest(
             "kagent.dev/v1alpha1", "MCPServer", "deployed", spec={"deployment": {"image": "x", "port": 3001}}
         ),
     ]

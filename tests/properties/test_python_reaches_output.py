@@ -19,7 +19,7 @@ from kagent_render.manifests.schemas.base import TlsConfig
 from kagent_render.manifests.schemas.kagent_dev.mcpserver import McpServerSpec, RemoteMCPServerSpec
 from kagent_render.manifests.schemas.kagent_dev.modelconfig import ModelConfigSpecV1alpha2
 from tests.render.compiler.boundaries import compile_lead, resolve, template
-from tests.sample_manifests import documents
+from tests.sample_manifests import build_manifest, documents
 
 Fields = dict[str, st.SearchStrategy[Any]]
 Values = dict[str, Any]
@@ -198,10 +198,7 @@ def nested(values: Values) -> dict[str, Any]:
 
 def manifest(kind: str, name: str, values: Values) -> str:
     version = "v1alpha1" if kind == "MCPServer" else "v1alpha2"
-    metadata = {"namespace": "team", "name": name}
-    return json.dumps(
-        {"apiVersion": f"kagent.dev/{version}", "kind": kind, "metadata": metadata, "spec": nested(values)}
-    )
+    return json.dumps(build_manifest(f"kagent.dev/{version}", kind, name, spec=nested(values)))
 
 
 def observe(kind: str, values: Values) -> Observation:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES
 from tests.running import run
+from tests.sample_manifests import format_manifest
 from tests.upstream_runtime.environments import name_loopback
 from tests.upstream_runtime.repository import CONFIG, harness
 
@@ -74,8 +75,7 @@ spec:
 
 
 def manifest(kind: str, name: str, spec: str) -> str:
-    head = f"apiVersion: kagent.dev/v1alpha2\nkind: {kind}\nmetadata: {{namespace: team, name: {name}}}\n"
-    return f"---\n{head}spec: {spec}\n"
+    return "---\n" + format_manifest("kagent.dev/v1alpha2", kind, name, spec)
 
 
 def model(name: str, url: str) -> str:

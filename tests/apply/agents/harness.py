@@ -18,6 +18,7 @@ from kagent_runtime.protocol import Failure, read_failure, reply_text
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, Upstream
 from tests.cached import cache_example_plugin
 from tests.running import run, tree
+from tests.sample_manifests import build_manifest
 from tests.support import REPOSITORY
 from tests.tokens import fake_token
 
@@ -29,8 +30,8 @@ _V1 = "api.kagent.dev/v1alpha3"
 
 
 def manifest(kind: str, name: str, **spec: Any) -> dict[str, Any]:
-    metadata = {"namespace": NAMESPACE, "name": name, "labels": {"example.com/runtime": "python"}}
-    return {"apiVersion": "kagent.dev/v1alpha2", "kind": kind, "metadata": metadata, "spec": spec}
+    labels = {"example.com/runtime": "python"}
+    return build_manifest("kagent.dev/v1alpha2", kind, name, NAMESPACE, labels, spec=spec)
 
 
 def agent(name: str, *tools: dict[str, Any], skill: bool = False) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from kagent_render.agentplugin.configmap import config_map_data
 from kagent_render.agentplugin.model import CompiledAgent, PluginImage, PullFailure
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.hub import KUBEAGENTS_GROUP, AgentPlugin, PlatformAgent, PluginEnvVar
-from tests.sample_manifests import documents
+from tests.sample_manifests import build_manifest, documents
 
 NAMESPACE = "kubeagents-system"
 AGENT = "platform-agent"
@@ -71,8 +71,7 @@ def managed(result: CompiledAgent) -> Any:
 
 
 def _document(kind: str, name: str, namespace: str, spec: Any) -> Document:
-    metadata = {"namespace": namespace, "name": name}
-    value = {"apiVersion": f"{KUBEAGENTS_GROUP}/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}
+    value = build_manifest(f"{KUBEAGENTS_GROUP}/v1alpha1", kind, name, namespace, spec=spec)
     return documents(yaml.dump(value, Dumper=yaml.CSafeDumper, sort_keys=False))[0]
 
 

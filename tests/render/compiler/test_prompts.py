@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping
-from typing import Any
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
@@ -22,6 +21,7 @@ from kagent_render.manifests.hub import (
     McpBinding,
     PromptSource,
 )
+from tests.sample_manifests import build_manifest
 
 TOOLS = (
     McpBinding("RemoteMCPServer", "k8s", ("get", "list")),
@@ -39,12 +39,7 @@ class FixedLocator:
 
 
 def document(kind: str, name: str) -> Document:
-    value: dict[str, Any] = {
-        "apiVersion": "kagent.dev/v1alpha3",
-        "kind": kind,
-        "metadata": {"namespace": "team", "name": name},
-    }
-    return Document("agent.yaml", value, FixedLocator())
+    return Document("agent.yaml", build_manifest("kagent.dev/v1alpha3", kind, name), FixedLocator())
 
 
 def agent(

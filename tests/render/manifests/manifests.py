@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.decoding import decode_document, decode_documents
+from tests.sample_manifests import build_manifest
 
 if TYPE_CHECKING:
     from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
@@ -46,8 +47,7 @@ def decode_value(value: dict[str, Any]) -> tuple[ObjectIndex, list[Diagnostic]]:
 
 def manifest(version: str, kind: str, spec: Any) -> dict[str, Any]:
     """Wrap a spec in a manifest named `team/subject`."""
-    metadata = {"namespace": "team", "name": "subject"}
-    return {"apiVersion": f"{group_of(kind)}/{version}", "kind": kind, "metadata": metadata, "spec": spec}
+    return build_manifest(f"{group_of(kind)}/{version}", kind, "subject", spec=spec)
 
 
 def group_of(kind: str) -> str:

@@ -9,6 +9,7 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.manifests.decoding import decode_document
 from kagent_render.manifests.hub import KAGENT_V1
 from tests.render.manifests.manifests import DIGEST, documents
+from tests.sample_manifests import format_manifest
 from tests.tokens import fake_token
 
 _REQUIRED = {
@@ -22,8 +23,9 @@ _JWT = "actorJwt: {audiences: [a]}"
 
 
 def _validate(kind: str, spec: str) -> list[Diagnostic]:
-    head = f"apiVersion: {KAGENT_V1}\nkind: {kind}\nmetadata: {{namespace: team, name: subject}}\n"
-    (document,) = documents(f"{head}spec: {{{_REQUIRED.get(kind, '')} {spec}}}")
+    (document,) = documents(
+        format_manifest(KAGENT_V1, kind, "subject", f"{{{_REQUIRED.get(kind, '')} {spec}}}")
+    )
     return decode_document(document).diagnostics
 
 

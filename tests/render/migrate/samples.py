@@ -9,6 +9,7 @@ from typing import Any
 import yaml
 
 from tests.running import Run, run, tree
+from tests.sample_manifests import build_manifest
 
 CONFIG = """\
 apiVersion: render.kagent.dev/v1alpha1
@@ -20,13 +21,7 @@ spec:
 
 
 def manifest(kind: str, name: str, spec: Any, version: str = "kagent.dev/v1alpha2") -> str:
-    value = {
-        "apiVersion": version,
-        "kind": kind,
-        "metadata": {"name": name, "namespace": "shop"},
-        "spec": spec,
-    }
-    return "---\n" + yaml.safe_dump(value, sort_keys=False)
+    return "---\n" + yaml.safe_dump(build_manifest(version, kind, name, "shop", spec=spec), sort_keys=False)
 
 
 def agent(name: str = "clerk", spec: Mapping[str, Any] | None = None, **declarative: Any) -> str:

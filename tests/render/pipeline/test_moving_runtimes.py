@@ -12,6 +12,7 @@ import yaml
 from tests.publishing import Shop, skill_text, source
 from tests.render.artifacts.git.backend import git_backend
 from tests.render.team import edit
+from tests.sample_manifests import build_manifest
 from tests.servers import serving
 
 DIGEST = f"sha256:{'ab' * 32}"
@@ -30,10 +31,7 @@ def list_problems(shop: Shop, *arguments: str) -> list[Any]:
 
 
 def add_object(shop: Shop, kind: str, spec: Any, api: str = "api.kagent.dev/v1alpha3") -> None:
-    metadata = {"name": "extra", "namespace": "shop"}
-    (shop.root / "extra.yaml").write_text(
-        json.dumps({"apiVersion": api, "kind": kind, "metadata": metadata, "spec": spec})
-    )
+    (shop.root / "extra.yaml").write_text(json.dumps(build_manifest(api, kind, "extra", "shop", spec=spec)))
 
 
 def change(shop: Shop, kind: str, **spec: Any) -> None:

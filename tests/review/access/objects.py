@@ -8,6 +8,7 @@ import yaml
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from tests.review.inventory.repository import Repository
+from tests.sample_manifests import build_manifest
 
 Json = dict[str, Any]
 
@@ -20,9 +21,7 @@ TOOLS_IMAGE = "ghcr.io/kagent-dev/kagent/tools:0.2.1"
 def manifest(kind: str, name: str, api_version: str = "v1", **fields: Any) -> Json:
     """Build an object. `name` may start with `NAMESPACE/`."""
     namespace, _, name = name.rpartition("/")
-    metadata = {"name": name, "namespace": namespace, "labels": fields.pop("labels", None)}
-    metadata = {key: value for key, value in metadata.items() if value}
-    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
+    return build_manifest(api_version, kind, name, namespace, **fields)
 
 
 def workload(name: str = "ops/tools", account: str = "tools", **container: Any) -> list[Json]:

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.review.inventory.repository import Repository, config
+from tests.sample_manifests import build_manifest
 from tests.support import find_program
 
 AGENT = """\
@@ -73,12 +74,7 @@ def package(directory: Path, files: dict[str, Any]) -> None:
 
 
 def resource(version: str, kind: str, name: str, /, namespace: str = "kagent", **spec: Any) -> dict[str, Any]:
-    return {
-        "apiVersion": version,
-        "kind": kind,
-        "metadata": {"name": name, "namespace": namespace},
-        "spec": spec,
-    }
+    return build_manifest(version, kind, name, namespace, spec=spec)
 
 
 def with_flux(url: str, version: str, values: Any, chart: str = "kagent", **spec: Any) -> dict[str, Any]:

@@ -7,10 +7,11 @@ from typing import Any
 import yaml
 
 from tests.review.inventory.repository import AGENTS, OLD_AGENTS
+from tests.sample_manifests import build_manifest
 
 
 def resource(kind: str, name: str, version: str = "v1", **spec: Any) -> dict[str, Any]:
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec}
+    return build_manifest(version, kind, name, namespace=None, spec=spec)
 
 
 def workload(name: str, *args: str) -> dict[str, Any]:
@@ -28,7 +29,7 @@ def external_secret(key: str, target: str = "openai") -> dict[str, Any]:
 
 
 def data(kind: str, name: str, /, **values: str) -> dict[str, Any]:
-    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "data": values}
+    return build_manifest("v1", kind, name, namespace=None, data=values)
 
 
 SERVER = {"description": "Orders", "url": "http://orders.shop.svc.cluster.local:80/mcp"}

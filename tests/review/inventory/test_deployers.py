@@ -18,6 +18,7 @@ from tests.review.inventory.repository import (
     flux,
     patch,
 )
+from tests.sample_manifests import build_manifest
 from tests.support import find_program
 
 pytestmark = pytest.mark.oracle
@@ -27,7 +28,7 @@ FROM_SECRET = {"kind": "Secret", "name": "settings"}
 
 
 def settings(kind: str, **data: str) -> dict[str, Any]:
-    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": "settings"}, "data": data}
+    return build_manifest("v1", kind, "settings", namespace=None, data=data)
 
 
 def use_model(repo: Repository, text: str) -> None:

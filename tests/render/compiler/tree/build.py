@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, ObjectRef, PairRef
 from kagent_render.common.formats.document import Document
@@ -23,6 +22,7 @@ from kagent_render.manifests.hub import (
     Variant,
 )
 from kagent_render.manifests.index import ObjectIndex
+from tests.sample_manifests import build_manifest
 
 SHARED, DEDICATED = Isolation.SHARED, Isolation.DEDICATED
 EVERYTHING = LabelSelector()
@@ -43,8 +43,7 @@ class FakeLocator:
 
 
 def document(kind: str, namespace: str, name: str) -> Document:
-    metadata = {"namespace": namespace, "name": name}
-    value: dict[str, Any] = {"apiVersion": "kagent.dev/v1alpha2", "kind": kind, "metadata": metadata}
+    value = build_manifest("kagent.dev/v1alpha2", kind, name, namespace)
     return Document(f"{namespace}/{kind}-{name}.yaml", value, FakeLocator())
 
 
