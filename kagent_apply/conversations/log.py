@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import AsyncGenerator, Callable, Container, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Container, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -105,7 +106,9 @@ class EventLog:
         self._feeds: dict[int, _Feed] = {}
         self._pending: dict[Appender, None] = {}
         self._has_pending = asyncio.Event()
-        self._writing = asyncio.Lock()
+        # Batches of events and leases are written by a thread of their own. In the shared pool, a burst of
+        # requests would delay the renewals until this replica lost its leases.
+        self._writer = ThreadPoolExecutor(1, "write-tasks")
         self._leasing = threading.Lock()
 
     def append(self, appender: Appender, event: StreamResponse) -> None:
@@ -119,28 +122,26 @@ class EventLog:
         while not self._pending:
             self._has_pending.clear()
             await self._has_pending.wait()
-        async with self._writing:
-            batch = {}
-            for appender in list(self._pending)[:_MAX_BATCH_TASKS]:
-                del self._pending[appender]
-                if not appender.closed:
-                    batch[appender] = appender.queued.copy()
-            held: set[int] = set()
-            try:
-                held = await self._write(
-                    [appender.key for appender in batch], lambda: self._write_batch(batch)
-                )
-            finally:
-                for appender, events in batch.items():
-                    if appender.key not in held:
-                        appender.closed = True
-                        appender.abort()
-                        continue
-                    if feed := self._feeds.get(appender.key):
-                        feed.publish(appender.committed, events)
-                    appender.committed += len(events)
-                    del appender.queued[: len(events)]
-                    appender.flushed.set()
+        batch = {}
+        for appender in list(self._pending)[:_MAX_BATCH_TASKS]:
+            del self._pending[appender]
+            if not appender.closed:
+                batch[appender] = appender.queued.copy()
+        held: set[int] = set()
+        try:
+            written = asyncio.wrap_future(self._writer.submit(self._write_batch, batch))
+            held = await self._report_full_store([appender.key for appender in batch], written)
+        finally:
+            for appender, events in batch.items():
+                if appender.key not in held:
+                    appender.closed = True
+                    appender.abort()
+                    continue
+                if feed := self._feeds.get(appender.key):
+                    feed.publish(appender.committed, events)
+                appender.committed += len(events)
+                del appender.queued[: len(events)]
+                appender.flushed.set()
 
     async def finish(
         self, appender: Appender, event: StreamResponse, instance: Instance, path: str, *, retryable: bool
@@ -167,7 +168,7 @@ class EventLog:
 
         await appender.flush()
         try:
-            stored = await self._write([appender.key], write)
+            stored = await self._report_full_store([appender.key], asyncio.to_thread(write))
         except StoreUnavailableError:
             # If only the reply was lost, no other replica will ever report the task's end to the audit log.
             if task is None or not await self._was_finished(appender.key):
@@ -190,7 +191,7 @@ class EventLog:
     async def acquire(self, due: Sequence[int]) -> Sequence[int]:
         """Renew this replica's task leases, take over expired ones, and return those tasks' database keys.
 
-        For `due`, see `TaskStore.acquire`. This waits for any write of events, because the lease query skips
+        For `due`, see `TaskStore.acquire`. This waits for any batch of events, because the lease query skips
         locked rows, and would fail to renew the lease of a task whose events are being written.
         """
 
@@ -198,8 +199,7 @@ class EventLog:
             with self._leasing:
                 return () if self.closed else self.tasks.acquire(self.lease, due[:_MAX_BATCH_TASKS])
 
-        async with self._writing:
-            return await asyncio.to_thread(write)
+        return await asyncio.wrap_future(self._writer.submit(write))
 
     def release(self) -> None:
         """Release this replica's task leases after `close`. This blocks, so call it in a thread."""
@@ -256,13 +256,14 @@ class EventLog:
     def close(self) -> None:
         """End every client's stream of task events with the error SERVER_STOPPING."""
         self.closed = True
+        self._writer.shutdown(wait=False)
         for feed in self._feeds.values():
             feed.fail(errors.server_stopping)
 
-    async def _write(self, keys: Sequence[int], write: Callable[[], T]) -> T:
-        """Run a database write. If the disk is full, send an error to the clients of the tasks in `keys`."""
+    async def _report_full_store(self, keys: Sequence[int], write: Awaitable[T]) -> T:
+        """Await a write. If the disk is full, send an error to the clients of the tasks in `keys`."""
         try:
-            return await asyncio.to_thread(write)
+            return await write
         except StoreFullError as error:
             for feed in filter(None, map(self._feeds.get, keys)):
                 feed.fail(partial(StoreFullError, error.message, error.hint))

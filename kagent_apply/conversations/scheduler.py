@@ -33,6 +33,8 @@ class Scheduler:
         self._log, self._tasks, self._limits = log, log.tasks, limits
         self._actors, self._workers = actors, workers
         self._readers: dict[int, TaskReader] = {}
+        self._unstarted: dict[int, float] = {}
+        """The tasks that this replica holds but does not run yet, each with the `lease_time` of its lease."""
         self._loops: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
@@ -42,6 +44,7 @@ class Scheduler:
             (self._log.commit_batch, _COMMIT_PAUSE_SECONDS),
             (self._poll, limits.poll_interval),
             (self._acquire, limits.lease_seconds / _CHECKS_PER_TIMEOUT),
+            (self._start_readers, limits.poll_interval),
             (self._stop_expired, limits.lease_seconds / _CHECKS_PER_TIMEOUT),
         ]
         self._loops = [asyncio.create_task(self._repeat(*job)) for job in jobs]
@@ -105,14 +108,22 @@ class Scheduler:
             await asyncio.wait(stopped)
 
     async def _acquire(self) -> None:
+        """Renew leases and take over expired ones. This must wait for nothing that requests can delay."""
         started = lease_time()
         due = [key for key, reader in self._readers.items() if reader.lease.is_renewal_due()]
         held = await self._log.acquire(due)
         for key in self._readers.keys() & held:
             self._readers[key].lease.extend(started)
         await self._stop_expired()
-        for key in [key for key in held if key not in self._readers]:
-            if task := await asyncio.to_thread(self._load, key, started):
+        for key in held:
+            if key not in self._readers:
+                self._unstarted[key] = started
+
+    async def _start_readers(self) -> None:
+        """Continue the tasks that `_acquire` found without a reader."""
+        for key in list(self._unstarted):
+            leased_at = self._unstarted.pop(key)
+            if task := await asyncio.to_thread(self._load, key, leased_at):
                 await self._log.catch_up(key)
                 if key not in self._readers:
                     self.run(task)

@@ -218,6 +218,29 @@ async def test_renewal_in_progress_does_not_take_back_released_leases(h: Harness
 
 
 @with_harness
+async def test_leases_are_renewed_while_requests_occupy_every_thread(h: Harness) -> None:
+    task = await h.begin("wait")
+    burst_ended = threading.Event()
+    h.stack.callback(burst_ended.set)
+    loop = asyncio.get_running_loop()
+    for _ in range(100):
+        loop.run_in_executor(None, burst_ended.wait)
+
+    # Neither the reply that must be stored nor the task that must be taken over may delay the renewals.
+    h.engine.gate.set()
+    abandoned = NewTask("id", insert_ready(h.store).id, "", "m", b"", b"first", Status(0, 0))
+    assert isinstance(h.tasks.admit(abandoned, LeaseRequest("old", -1)), StoredTask)
+    with (
+        patch("kagent_apply.conversations.scheduler.Scheduler._load", return_value=None) as load,
+        patch.object(TaskStore, "acquire", autospec=True, side_effect=TaskStore.acquire) as acquire,
+    ):
+        await until(lambda: acquire.call_count >= 10)
+        burst_ended.set()
+        await until(lambda: load.called)
+    assert outcome(await h.wait(task)) == "COMPLETED"
+
+
+@with_harness
 async def test_closing_replica_releases_a_task_that_it_has_not_started_yet(h: Harness) -> None:
     await h.begin("wait")
     await h.gateway.close()
