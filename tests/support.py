@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
@@ -31,6 +32,11 @@ LINUX_ONLY = pytest.mark.skipif(
 def repeats(short: int, *, long: int) -> int:
     """Return how many kills, faults or generated examples to try. `make test-long` tries more."""
     return long if os.environ.get("KAGENT_TEST_LONG") else short
+
+
+def long_cases(values: Iterable[object]) -> list[object]:
+    """Return parameters for a test that only `make test-long` tries."""
+    return [pytest.param(value, marks=pytest.mark.long) for value in values]
 
 
 def skip_or_fail(reason: str) -> None:

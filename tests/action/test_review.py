@@ -24,6 +24,7 @@ def approve(github: GitHub, tool: str = "k8s_get_resources") -> None:
     assert (github.send("opened"), github.send("labeled", "bob")) == (1, 0)
 
 
+@pytest.mark.long
 def test_rerun_follows_the_label_as_it_is_now(github: GitHub) -> None:
     github.gain()
     opened = github.make_event("opened")

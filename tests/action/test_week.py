@@ -105,6 +105,7 @@ def test_pull_request_from_first_edit_to_merge(team: GitHub) -> None:
     assert team.push(team.merge()) == 0
 
 
+@pytest.mark.long
 def test_bot_fork_and_direct_push(team: GitHub) -> None:
     team.open("renovate[bot]")
     team.commits.append({"sha": team.gain(), "author": {"login": "bob"}, "committer": None, "parents": [{}]})

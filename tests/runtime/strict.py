@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import pytest
 from jsonschema import Draft202012Validator, SchemaError
 
 from kagent_local.conformance import model as scripted
@@ -28,6 +29,8 @@ from tests.servers import Request, serving
 APIS = ("chat", "responses", "anthropic", "gemini", "bedrock", "azure", "mistral")
 CLIS = {"claude": "anthropic", "codex": "responses"}
 """The other engines, with the API of each. `World.run` accepts them in place of an API."""
+ON_CLIS = [pytest.param(engine, marks=[pytest.mark.process, pytest.mark.long]) for engine in CLIS]
+"""Parameters that repeat a test on those engines. Their own tests, in `test_sdk_engines.py`, always run."""
 _TOO_LARGE = {
     "chat": "request (2100 tokens) exceeds the available context size (2048 tokens), try increasing it",
     "responses": "Your input exceeds the context window of this model.",

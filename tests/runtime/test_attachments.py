@@ -14,9 +14,7 @@ from kagent_runtime.protocol.attachments import MAX_FILES
 from tests.images import PDF, ZIP, has_file, png
 from tests.runtime.actors import Caller, Outcome, message
 from tests.runtime.replies import answering
-from tests.runtime.strict import APIS, CLIS, Answer, Prompt, World, error, open_world
-
-ON_CLIS = [pytest.param(engine, marks=pytest.mark.process) for engine in CLIS]
+from tests.runtime.strict import APIS, ON_CLIS, Answer, Prompt, World, error, open_world
 
 
 @pytest.fixture

@@ -22,6 +22,7 @@ from tests.runtime.replies import answering, chunks
 from tests.runtime.strict import (
     APIS,
     CLIS,
+    ON_CLIS,
     Answer,
     Ends,
     Prompt,
@@ -33,7 +34,6 @@ from tests.runtime.strict import (
 )
 from tests.servers import serving
 
-ON_CLIS = [pytest.param(engine, marks=pytest.mark.process) for engine in CLIS]
 each_engine = pytest.mark.parametrize("api", ["bedrock", *ON_CLIS])
 
 RULE = "Never restart db-1. " * 200

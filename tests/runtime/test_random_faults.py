@@ -20,7 +20,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from kagent_apply.loop import run_on_loop
 from kagent_local.conformance.model import Call, Raw
 from kagent_runtime.protocol.approvals import pending_calls
-from tests.runtime.strict import APIS, CLIS, Answer, Ends, Prompt, error, open_world
+from tests.runtime.strict import APIS, CLIS, ON_CLIS, Answer, Ends, Prompt, error, open_world
 from tests.servers import Request
 from tests.support import repeats
 
@@ -164,7 +164,7 @@ class Conversation(RuleBasedStateMachine):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("api", [*APIS, *CLIS])
+@pytest.mark.parametrize("api", [*APIS, *ON_CLIS])
 def test_next_message_succeeds_once_the_faults_stop(api: str) -> None:
     examples, steps = (2, 6) if api in CLIS else (repeats(2, long=4), 12)
     limits = settings(

@@ -19,7 +19,7 @@ from tests.local.backend.processes import until
 from tests.npm import npm_install
 from tests.ports import free_port
 from tests.runtime.strict import APIS, Answer, Prompt, open_world
-from tests.support import TESTS, skip_or_fail
+from tests.support import TESTS, long_cases, skip_or_fail
 from tests.venvs import venv_install
 
 pytestmark = pytest.mark.server
@@ -72,7 +72,7 @@ def servers() -> Iterator[list[dict[str, Any]]]:
         yield [first, second, third]
 
 
-@pytest.mark.parametrize("api", APIS)
+@pytest.mark.parametrize("api", [APIS[0], *long_cases(APIS[1:])])
 def test_agent_uses_three_real_servers(servers: list[dict[str, Any]], tmp_path: Path, api: str) -> None:
     subprocess.run(["git", "init", "--quiet", tmp_path / "repo"], check=True)
     (tmp_path / "repo/notes.txt").touch()

@@ -13,11 +13,9 @@ from kagent_local.conformance.model import Call
 from kagent_runtime.engine import MAX_CALLS_PER_RESPONSE, MAX_CALLS_PER_TURN
 from kagent_runtime.protocol.approvals import pending_calls
 from tests.runtime.replies import answering, chunks
-from tests.runtime.strict import APIS, CLIS, Answer, Prompt, World, error, obey, open_world
+from tests.runtime.strict import APIS, CLIS, ON_CLIS, Answer, Prompt, World, error, obey, open_world
 
-each_engine = pytest.mark.parametrize(
-    "api", ["bedrock", *(pytest.param(engine, marks=pytest.mark.process) for engine in CLIS)]
-)
+each_engine = pytest.mark.parametrize("api", ["bedrock", *ON_CLIS])
 
 
 @pytest.fixture

@@ -22,7 +22,7 @@ from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_ser
 from tests.apply.e2e.workload import run_workload
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Reply
-from tests.support import repeats
+from tests.support import long_cases, repeats
 
 pytestmark = pytest.mark.process
 
@@ -50,8 +50,7 @@ def forking() -> Iterator[ForkServer]:
 
 @pytest.fixture(
     params=[
-        "sqlite-embedded",
-        pytest.param("sqlite-socket", marks=pytest.mark.long),
+        *long_cases(["sqlite-embedded", "sqlite-socket"]),
         pytest.param("postgresql-socket", marks=pytest.mark.server),
     ]
 )

@@ -27,7 +27,7 @@ pytestmark = pytest.mark.process
 
 
 @pytest.mark.server
-@pytest.mark.parametrize("replicas", [1, 2])
+@pytest.mark.parametrize("replicas", [pytest.param(1, marks=pytest.mark.long), 2])
 def test_sixty_callers_create_and_send_without_a_retry(
     pool: Pool, postgresql_server: PostgreSQL, replicas: int
 ) -> None:

@@ -146,7 +146,7 @@ def describe_scans(plan: dict[str, Any]) -> Iterator[str]:
 
 
 @pytest.mark.server
-@pytest.mark.parametrize("has_statistics", [True, False])
+@pytest.mark.parametrize("has_statistics", [pytest.param(True, marks=pytest.mark.long), False])
 def test_postgresql_scans_few_rows(pool: Pool, postgresql_server: PostgreSQL, has_statistics: bool) -> None:
     url, plans = postgresql_server.fresh_database(), []
     long = write_history(pool, url)

@@ -30,6 +30,7 @@ _INTERRUPTS: dict[str, tuple[type, str, Signals]] = {
 """Each step, a method that runs while the script waits for that step, and the signal to send from there."""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("step", _INTERRUPTS)
 def test_interrupt_leaves_nothing_behind(step: str, pool: Pool, monkeypatch: pytest.MonkeyPatch) -> None:
     owner, name, signal = _INTERRUPTS[step]

@@ -129,7 +129,7 @@ def count_scanned_rows(
 
 
 @pytest.mark.server
-@pytest.mark.parametrize("analyzed", [False, True])
+@pytest.mark.parametrize("analyzed", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_postgresql_page_scans_few_rows(postgresql_server: PostgreSQL, analyzed: bool) -> None:
     url = postgresql_server.fresh_database()
     database = open_postgresql(parse_url(url))

@@ -97,6 +97,7 @@ def script(request: ModelRequest) -> Reply:
     return steps[done] if done < len(steps) else json.dumps({"seen": request.results[-3:]})
 
 
+@pytest.mark.long
 @pytest.mark.process
 @pytest.mark.parametrize(
     ("engine", "provider"),

@@ -42,6 +42,7 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return root
 
 
+@pytest.mark.long
 def test_run_answers_if_kagent_runtime_supports_the_agent(project: Path) -> None:
     before = tree(project)
     with scripted_model() as model:

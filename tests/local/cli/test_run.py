@@ -110,7 +110,8 @@ def _use_engine(project: Path, engine: str) -> None:
 
 
 @pytest.mark.process
-@pytest.mark.parametrize("engine", ["claude", pytest.param("codex", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("engine", ["claude", "codex"])
 def test_claude_and_codex_agents(project: Path, engine: str) -> None:
     def script(request: ModelRequest) -> Reply:
         if "I am judge" in request.system:
@@ -126,6 +127,7 @@ def test_claude_and_codex_agents(project: Path, engine: str) -> None:
     assert model.requests[0].path.startswith("/v1/messages" if engine == "claude" else "/v1/responses")
 
 
+@pytest.mark.long
 @pytest.mark.process
 def test_missing_engine_names_its_extra(project: Path) -> None:
     _use_engine(project, "codex")
@@ -237,6 +239,7 @@ def test_only_a_preview_accepts_a_loopback_address(project: Path, host: str) -> 
     assert "write `localhost`" in done.err
 
 
+@pytest.mark.long
 @pytest.mark.process
 def test_model_and_mcp_server_on_a_loopback_address(project: Path, tmp_path: Path) -> None:
     path, secrets = project / "agents/assistant.yaml", tmp_path / "secrets.yaml"
@@ -311,6 +314,7 @@ def test_provider_variable_is_not_sent_elsewhere(model: dict[str, Any]) -> None:
         _variables(model)
 
 
+@pytest.mark.long
 @pytest.mark.process
 @pytest.mark.usefixtures("project")
 def test_continue_opens_the_fork() -> None:
@@ -322,6 +326,7 @@ def test_continue_opens_the_fork() -> None:
     assert (second.returncode, second.stdout.splitlines()) == (1, ["one three four", "one two /etc"])
 
 
+@pytest.mark.long
 @pytest.mark.process
 def test_message_with_stdin_closed(project: Path) -> None:
     with scripted_model(lambda _: "Hello.") as model:

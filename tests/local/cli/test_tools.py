@@ -183,6 +183,7 @@ def _follow_tutorial(text: str, empty: Path, script: Callable[[ModelRequest], Re
     return outputs
 
 
+@pytest.mark.long
 def test_reload_keeps_the_conversation_and_a_kill_leaves_no_server(project: Path) -> None:
     def script(request: ModelRequest) -> Reply:
         if not request.results:
@@ -240,6 +241,7 @@ def test_failed_pin_keeps_the_file(project: Path, arguments: list[str], expected
     assert expected in done.err
 
 
+@pytest.mark.long
 @pytest.mark.process
 def test_chat_reports_a_replacement_that_is_down(project: Path) -> None:
     (project / PIN).unlink()
@@ -329,6 +331,7 @@ def test_types_and_enums_are_enforced_and_their_order_is_not_drift() -> None:
         assert describe_drift({"a": schema}, {"a": offered}, report_new=True) == drift
 
 
+@pytest.mark.long
 def test_saved_server_of_the_chart_drifts_only_in_tools_in_use(empty: Path, tmp_path: Path) -> None:
     server = "{kind: RemoteMCPServer, apiGroup: kagent.dev, name: kagent-tool-server, toolNames: [pid]}"
     (empty / "agent.yaml").write_text(
@@ -390,6 +393,7 @@ def test_client_example_needs_only_its_extra(project: Path, tmp_path: Path) -> N
     assert re.fullmatch(r"Run pid \{\}\? Got \d+\.", done.stdout), done.stdout + done.stderr
 
 
+@pytest.mark.long
 def test_retry_replaces_the_last_turn_and_new_starts_again(project: Path) -> None:
     with scripted_model(lambda _: f"answer {len(model.requests)}") as model:
         options = "--base-url", model.url, "--mcp", "cluster=none"

@@ -25,10 +25,10 @@ ECHO = shlex.join([sys.executable, "-m", "kagent_runtime", "--engine", "echo"])
     [
         ("python", "offers-all-tools", "mcpInjection"),
         ("python", "ignores-denials", "approvals"),
-        ("claude", "ignores-cancellation", "interruption"),
-        ("claude", "saves-to-tmp", "resume"),
-        ("codex", "shares-history-with-copies", "checkpoint"),
-        ("codex", "shares-tools-with-children", "privateDedicatedTools"),
+        pytest.param("claude", "ignores-cancellation", "interruption", marks=pytest.mark.long),
+        pytest.param("claude", "saves-to-tmp", "resume", marks=pytest.mark.long),
+        pytest.param("codex", "shares-history-with-copies", "checkpoint", marks=pytest.mark.long),
+        pytest.param("codex", "shares-tools-with-children", "privateDedicatedTools", marks=pytest.mark.long),
     ],
 )
 def test_planted_fault_fails_its_capability(
@@ -42,6 +42,7 @@ def test_planted_fault_fails_its_capability(
     assert result["problems"] == snapshot
 
 
+@pytest.mark.long
 @pytest.mark.process
 def test_record_of_the_echo_agent_rejects_tools(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
     project = shutil.copytree(REPOSITORY / "examples/incident", tmp_path / "project")

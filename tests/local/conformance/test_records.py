@@ -10,14 +10,14 @@ import yaml
 from kagent_runtime import ENGINES
 from tests.apply.cli.calling import call
 from tests.running import run
-from tests.support import REPOSITORY
+from tests.support import REPOSITORY, long_cases
 
 CATALOG = REPOSITORY / "kagent_render/compiler/capabilities/catalog"
 
 
 @pytest.mark.process
 @pytest.mark.usefixtures("forked_runtimes")
-@pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.parametrize("engine", ["python", *long_cases(name for name in ENGINES if name != "python")])
 def test_built_in_record_is_the_output_of_the_suite(engine: str, tmp_path: Path) -> None:
     done = call("conformance", "--adapter", engine, "--timeout", "300", "--write", str(tmp_path / "record"))
     assert done.status == 0, done.out + done.err

@@ -318,6 +318,7 @@ def test_risk_hook_reviews_a_range(hooks: Hooks, risk_repo: Path, base: str, hea
     assert (result.returncode, "ops/medic" in result.stdout) == (status, bool(status))
 
 
+@pytest.mark.long
 def test_risk_hook_blames_a_merge_only_for_its_own_gain(hooks: Hooks, risk_repo: Path) -> None:
     git(risk_repo, "merge", "--quiet", "--no-commit", "risky")
     add_tool(risk_repo, "k8s_apply_manifest")

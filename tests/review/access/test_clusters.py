@@ -204,6 +204,7 @@ def test_drift(cluster: Cluster, repo: Repository) -> None:
     assert "ops/stray" in json.dumps(result.json["agents"])
 
 
+@pytest.mark.long
 def test_what_kube_agents_creates_is_no_drift(cluster: Cluster, repo: Repository) -> None:
     identity = {"iam.gke.io/gcp-service-account": "warden@example.com"}
     warden = platform_agent(serviceAccountName="guard", serviceAccountAnnotations=identity)
@@ -220,6 +221,7 @@ def test_what_kube_agents_creates_is_no_drift(cluster: Cluster, repo: Repository
         assert result.status == status, result.out
 
 
+@pytest.mark.long
 def test_graph_reaches_the_same_roles(cluster: Cluster, repo: Repository) -> None:
     repo.write({"all.yaml": to_yaml(OBJECTS)})
     role = next(entry["roleRef"] for entry in OBJECTS if "roleRef" in entry)
@@ -243,6 +245,7 @@ def test_no_write_and_no_secret(cluster: Cluster, repo: Repository) -> None:
     assert {"agents", "configmaps", "secrets"} & resources == {"agents", "configmaps"}
 
 
+@pytest.mark.long
 def test_forbidden_list(cluster: Cluster, repo: Repository) -> None:
     repo.write({"all.yaml": to_yaml(OBJECTS)})
     result = cluster.run(repo.path, "show", "-o", "json", user="guest")
@@ -270,6 +273,7 @@ def test_dump(cluster: Cluster, repo: Repository, more: str, flags: str, missing
     assert "".join(gap["reason"].split()[-1] for gap in result.json["unreviewed"]) == missing
 
 
+@pytest.mark.long
 def test_environment_must_be_named(cluster: Cluster, repo: Repository) -> None:
     repo.write(
         {"prod.yaml": to_yaml(OBJECTS), "dev.yaml": to_yaml(OBJECTS).replace("- k8s_scale", "- k8s_wait")}
@@ -294,6 +298,7 @@ def test_cluster_cannot_be_read(cluster: Cluster, tmp_path: Path) -> None:
         assert (result.status, result.out, reason in error, "hunter2" in error) == (2, "", True, False)
 
 
+@pytest.mark.long
 def test_variable_matches_the_value_in_the_cluster(cluster: Cluster, repo: Repository) -> None:
     repo.write(
         {

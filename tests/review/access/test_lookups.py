@@ -61,6 +61,7 @@ def read(repo: Repository) -> list[Access]:
     return evaluate(open_view(RunOptions(repo.path, offline=True), no_progress), [])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", FLAT)
 def test_example_in_another_layout(tmp_path: Path, name: str) -> None:
     rule, base, edit = EXAMPLES[name]

@@ -172,6 +172,7 @@ def test_new_binding_removes_no_ability(fleet: Fleet, deployer: str, role: str, 
         assert commits.abilities(0) <= commits.abilities(1)
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @_settings
 @given(_fleets, _deployers)

@@ -11,6 +11,7 @@ from tests.running import copy_example
 pytestmark = pytest.mark.oracle
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("path", "old", "new"),
     [

@@ -21,6 +21,7 @@ _EDITS = 2
 """The number of fields to edit in each object."""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", NAMES)
 def test_impact_predicts_every_affected_subject(name: str, tmp_path: Path) -> None:
     root = shutil.copytree(REPOSITORIES / name, tmp_path / name)

@@ -286,6 +286,7 @@ SERVERS: list[Json] = [
 ]
 
 
+@pytest.mark.long
 @pytest.mark.slow
 @settings(max_examples=repeats(5, long=12), deadline=None)
 @given(
