@@ -129,7 +129,7 @@ class EventLog:
                 batch[appender] = appender.queued.copy()
         held: set[int] = set()
         try:
-            written = asyncio.wrap_future(self._writer.submit(self._write_batch, batch))
+            written = self.run_in_order(partial(self._write_batch, batch))
             held = await self._report_full_store([appender.key for appender in batch], written)
         finally:
             for appender, events in batch.items():
@@ -199,7 +199,11 @@ class EventLog:
             with self._leasing:
                 return () if self.closed else self.tasks.acquire(self.lease, due[:_MAX_BATCH_TASKS])
 
-        return await asyncio.wrap_future(self._writer.submit(write))
+        return await self.run_in_order(write)
+
+    async def run_in_order(self, call: Callable[[], T]) -> T:
+        """Run a blocking call to the store after the batches and renewals that were requested before it."""
+        return await asyncio.wrap_future(self._writer.submit(call))
 
     def release(self) -> None:
         """Release this replica's task leases after `close`. This blocks, so call it in a thread."""

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from contextvars import Context
+from functools import partial
 from typing import Final
 
 from a2a.types.a2a_pb2 import StreamResponse
@@ -108,7 +109,7 @@ class Scheduler:
             await asyncio.wait(stopped)
 
     async def _acquire(self) -> None:
-        """Renew leases and take over expired ones. This must wait for nothing that requests can delay."""
+        """Renew leases and take over expired ones. This must not wait for the threads that serve requests."""
         started = lease_time()
         due = [key for key, reader in self._readers.items() if reader.lease.is_renewal_due()]
         held = await self._log.acquire(due)
@@ -123,7 +124,8 @@ class Scheduler:
         """Continue the tasks that `_acquire` found without a reader."""
         for key in list(self._unstarted):
             leased_at = self._unstarted.pop(key)
-            if task := await asyncio.to_thread(self._load, key, leased_at):
+            # The last batch of a reader that was just stopped may not have been stored yet.
+            if task := await self._log.run_in_order(partial(self._load, key, leased_at)):
                 await self._log.catch_up(key)
                 if key not in self._readers:
                     self.run(task)

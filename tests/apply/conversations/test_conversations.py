@@ -220,23 +220,24 @@ async def test_renewal_in_progress_does_not_take_back_released_leases(h: Harness
 @with_harness
 async def test_leases_are_renewed_while_requests_occupy_every_thread(h: Harness) -> None:
     task = await h.begin("wait")
+    await h.gateway.close()
+    await until(lambda: h.tasks.acquire(LeaseRequest("old", 600)))
+    h.gateway = await h.replica()
+    stream = h.gateway.follow(h.instance, task, after=0)
+    await anext(stream)
+
     burst_ended = threading.Event()
     h.stack.callback(burst_ended.set)
-    loop = asyncio.get_running_loop()
     for _ in range(100):
-        loop.run_in_executor(None, burst_ended.wait)
-
-    # Neither the reply that must be stored nor the task that must be taken over may delay the renewals.
-    h.engine.gate.set()
-    abandoned = NewTask("id", insert_ready(h.store).id, "", "m", b"", b"first", Status(0, 0))
-    assert isinstance(h.tasks.admit(abandoned, LeaseRequest("old", -1)), StoredTask)
-    with (
-        patch("kagent_apply.conversations.scheduler.Scheduler._load", return_value=None) as load,
-        patch.object(TaskStore, "acquire", autospec=True, side_effect=TaskStore.acquire) as acquire,
-    ):
+        asyncio.get_running_loop().run_in_executor(None, burst_ended.wait)
+    # Taking over a task that a client follows needs one of those threads. Renewals must not wait for it.
+    h.tasks.release("old")
+    with patch.object(TaskStore, "acquire", autospec=True, side_effect=TaskStore.acquire) as acquire:
         await until(lambda: acquire.call_count >= 10)
-        burst_ended.set()
-        await until(lambda: load.called)
+
+    burst_ended.set()
+    h.engine.gate.set()
+    assert await numbers(stream)
     assert outcome(await h.wait(task)) == "COMPLETED"
 
 
