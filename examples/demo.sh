@@ -2,21 +2,29 @@
 # Take the proposal's example from manifests to a conversation: render, commit, serve, edit, review and fork.
 # Usage: demo.sh BIN, where BIN is the directory that contains python, kagent-render and kagent-apply.
 set -euo pipefail
+unset CDPATH
 PATH=$(cd "${1:?usage: demo.sh BIN}" && pwd):$PATH
 examples=$(cd "$(dirname "$0")" && pwd)
 workdir=$(mktemp -d)
 fakes="" server=""
 
 # The user's own settings must not reach the demo, and the demo must leave nothing in their home directory.
-unset "${!KAGENT_@}" "${!AWS_@}"
+unset "${!KAGENT_@}" "${!AWS_@}" "${!GIT_@}" "${!OTEL_@}" "${!OPENAI_@}" FORCE_COLOR
+unset {http,https,all,grpc,no}_proxy {HTTP,HTTPS,ALL}_PROXY
 export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 GIT_PAGER=cat COLUMNS=80 NO_PROXY=127.0.0.1,localhost
 export XDG_CACHE_HOME="$workdir/cache" XDG_STATE_HOME="$workdir/state" XDG_CONFIG_HOME="$workdir/config"
+# The first run compiles every Python module that it imports, which can take minutes on a busy machine.
+patience=600
 
 cleanup() {
+  local status=$?
   for process in $server $fakes; do
     { kill "$process" && wait "$process"; } 2>/dev/null || true
   done
-  rm -rf "$workdir"
+  case $status in
+    0 | 130 | 143) rm -rf "$workdir" ;;
+    *) echo "The demo failed. Its files and logs are kept in $workdir" >&2 ;;
+  esac
 }
 trap cleanup EXIT
 trap 'exit 130' INT
@@ -43,6 +51,11 @@ run() {
   "$@"
 }
 
+send() {
+  show kagent-apply send "$@"
+  kagent-apply send "$@" --timeout $patience
+}
+
 commit() {
   git add .
   git -c user.name=demo -c user.email=demo@example.com commit --quiet --message "$1"
@@ -52,15 +65,15 @@ commit() {
 # Run a command that creates something, print one line about the result, and set `id` to its short ID.
 create() {
   show kagent-apply "$@"
-  kagent-apply "$@" >"$workdir/created"
+  kagent-apply "$@" --timeout $patience >"$workdir/created"
   id=$(awk '$1 == "id" {print substr($2, length($2) - 7)}' "$workdir/created")
   awk -v id="$id" '$1 == "state" {line = line "  " $2} $1 == "revision" {line = line "  " substr($2, 1, 19)}
     END {print id line}' "$workdir/created"
 }
 
-# Wait until the server's log has a line that matches $1. If it stops or takes two minutes, show the log.
+# Wait until the server's log has a line that matches $1. If it stops or takes too long, show the log.
 wait_for_log() {
-  local deadline=$((SECONDS + 120))
+  local deadline=$((SECONDS + patience))
   until grep -q "$1" "$workdir/serve.log"; do
     kill -0 "$server" 2>/dev/null || { cat "$workdir/serve.log" >&2; wait "$server"; exit 1; }
     ((SECONDS < deadline)) || { cat "$workdir/serve.log" >&2 && exit 1; }
@@ -107,7 +120,7 @@ create create incident-coordinator --request-id incident-1
 old=$id
 
 heading "4. Talk to it. It loads a skill and asks both sub-agents."
-run kagent-apply send "$old" "Checkout has been timing out since 14:05."
+send "$old" "Checkout has been timing out since 14:05."
 
 heading "5. Edit the prompt. Render, review and commit."
 edit agents/incident-coordinator.yaml 's/Coordinate the incident investigation./Find the cause. Blame nobody./'
@@ -119,15 +132,15 @@ wait_for_log "serving new revision.*commit=$(git rev-parse --short=12 HEAD)"
 
 heading "6. The old instance stays pinned. A new one gets the new revision."
 create create incident-coordinator --request-id incident-2
-run kagent-apply send "$old" "What is your job?"
-run kagent-apply send "$id" "What is your job?"
+send "$old" "What is your job?"
+send "$id" "What is your job?"
 
 heading "7. Save a checkpoint and try one plan. Its fork has never heard of that plan."
 create checkpoint create "$old" --request-id plans
 checkpoint=$id
-run kagent-apply send "$old" "Plan: roll back"
+send "$old" "Plan: roll back"
 create fork "$checkpoint" --request-id plan-b
-run kagent-apply send "$id" "Plan: raise the pool size"
+send "$id" "Plan: raise the pool size"
 
 heading "8. Check three AgentPlugins, and pin them for kube-agents' operator."
 cp -R "$examples/plugins" "$workdir/plugins"

@@ -9,7 +9,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from tests.support import INSTALLED, skip_or_fail
+from tests.support import BUILD_ENVIRONMENT, INSTALLED, skip_or_fail
 
 _TIMEOUT_MINUTES = 10
 _FILES = ("package.json", "package-lock.json")
@@ -37,6 +37,7 @@ def _install(source: Path, target: Path, name: str) -> None:
     done = subprocess.run(
         [str(npm), "ci", "--ignore-scripts", "--no-audit", "--no-fund"],
         cwd=partial,
+        env=BUILD_ENVIRONMENT,
         capture_output=True,
         text=True,
         timeout=60 * _TIMEOUT_MINUTES,

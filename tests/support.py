@@ -22,7 +22,10 @@ INSTALLED = Path(tempfile.gettempdir())
 """Where programs are kept between runs. Read before the tests move their temporary files into memory."""
 
 BUILD_ENVIRONMENT = dict(os.environ)
-"""Copied before the tests change XDG_CACHE_HOME, so that Go and uv use the caches that are already filled."""
+"""The environment before the tests change it, so that installers use the user's proxy and caches."""
+
+PROXY_SETTINGS = {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
+"""The user's proxy, for a program under test that installs packages itself."""
 
 LINUX_ONLY = pytest.mark.skipif(
     sys.platform != "linux", reason="needs /dev/full or file names that are not UTF-8"
@@ -55,6 +58,12 @@ def find_program(name: str) -> str:
     return str(found)
 
 
+def require_checkout() -> None:
+    """Skip the test if the project was unpacked from a source archive."""
+    if not (REPOSITORY / ".git").exists():
+        pytest.skip("needs a Git checkout of this project, and not a source archive")
+
+
 def upstream_crd(name: str) -> Path:
     """Return the path of a CRD that `make upstream-crds` downloads."""
     path = upstream_crds.DIRECTORY / name
@@ -78,6 +87,7 @@ def go_module(module: str, version: str) -> Path:
         result = subprocess.run(
             [find_go(), "mod", "download", "-json", f"{module}@{version}"],
             cwd=directory,
+            env=BUILD_ENVIRONMENT,
             capture_output=True,
             text=True,
         )
@@ -91,7 +101,9 @@ def go_oracle_module(oracle: str, module: str) -> Path:
     """Return the directory of a Go dependency of `tests/oracles/<oracle>`."""
     source = TESTS / "oracles" / oracle
     for arguments in (("mod", "download", module), ("list", "-m", "-f", "{{.Dir}}", module)):
-        result = subprocess.run([find_go(), *arguments], cwd=source, capture_output=True, text=True)
+        result = subprocess.run(
+            [find_go(), *arguments], cwd=source, env=BUILD_ENVIRONMENT, capture_output=True, text=True
+        )
         if result.returncode:
             skip_or_fail(f"the Go toolchain could not get {module}: {result.stderr[-2000:]}")
     return Path(result.stdout.strip())

@@ -1,4 +1,4 @@
-"""The demo takes the proposal's example from manifests to a fork, and always cleans up."""
+"""The demo takes the proposal's example from manifests to a fork, and cleans up unless it fails."""
 
 from __future__ import annotations
 
@@ -35,6 +35,8 @@ def demo(directory: Path, script: str, renderer: Path) -> Iterator[subprocess.Po
     (programs / "python").chmod(0o755)
     command = [str(REPOSITORY / "examples/demo.sh"), str(programs)]
     env = {"PATH": os.environ["PATH"], "PYTHONPATH": str(REPOSITORY), "TMPDIR": str(left)}
+    env |= {"http_proxy": "http://127.0.0.1:9", "no_proxy": "intranet.example"}
+    env |= {"GIT_CONFIG_PARAMETERS": "'commit.gpgsign=true'"}
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=env, start_new_session=True
     ) as process:
@@ -95,9 +97,12 @@ def test_ctrl_c_ends_the_demo_and_its_server(tmp_path: Path, forked_render: Path
     assert cleaned_up(running, tmp_path)
 
 
-def test_server_startup_error_is_shown(tmp_path: Path, forked_render: Path) -> None:
+def test_server_startup_error_is_shown_and_its_log_is_kept(tmp_path: Path, forked_render: Path) -> None:
     with demo(tmp_path, "#!/bin/sh\necho out of order >&2\nexit 2\n", forked_render) as running:
         output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
     assert running.returncode == 2
-    assert output.endswith("out of order\n")
-    assert cleaned_up(running, tmp_path)
+    (kept,) = (tmp_path / "left").iterdir()
+    assert "out of order\n" in output
+    assert output.endswith(f"{kept}\n")
+    assert (kept / "serve.log").read_text() == "out of order\n"
+    assert not is_alive(running.pid)

@@ -1,6 +1,7 @@
 """The distributions are complete, and a package index would accept them."""
 
 import email
+import os
 import re
 import subprocess
 import sys
@@ -55,3 +56,18 @@ def test_wheel_has_every_package_and_no_placeholder_link(dist: Path) -> None:
 def test_runtime_stays_on_the_base_that_survives_a_restore_on_arm() -> None:
     containerfile = (REPOSITORY / "images/runtime/Containerfile").read_text()
     assert re.search(r"^ARG PYTHON_IMAGE=\S+-bookworm$", containerfile, re.MULTILINE)
+
+
+@pytest.mark.parametrize("image", ["apply", "render", "runtime"])
+def test_bytecode_of_an_image_survives_new_modification_times(image: str, tmp_path: Path) -> None:
+    containerfile = (REPOSITORY / "images" / image / "Containerfile").read_text()
+    (options,) = set(re.findall(r"python -m compileall (.*?) (?:/opt|-x|-i) ?", containerfile))
+    source = tmp_path / "sample.py"
+    source.write_text("VALUE = 1\n")
+    # A base image may come with bytecode that depends on the time, which must be replaced too.
+    for arguments in ("-q", options):
+        subprocess.run([sys.executable, "-m", "compileall", *arguments.split(), source], check=True)
+    os.utime(source, (0, 0))
+    command = [sys.executable, "-B", "-v", "-c", "import sample"]
+    imports = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stderr
+    assert re.search(r"code object from '.*sample\S*\.pyc'", imports)

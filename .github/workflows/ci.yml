@@ -42,7 +42,8 @@ jobs:
     - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
       with:
         python-version: ${{ matrix.python }}
-    - run: make demo test
+    - run: make .venv/.demo .venv/.ready
+    - run: .ci/with-personal-settings make demo test
 
   integration:
     runs-on: ubuntu-24.04

@@ -1,4 +1,5 @@
-# Propose the newest Python packages that pyproject.toml allows. This workflow has never been run on GitHub.
+# Audit the locked Python packages for known vulnerabilities, and propose the newest ones that pyproject.toml allows.
+# This workflow has never been run on GitHub.
 # It needs the repository setting "Allow GitHub Actions to create and approve pull requests".
 name: locks
 
@@ -11,6 +12,20 @@ permissions:
   contents: read
 
 jobs:
+  # This job is separate, so that a finding does not hold back the upgrade that may fix it.
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      with:
+        persist-credentials: false
+    - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+      with:
+        python-version: "3.13" # as in the images, because some pins depend on the version
+    - name: Audit the locks with pip-audit
+      run: make audit PYTHON=python
+
   upgrade:
     runs-on: ubuntu-24.04
     timeout-minutes: 15

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 from pathlib import Path
 
@@ -14,6 +13,7 @@ from tests.git_repositories import commit_all, git
 from tests.render.team import add_warning, append, edit, write_team
 from tests.review.access.objects import agent, model, to_yaml, uses
 from tests.running import run
+from tests.support import BUILD_ENVIRONMENT
 
 pytestmark = pytest.mark.server  # `install` needs a package index
 
@@ -134,4 +134,6 @@ def test_install_does_not_import_modules_from_checkout(job: Job, tmp_path: Path)
 def _pip_settings() -> dict[str, str]:
     """Return the environment variables that pip needs to reach a package index."""
     names = ("HOME", "HTTPS_PROXY", "https_proxy", "SSL_CERT_FILE", "REQUESTS_CA_BUNDLE")
-    return {name: value for name, value in os.environ.items() if name.startswith("PIP_") or name in names}
+    return {
+        name: value for name, value in BUILD_ENVIRONMENT.items() if name.startswith("PIP_") or name in names
+    }

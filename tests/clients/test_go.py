@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.support import REPOSITORY, find_program
+from tests.support import BUILD_ENVIRONMENT, REPOSITORY, find_program
 
 PLUGINS = ("protobuf/cmd/protoc-gen-go@v1.36.6", "grpc/cmd/protoc-gen-go-grpc@v1.5.1")
 
@@ -20,7 +20,7 @@ PLUGINS = ("protobuf/cmd/protoc-gen-go@v1.36.6", "grpc/cmd/protoc-gen-go-grpc@v1
 @pytest.mark.skipif("KAGENT_TEST_CLIENTS" not in os.environ, reason="run `make test-clients`")
 def test_generated_client_compiles(tmp_path: Path) -> None:
     shutil.copytree(REPOSITORY / "proto", tmp_path / "proto")
-    environment = os.environ | {"GOBIN": str(tmp_path), "PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    environment = BUILD_ENVIRONMENT | {"GOBIN": str(tmp_path), "PATH": f"{tmp_path}:{os.environ['PATH']}"}
     for plugin in PLUGINS:
         subprocess.run(
             [find_program("go"), "install", f"google.golang.org/{plugin}"], env=environment, check=True

@@ -9,18 +9,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.docs.markdown import code_blocks
+from tests.git_repositories import ENVIRONMENT
 from tests.running import run
 
 _ELISION = "…\n"
 _OPEN_QUOTE = re.compile(r"[^'\"]*'[^']*")
-_GIT = {
-    "GIT_AUTHOR_NAME": "t",
-    "GIT_AUTHOR_EMAIL": "t@example.com",
-    "GIT_COMMITTER_NAME": "t",
-    "GIT_COMMITTER_EMAIL": "t@example.com",
-    "GIT_CONFIG_GLOBAL": "/dev/null",
-    "PATH": "/usr/local/bin:/usr/bin:/bin",
-}
 
 
 def console_commands(text: str, name: str) -> Iterator[tuple[str, str]]:
@@ -43,7 +36,7 @@ def run_command(command: str, directory: Path) -> tuple[int, str]:
         done = run(*arguments[1:], cwd=directory)
         return done.status, done.out + done.err
     assert arguments[0] in ("git", "perl")
-    other = subprocess.run(arguments, cwd=directory, env=_GIT, capture_output=True, text=True)
+    other = subprocess.run(arguments, cwd=directory, env=ENVIRONMENT, capture_output=True, text=True)
     return other.returncode, other.stdout + other.stderr
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import subprocess
@@ -13,6 +14,7 @@ import pytest
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 from tests.docs.terminal import run_in_terminal
+from tests.git_repositories import git, use_reftable
 from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.server
@@ -30,10 +32,26 @@ def _normalize(log: str) -> str:
     ("start", "name"), [("README.md", "README.md"), ("docs/index.md", "docs/guides/serving.md")]
 )
 def test_page_creates_an_instance_and_talks_to_it(start: str, name: str, tmp_path: Path) -> None:
+    _follow_page(start, name, tmp_path)
+
+
+def test_tour_works_with_the_defaults_of_git_3(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    use_reftable(monkeypatch, "sha256")
+    _follow_page("README.md", "README.md", tmp_path)
+    assert (
+        git(tmp_path / "team", "rev-parse", "--show-ref-format", "--show-object-format") == "reftable\nsha256"
+    )
+
+
+def _follow_page(start: str, name: str, tmp_path: Path) -> None:
     page, programs = read_page(name), {"kagent-apply": _PROGRAM, "grpcurl": (find_program("grpcurl"),)}
     repository = tmp_path / "team"
     repository.mkdir()
-    env = {"PYTHONPATH": str(REPOSITORY), "XDG_STATE_HOME": str(tmp_path / "state")}
+    env = {
+        "PATH": os.environ["PATH"],
+        "PYTHONPATH": str(REPOSITORY),
+        "XDG_STATE_HOME": str(tmp_path / "state"),
+    }
     for command, _ in console_commands(read_page(start), "tour"):
         run_command(command, repository)
     ((serve, startup_output),) = console_commands(page, "serve")

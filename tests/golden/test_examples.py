@@ -19,7 +19,7 @@ from tests.render.agentplugin.kustomized import by_identity
 from tests.render.team import edit
 from tests.running import EXAMPLE, JUNE_EXAMPLE, run, tree
 from tests.sample_manifests import documents
-from tests.support import REPOSITORY, find_program
+from tests.support import REPOSITORY, find_program, require_checkout
 
 EXAMPLES = REPOSITORY / "examples"
 VARIANTS = EXAMPLES / "variants"
@@ -31,6 +31,8 @@ SHARED = {"summarizer", "assessor"}
 @pytest.mark.usefixtures("fresh_cache")
 @pytest.mark.parametrize("root", ROOTS, ids=lambda root: root.relative_to(EXAMPLES).as_posix())
 def test_example_is_up_to_date(root: Any) -> None:
+    if root.parent.name == "environments":
+        require_checkout()  # An overlay may use files outside its project only within a repository.
     result = run("check", "--frozen", cwd=root)
     assert result.status == 0, result.err
 

@@ -1,4 +1,4 @@
-"""Fetch Git repositories with `git`, and read and write them with dulwich.
+"""Fetch Git repositories and resolve their refs with `git`, and read their objects with dulwich.
 
 `fetch` downloads from a server with the settings and credentials that `access` allows. `local` and `remote`
 follow a branch or tag. `repository`, `writer` and `command` work on the user's own repository. dulwich is

@@ -105,7 +105,8 @@ def running(
         *state,
         *args,
     ]
-    given = {**os.environ, "PYTHONPATH": str(REPOSITORY), "HOME": str(directory), **(env or {})}
+    home = {"HOME": str(directory), "GIT_CONFIG_GLOBAL": str(directory / ".gitconfig")}
+    given = {**os.environ, "PYTHONPATH": str(REPOSITORY), **home, **(env or {})}
     with (
         log.open("wb") as stderr,
         subprocess.Popen(command, stderr=stderr, cwd=directory, env=given) as process,

@@ -45,8 +45,10 @@ def test_containerfile_copies_the_packages_that_the_tests_use() -> None:
 @pytest.mark.server
 def test_every_module_of_the_service_can_be_imported(tmp_path: Path) -> None:
     python, environment = service_image.install(tmp_path)
-    command = [str(python), str(service_image.IMAGE / "precompile.py"), "kagent_apply"]
-    subprocess.run(command, env=environment, cwd=tmp_path, check=True)
+    command = [str(python), str(service_image.IMAGE / "list_imports.py"), "kagent_apply"]
+    sources = subprocess.check_output(command, env=environment, cwd=tmp_path, text=True)
+    assert "/kagent_apply/cli/main.py\n" in sources
+    assert "/click/core.py\n" in sources
 
 
 def _forbidden_modules() -> set[str]:

@@ -155,3 +155,31 @@ def test_migrate_warns_about_placeholders(tmp_path: Path, snapshot: SnapshotAsse
     edit(tmp_path / "kagent-render.yaml", "spec:", "spec:\n  substrate: {workerPool: pool}")
     assert migrate(tmp_path).err.count("the placeholder") == 1
     assert "target: kagent/v1" in (tmp_path / "kagent-render.yaml").read_text()
+
+
+_INSTALL = "helm install kagent oci://ghcr.io/kagent-dev/kagent/helm/kagent\n"
+_TERRAFORM = (
+    'resource "kubernetes_manifest" "a" {\n  manifest = {\n    apiVersion = "kagent.dev/v1alpha2"\n  }\n}\n'
+)
+
+
+@pytest.mark.parametrize(("name", "text"), [("install.sh", _INSTALL), ("agents.tf", _TERRAFORM)])
+def test_init_writes_no_example_beside_agents_that_it_cannot_build(
+    tmp_path: Path, name: str, text: str
+) -> None:
+    (tmp_path / name).write_text(text)
+    result = run("init", cwd=tmp_path)
+    assert (result.status, list(tree(tmp_path))) == (2, [name])
+    assert name in result.err
+    assert "kagent-render show" in result.err
+    assert run("init", "separate", cwd=tmp_path).status == 0
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [("README.md", _INSTALL), ("install.sh", f"# {_INSTALL}"), ("links.json", '["https://kagent.dev/docs"]')],
+)
+def test_init_writes_the_example_beside_a_mere_mention(tmp_path: Path, name: str, text: str) -> None:
+    (tmp_path / name).write_text(text)
+    assert run("init", cwd=tmp_path).status == 0
+    assert (tmp_path / "agents").is_dir()

@@ -16,7 +16,7 @@ from tests.render.pipeline.in_tree_skills import SKILL, create_project
 from tests.render.team import LOCK, MEMBER, PAIR_DIRECTORY, edit
 from tests.review.cli.gated import add_tool, copy_example
 from tests.running import tree
-from tests.support import REPOSITORY, find_program, skip_or_fail
+from tests.support import PROXY_SETTINGS, REPOSITORY, find_program, require_checkout, skip_or_fail
 
 pytestmark = pytest.mark.server
 
@@ -76,6 +76,7 @@ class Hooks:
 
 @pytest.fixture(scope="module")
 def hooks(tmp_path_factory: pytest.TempPathFactory) -> Hooks:
+    require_checkout()
     repository = tmp_path_factory.mktemp("hooks") / "kagent-gitops"
     repository.mkdir()
     listed = git(REPOSITORY, "ls-files", "-z", "--cached", "--others", "--exclude-standard").split("\0")
@@ -89,6 +90,7 @@ def hooks(tmp_path_factory: pytest.TempPathFactory) -> Hooks:
     environment = {
         **{name: value for name, value in os.environ.items() if name != "PYTHONPATH"},
         **ENVIRONMENT,
+        **PROXY_SETTINGS,
         "PIP_COMPILE": "0",  # the hooks import only a small part of what they install
         "PRE_COMMIT_HOME": str(tmp_path_factory.mktemp("pre-commit")),
         "XDG_CACHE_HOME": str(tmp_path_factory.mktemp("cache")),

@@ -8,7 +8,7 @@ import hashlib
 import subprocess
 import tarfile
 
-from tests.support import INSTALLED, find_program, skip_or_fail
+from tests.support import BUILD_ENVIRONMENT, INSTALLED, find_program, skip_or_fail
 
 MERMAID = "11.12.1"
 _INTEGRITY = "UlIZrRariB11TY1RtTgUWp65tphtBv4CSq7vyS2ZZ2TgoMjs2nloq+wFqxiwcxlhHUvs7DPGgMjs2aeQxz5h9g=="
@@ -25,7 +25,9 @@ def mermaid_library() -> str:
         fcntl.flock(lock_file, fcntl.LOCK_EX)
         if not package.exists():
             command = [npm, "pack", f"mermaid@{MERMAID}"]
-            result = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=300)
+            result = subprocess.run(
+                command, cwd=directory, env=BUILD_ENVIRONMENT, capture_output=True, text=True, timeout=300
+            )
             if result.returncode:
                 skip_or_fail(f"npm could not get Mermaid: {result.stderr[-2000:]}")
     digest = base64.b64encode(hashlib.sha512(package.read_bytes()).digest()).decode()

@@ -1,4 +1,4 @@
-"""Write bytecode for the packages named in the arguments, and for what they import, by importing them.
+"""Print the source files of the packages named in the arguments, and of what they import, for `compileall`.
 
 Without bytecode, every start on a read-only root would compile them again. Compiling every installed module,
 as pip does, would mostly add generated API clients that are never imported.
@@ -33,3 +33,8 @@ for package in sys.argv[1:]:
             importlib.import_module(module.name)
     for name in IMPORTED_ON_FIRST_USE.get(package, ()):
         importlib.import_module(name)
+
+for imported in list(sys.modules.values()):
+    source = getattr(imported, "__file__", None)
+    if isinstance(source, str) and source.endswith(".py"):
+        sys.stdout.write(f"{source}\n")
