@@ -29,13 +29,14 @@ def is_exporting() -> bool:
     )
     if not endpoint or os.environ.get("OTEL_SDK_DISABLED", "").lower() == "true":
         return False
-    from opentelemetry.exporter.otlp.proto.grpc.trace_exporter import OTLPSpanExporter
     from opentelemetry.sdk.trace import TracerProvider
     from opentelemetry.sdk.trace.export import BatchSpanProcessor
 
+    from kagent_runtime.span_exporter import RenewingExporter
+
     os.environ.setdefault("OTEL_SERVICE_NAME", "kagent-runtime")
     provider = TracerProvider(shutdown_on_exit=False)
-    provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter(), schedule_delay_millis=200))
+    provider.add_span_processor(BatchSpanProcessor(RenewingExporter(), schedule_delay_millis=200))
     trace.set_tracer_provider(provider)
     return True
 

@@ -54,7 +54,7 @@ jobs:
         # The long versions run weekly and before a release. test-render validates what the unit tests render.
         targets: >-
           ${{ fromJSON((github.event_name == 'schedule' || github.ref_type == 'tag')
-          && '["test-long"]' || '["test-apply", "test test-render"]') }}
+          && '["test-long"]' || '["test-apply test-sandboxes", "test test-render"]') }}
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
@@ -70,7 +70,8 @@ jobs:
     - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
     - run: .ci/install
     - run: make upstream-crds
-    # The few tests that need root are skipped here.
+    # Only the gVisor tests get root. The few others that need it are skipped here.
     - run: xargs make <<<"$TARGETS"
       env:
         TARGETS: ${{ matrix.targets }}
+        AS_ROOT: sudo --preserve-env

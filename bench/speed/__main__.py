@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from bench.installation import CURRENT, Installation, install_revision
@@ -18,7 +19,8 @@ from bench.measure import Cost, take_rounds, temporary_directory
 from bench.speed import renderer, service
 from bench.speed.first_reply import first_reply
 from bench.speed.flux import flux_review
-from bench.speed.workload import Timer, Workload
+from bench.speed.wake import first_token
+from bench.speed.workload import CannotMeasureError, Timer, Workload
 
 MAX_CPU_RATIO = 1.2
 
@@ -45,6 +47,9 @@ ROWS = (
     Row("turn", "a short turn, on PostgreSQL", service.turn, 100),
     Row("event", "an event, {size} streams at 20/s", service.event, 200),
     Row("run", "run -m, until the reply", first_reply, 1),
+    Row("wake", "first token after a pause, python", partial(first_token, "python"), 1),
+    Row("wake", "first token after a pause, claude", partial(first_token, "claude"), 1),
+    Row("wake", "first token after a pause, codex", partial(first_token, "codex"), 1),
 )
 
 
@@ -84,10 +89,13 @@ def _run_row(row: Row, base: Installation | None, rounds: int) -> bool:
             directory = stack.enter_context(temporary_directory())
             return stack.enter_context(contextmanager(row.prepare)(installation, directory, row.size))
 
-        workload = prepare(CURRENT)
-        peers = dict(workload.peers)
-        if base:
-            peers["the base commit"] = prepare(base).ours
+        try:
+            base_peer = {"the base commit": prepare(base).ours} if base else {}
+            workload = prepare(CURRENT)
+        except CannotMeasureError as error:
+            print(f"{row.title.format(size=row.size):40}skipped: {error}")
+            return True
+        peers = {**workload.peers, **base_peer}
         ours, *others = alternate([workload.ours, *peers.values()], rounds)
 
     print(f"{row.title.format(size=row.size):40}{_format_median(ours)}")

@@ -11,6 +11,10 @@ Timer = Callable[[], Cost]
 """Does the work once, and returns its cost."""
 
 
+class CannotMeasureError(Exception):
+    """A row cannot run on this machine or at the base commit. The message says why."""
+
+
 @dataclass(frozen=True, slots=True)
 class Workload:
     """Our way to do some work, and its peers by name."""

@@ -45,13 +45,6 @@ class Checkpoint:
     head_task_id: str = ""
     history_sequence: int = 0
 
-    def owns(self, snapshot: Snapshot) -> bool:
-        """Return whether a snapshot was taken for this checkpoint.
-
-        A fork that never ran has no snapshot of its own, so its checkpoint shares that of the fork's source.
-        """
-        return snapshot.name.startswith(f"checkpoint-{self.id}")
-
 
 def plan_checkpoint(checkpoint_id: str, instance: Instance, now: datetime) -> Checkpoint:
     """Build the record of a new checkpoint, and choose the names of its snapshots.

@@ -115,7 +115,7 @@ RELATED_SETTINGS: Final[dict[str, dict[str, Any]]] = {
             "resources": {"cpu": 2},
             "previewGates": [],
             "snapshots": "files",
-            "probeTimeoutSeconds": 90,
+            "probeTimeoutSeconds": 45,
         }.items()
     },
 }

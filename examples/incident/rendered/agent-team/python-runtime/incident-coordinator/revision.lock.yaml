@@ -74,9 +74,9 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: incident-coordinator-python-runtime-669581b7be84@sha256:e8fbb1657fd950df17303c61f6459354e1c9b1af644f6fb5edbbefc63a30e6ed
+      actorTemplate: incident-coordinator-python-runtime-65d793830fb8@sha256:3a0283068aae0992eb17d886939e896fe3b10c45be7c8b74cd896f6366cf7115
       plugins[0]: sha256:c3ce78add943399ba267745b05464261a2926b6f0878202b8737234c54556ff7
       skills.code-review: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
     /reviewer:
-      actorTemplate: incident-coordinator-python-runtime-reviewer-ec229c5cbe5a@sha256:07a2aa063629b6d7ee4bafd61e4bc0fe63c296f674701bef1df6dfa416ccd25e
-  revision: sha256:ccdeec0328f5b7446da0a018cf43f8aa6a8ef0906bcbc4b177c279b31a54b37f
+      actorTemplate: incident-coordinator-python-runtime-reviewer-2360fc63c7cb@sha256:ee3662b8a744d3ad87fe6247b006801911c89640c3341a8491e24842338ffe84
+  revision: sha256:34cdf7046d9a58695ba8110cffba7c9d5a3997961b75fd4f435ce94766e1407b

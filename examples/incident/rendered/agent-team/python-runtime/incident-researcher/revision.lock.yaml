@@ -39,5 +39,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: incident-researcher-python-runtime-36b3188f08f9@sha256:e79edc9cb9d4d7febcb6a5dc736aad600854c3394d40a97977a9900d196854c1
-  revision: sha256:8b5e915e11acaf51cc292fdd373d565bc4a79448036bd8e66cf6fe21c7dea344
+      actorTemplate: incident-researcher-python-runtime-cfe73d96e6af@sha256:8bcf297df46dbf93f035f527cb775c617978a32b8d624626c431d3ac5fb1ceed
+  revision: sha256:d5fc846008124b977229c244d69333e6adf0960c14049b436a523ce0b7b61fd3

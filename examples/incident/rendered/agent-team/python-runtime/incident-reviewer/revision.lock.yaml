@@ -39,5 +39,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: incident-reviewer-python-runtime-6e05ff437ae4@sha256:9adf51c7c76e0b23fb623734f1090c5f960ac5b94c297f61ba9ae3cdc750c43d
-  revision: sha256:062a59db0ae507d2ade6f2d8a60c794105ab3c855086b01e20c7b9da3845db76
+      actorTemplate: incident-reviewer-python-runtime-e12582d404e5@sha256:3e4e6906440af1b7b350f596be6c973854a29f30f770b6ae9879883671b9bb02
+  revision: sha256:6b21443b7a12fbd2ee4e0e33db3a3dba6de259e64d23dc844728f6d8e4995782

@@ -78,8 +78,8 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: assistant-python-runtime-ede9ab2b4e69@sha256:f8da49a53945b1252cffff0aa7c37b30475f82d3c8e14f65a17d273d70c48eb3
+      actorTemplate: assistant-python-runtime-9b31a68a744d@sha256:326daea7555c27f1d7d7b58f4770839f5f87d26180ed479408b20e4a6ffb7c73
       skills.triage: sha256:b4ea64974b049b57a46e37db59af892517ce95a7ec4209dd5851185ccb668d82
     /writer:
-      actorTemplate: assistant-python-runtime-writer-33d921a47cfa@sha256:eb5e61bd27c6da21cf545c9b0968ce2252e2eefc04a21e9c3ca778e63b5ec9f8
-  revision: sha256:9cd897904bc9196408ce2b20d94df05ba887ec2a3c38352c371531d629062777
+      actorTemplate: assistant-python-runtime-writer-fc27aa47dd2c@sha256:7c0304c4e647d11b57a8b45f4d5d55364f8623b60337a5f605be8eeb633899f7
+  revision: sha256:bcd06ca1e8af572755ecbdc4cd0804cef24d5d2d1085230c87c73ff77aafc314

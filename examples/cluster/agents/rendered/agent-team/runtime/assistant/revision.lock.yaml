@@ -39,5 +39,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: assistant-runtime-215aa5caa534@sha256:6644b755d4790c86a2c6906cfc6d98ac26d61ef479883e75390c160cdd5b680f
-  revision: sha256:15878c2052d1bcb6698ec776644560ee292b44b8c52afc618d23046409230703
+      actorTemplate: assistant-runtime-5013e0689aeb@sha256:81bb7c20910ed1e0097750a752453e8b424ce77b5e395e84f64b97f370e7245c
+  revision: sha256:9b68988327062752b08622a419010a1c12dd9d9caef582699d8083369cffbed2

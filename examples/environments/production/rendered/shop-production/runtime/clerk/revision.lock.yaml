@@ -42,5 +42,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: clerk-runtime-16389b1d7999@sha256:f4eb55b2707cc87e0c015b99b397d833837b9525ce73e05fffeaf98903d77213
-  revision: sha256:a7b80fb747ae777a6b8880a561b20449cdf4a7eba82abe288e2959b614d0c8ab
+      actorTemplate: clerk-runtime-b76a40926c3a@sha256:ab51b1d69564991c1d9263b6cb511374461de6e6d3fe99527ff564eb1173c285
+  revision: sha256:58410bcc34b969e4121d06cd56a54a1c414ee0142fdfb708d160a8f1fa58d1a5

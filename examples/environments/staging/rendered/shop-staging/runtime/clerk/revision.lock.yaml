@@ -42,5 +42,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: clerk-runtime-d43235847190@sha256:e140fe0e1ec000c56fc00bda80338118640522d8db709296f5277cb6d3d2a3c6
-  revision: sha256:506d80d72ae2b9d3ead77ffe3c6316cbc0bade010b6e410d9619cf8f2dd67627
+      actorTemplate: clerk-runtime-b7dfe7e60f39@sha256:c91d206ef09c8c4dd7270a1541f9b3954aebdbcefe023fe9f686d2d0f0c6c1db
+  revision: sha256:a5bf3d46ffaf77a54b8a975d6076f05c36f60a8c17c990959b8c31a23302b25f

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-669581b7be84
+  name: incident-coordinator-python-runtime-65d793830fb8
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: incident-coordinator-python-runtime-669581b7be84
+    name: incident-coordinator-python-runtime-65d793830fb8
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

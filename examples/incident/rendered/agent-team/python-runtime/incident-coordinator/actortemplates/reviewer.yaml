@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-reviewer-ec229c5cbe5a
+  name: incident-coordinator-python-runtime-reviewer-2360fc63c7cb
   namespace: agent-team
   annotations:
     render.kagent.dev/binding-path: reviewer
 spec:
   metadata:
     atespace: agent-team
-    name: incident-coordinator-python-runtime-reviewer-ec229c5cbe5a
+    name: incident-coordinator-python-runtime-reviewer-2360fc63c7cb
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

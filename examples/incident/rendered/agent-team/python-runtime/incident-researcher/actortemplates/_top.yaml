@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-researcher-python-runtime-36b3188f08f9
+  name: incident-researcher-python-runtime-cfe73d96e6af
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: incident-researcher-python-runtime-36b3188f08f9
+    name: incident-researcher-python-runtime-cfe73d96e6af
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -53,7 +53,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-reviewer-python-runtime-6e05ff437ae4
+  name: incident-reviewer-python-runtime-e12582d404e5
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: incident-reviewer-python-runtime-6e05ff437ae4
+    name: incident-reviewer-python-runtime-e12582d404e5
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -53,7 +53,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

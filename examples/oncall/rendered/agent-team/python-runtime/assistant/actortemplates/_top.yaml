@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-python-runtime-ede9ab2b4e69
+  name: assistant-python-runtime-9b31a68a744d
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-python-runtime-ede9ab2b4e69
+    name: assistant-python-runtime-9b31a68a744d
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: default
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-python-runtime-writer-33d921a47cfa
+  name: assistant-python-runtime-writer-fc27aa47dd2c
   namespace: agent-team
   annotations:
     render.kagent.dev/binding-path: writer
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-python-runtime-writer-33d921a47cfa
+    name: assistant-python-runtime-writer-fc27aa47dd2c
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: default
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -87,7 +87,7 @@ spec:
             env: ANTHROPIC_API_KEY
   digests:
     /:
-      actorTemplate: release-manager-runtime-e985ae88c09b@sha256:a557e34779a21d76dbccd6d560f42647537abe53d3c4e11513e3eae0bad8a2aa
+      actorTemplate: release-manager-runtime-6a0c5969cb42@sha256:28a131888b1feefa32309ff16b4b1302e6a6aae692fcf989e103318513670607
     /reviewer:
-      actorTemplate: release-manager-runtime-reviewer-8f7d3f07016c@sha256:1eaa2f6b9cb96de0f10de9c06190ef3d7918726ada602b3fdd7872b539249e71
-  revision: sha256:1a6bc2b543143c1d2a8b003cd9b10b4ffab28924a5b0d861a379c0a172bdba79
+      actorTemplate: release-manager-runtime-reviewer-3fa83368bfc9@sha256:3541e300e05227fcc0f5ee8162cef7d83a971781185afea689be53891365b3ec
+  revision: sha256:32ea0ad8cedf3611e9306881c25cb18a6728f32acacb2e6bba2b9ac2e81d86ab

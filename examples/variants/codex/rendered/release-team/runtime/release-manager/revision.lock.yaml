@@ -90,7 +90,7 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: release-manager-runtime-c87a76144d1a@sha256:e636453a65c7728bcd93d32db382f7c8a2d9536f206fc930c3a0a08e743f0400
+      actorTemplate: release-manager-runtime-4ab052a3e1a0@sha256:923b61e257d9a54c48477b2532d4ebf37c085ad4e18b402e674645529713a4f2
     /reviewer:
-      actorTemplate: release-manager-runtime-reviewer-3336344030dc@sha256:874c788edf1ed105de1863d8cd957eada66e83fdf83679af23b263817a05df8d
-  revision: sha256:bf40367b219bc8e0d1051b4e703fd99d4185ff7f8ca300bc79d17b12462d8365
+      actorTemplate: release-manager-runtime-reviewer-d7c943b7e925@sha256:c25f38f33a14f44226d01715b8de6966cb5feb21c3eba21304f2bba8e8536abd
+  revision: sha256:2781eeb27697c3b748dd05aef4e79ad982cad3c353b50c4a20d1e39763452d12

@@ -89,7 +89,7 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: release-manager-runtime-3e1344ebc687@sha256:5e14a1e9291afbdd20f8a51943d630a92b0ae01ca62555c64a04a298c4228233
+      actorTemplate: release-manager-runtime-d17d2d0d9582@sha256:61017347adca64cbb56a9137fbef555de9674adb3874024d70c6518f6c185345
     /reviewer:
-      actorTemplate: release-manager-runtime-reviewer-d50b378c9793@sha256:93c996afeb78b33ff9cf17c37f6692972e288f9eec443523fba0474d4ba4a311
-  revision: sha256:09d0cd7b0eaa32e87c6c39cd60b2281e58aec5a984028f6de9b10d157613bcd5
+      actorTemplate: release-manager-runtime-reviewer-8dd66e4c5d5d@sha256:7230abc37e5d33a36022497feaf777e4276ba46c5e9165eab4ab448423bd3362
+  revision: sha256:0527d25e3111cb4d39adceb5598c44d7eed69b326a8efcbd20ce1a668c6ff551

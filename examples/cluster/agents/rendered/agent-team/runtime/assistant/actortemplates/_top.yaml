@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-runtime-215aa5caa534
+  name: assistant-runtime-5013e0689aeb
   namespace: agent-team
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-runtime-215aa5caa534
+    name: assistant-runtime-5013e0689aeb
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -53,7 +53,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: clerk-runtime-16389b1d7999
+  name: clerk-runtime-b76a40926c3a
   namespace: shop-production
 spec:
   metadata:
     atespace: shop-production
-    name: clerk-runtime-16389b1d7999
+    name: clerk-runtime-b76a40926c3a
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: agents
@@ -53,7 +53,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: clerk-runtime-d43235847190
+  name: clerk-runtime-b7dfe7e60f39
   namespace: shop-staging
 spec:
   metadata:
     atespace: shop-staging
-    name: clerk-runtime-d43235847190
+    name: clerk-runtime-b7dfe7e60f39
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: agents
@@ -53,7 +53,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

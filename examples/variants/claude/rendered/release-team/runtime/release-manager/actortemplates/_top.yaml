@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: release-manager-runtime-e985ae88c09b
+  name: release-manager-runtime-6a0c5969cb42
   namespace: release-team
 spec:
   metadata:
     atespace: release-team
-    name: release-manager-runtime-e985ae88c09b
+    name: release-manager-runtime-6a0c5969cb42
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -59,7 +59,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data
@@ -86,7 +86,7 @@ spec:
               path: trust-bundle.pem
   snapshotConfig:
     storageLocation: s3://agent-snapshots/release-team
-    preferredFidelity: SNAPSHOT_FIDELITY_VOLUMES
+    preferredFidelity: SNAPSHOT_FIDELITY_MEMORY
     goldenSnapshotConfig:
       mode: GOLDEN_SNAPSHOT_MODE_ENABLED
   resources:

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: release-manager-runtime-reviewer-8f7d3f07016c
+  name: release-manager-runtime-reviewer-3fa83368bfc9
   namespace: release-team
   annotations:
     render.kagent.dev/binding-path: reviewer
 spec:
   metadata:
     atespace: release-team
-    name: release-manager-runtime-reviewer-8f7d3f07016c
+    name: release-manager-runtime-reviewer-3fa83368bfc9
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data
@@ -82,7 +82,7 @@ spec:
               path: trust-bundle.pem
   snapshotConfig:
     storageLocation: s3://agent-snapshots/release-team
-    preferredFidelity: SNAPSHOT_FIDELITY_VOLUMES
+    preferredFidelity: SNAPSHOT_FIDELITY_MEMORY
     goldenSnapshotConfig:
       mode: GOLDEN_SNAPSHOT_MODE_ENABLED
   resources:

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: release-manager-runtime-3e1344ebc687
+  name: release-manager-runtime-d17d2d0d9582
   namespace: release-team
 spec:
   metadata:
     atespace: release-team
-    name: release-manager-runtime-3e1344ebc687
+    name: release-manager-runtime-d17d2d0d9582
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: release-manager-runtime-reviewer-d50b378c9793
+  name: release-manager-runtime-reviewer-8dd66e4c5d5d
   namespace: release-team
   annotations:
     render.kagent.dev/binding-path: reviewer
 spec:
   metadata:
     atespace: release-team
-    name: release-manager-runtime-reviewer-d50b378c9793
+    name: release-manager-runtime-reviewer-8dd66e4c5d5d
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -61,7 +61,7 @@ spec:
         https://search.example.com:443: {}
   digests:
     /:
-      actorTemplate: aide-runtime-3a0226ef0a6d@sha256:1029ee7f06e388797259d48e9e59e9452f2c771d92086d86d8fba9ca39357f4c
+      actorTemplate: aide-runtime-c08b334cd9ab@sha256:d87d9fdae0165ae482ac039c072cc2487f5dc6bb6f139f989df9ce53f20824a4
     /judge:
-      actorTemplate: aide-runtime-judge-7a445771a626@sha256:8f5aa842d9c5ccc17a8c68e8704305640bd6d2e0217d93a491ed7ba63ac7aeb1
-  revision: sha256:67ee3a7a07bc24463613d021bd59d5738e93b42e34c55e752101da44de80fa24
+      actorTemplate: aide-runtime-judge-a4d472371684@sha256:5ec3487b742d9bf119495c55676a50c12d39005539f61daa2275fd6a79e1936b
+  revision: sha256:33d479f55a63b119d5ae18f9dfb7bb8b4ed0b8debac861647795384f323e006d

@@ -61,7 +61,7 @@ spec:
         https://search.example.com:443: {}
   digests:
     /:
-      actorTemplate: caller-runtime-d5e6561b1c77@sha256:dbf0ed7238b18840a9dd121c97792ee830cb5e6c401cc075171dbf4bd306cfa4
+      actorTemplate: caller-runtime-5bef75a9a830@sha256:84b82ae768706448b40416ad19f83b673c5e3c539d9af246580e0552a68c4ff5
     /judge:
-      actorTemplate: caller-runtime-judge-d032f7abaf9e@sha256:5b0fd5790780afb9b9806ec657eb30bdb3b9db187f2d4859f3d331fc80dabf87
-  revision: sha256:df2d0f5e15141e3aa8f143b532cf2de2060517429e1d5c4a75c23dbc45969da5
+      actorTemplate: caller-runtime-judge-644f87028d7f@sha256:4b6e751ef9a162aa41d0d87b694ec036b617cef4aef8052bf6b3b52406c34e47
+  revision: sha256:6b6dcc6e4ed45ee610c15c2ebe37742e071be3961cad9b9e63e014536615b8d9

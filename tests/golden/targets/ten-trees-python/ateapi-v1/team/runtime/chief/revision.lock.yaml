@@ -94,9 +94,9 @@ spec:
         https://search.example.com:443: {}
   digests:
     /:
-      actorTemplate: chief-runtime-e3a8828953ab@sha256:b98b33904e90a5af1cefd57220a4790b1cf6e048d292f839c5fe3a2bd96d7274
+      actorTemplate: chief-runtime-d36b24cdf9a9@sha256:7df5ed415ff75d81aac832cbaf6b47e5d123d780d1409d4d01b8b588d4ebb90b
     /aide/judge:
-      actorTemplate: chief-runtime-aide-judge-b1b0c2135507@sha256:2a7ebbaefdada496ace73184c4505c59ee87883fef7a2a8d3524340e68126afc
+      actorTemplate: chief-runtime-aide-judge-282ec2e4073b@sha256:f35f21f767a3d7b19c93dfa290948cbadc74a3abed3fbd97be6346631b75ea7e
     /team:
-      actorTemplate: chief-runtime-team-34ff0c21d43b@sha256:de4ca0d69f4c6cedb866abe2214f033d65d8145653b78efe8f8c58adbf3f09b4
-  revision: sha256:fba2516c52fdad948d4734d5d9cbc03789732608948b4dc9b99be56487b823f9
+      actorTemplate: chief-runtime-team-43b3427b817a@sha256:d31438aa2cd32e6ea8c6925de089b334a80954e0f796f1e82ecb0067740e5efa
+  revision: sha256:8c8e574bbf4d903855669d083fac43d6cb4ac92392328c8dd6a2a2480858982c

@@ -53,5 +53,5 @@ spec:
         https://search.example.com:443: {}
   digests:
     /:
-      actorTemplate: crew-runtime-5367d87c3144@sha256:a645e8172ee0d1803d3d20ef30a455f2e24fe57aac16c1f2bb9c4252bc72b7e0
-  revision: sha256:8345ac81b6f0fc67b138514c2d153edaa4127b7eef794fac6e1addb7b3c2b1c6
+      actorTemplate: crew-runtime-1c5be01f9f4f@sha256:ccb8375d194e9621ac2c0e5ce447394ef67e9ab6f705ead6f52256f305af0129
+  revision: sha256:d636ae0a2c904443e19ccd1e348c3cc2b0e4b6f67b55ed73fc3c0753f643b14a

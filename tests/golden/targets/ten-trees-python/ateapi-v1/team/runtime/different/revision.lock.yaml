@@ -81,5 +81,5 @@ spec:
         https://search.example.com:443: {}
   digests:
     /:
-      actorTemplate: different-runtime-a8068b9f0396@sha256:86b3ed86b5ef7aa61a9c42029b8c9fd3e3dd7d026f5e8888afd2c87170c7de5d
-  revision: sha256:07159dc1fb8977af65417a8f8fe6830bb6b455fb317c454bf29b27ceddbe2766
+      actorTemplate: different-runtime-010f7b2aea46@sha256:d34876672b9a3b0240c8a413f1ab3da18bd2c4f38b3421db75afd4c0ddf90f86
+  revision: sha256:125d692491219beca85f14e1649763b0d28811d5ba86e8a0b3efee8ae6028e9b

@@ -58,5 +58,5 @@ spec:
             env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
   digests:
     /:
-      actorTemplate: headers-runtime-37fcda7a1cf6@sha256:335860af4e6bc964b8c7a62e7ac084ad103ec4276551a2998c4ab4a699e6190c
-  revision: sha256:84288b71e57fca49220643c1146560c7eba109603a143245e1383105cd2ac3d5
+      actorTemplate: headers-runtime-b4777400b84b@sha256:682980cb5e063056200f9d4cf6200c08fa9a248f0b3a67276697286cd88ededf
+  revision: sha256:b7d4664b55d1f85fb12bc33b810a378f8992382ce7d5be2a761017c38bc7e608

@@ -39,5 +39,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: helper-runtime-e7d1f714b101@sha256:f034b3e9bc10a3d4abc650724d9b634dfeac91d4a70851555ea426ec76f49ef6
-  revision: sha256:1d143c8d3d281470869c6eec1aad24488ffa02562c8687a34f99ff0947f9b79e
+      actorTemplate: helper-runtime-2525881a653f@sha256:6e86b0fc9675809a0001b0d08ae088d4110b5ba07d01c3b16e4c7e5c46e766b8
+  revision: sha256:a8e9e78ebc04ddaefd129438feb47f4f1db0c82ee9e3959eba1935079e9eab98

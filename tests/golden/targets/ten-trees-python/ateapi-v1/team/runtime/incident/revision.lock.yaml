@@ -99,7 +99,7 @@ spec:
         https://search.example.com:443: {}
   digests:
     /:
-      actorTemplate: incident-runtime-463f3e4fc68d@sha256:53a07e95f15d7c02d1f968b8205b94fa86083dbcba3c4b7fe4a5c7adafc7e7b4
+      actorTemplate: incident-runtime-85cd6ed7954e@sha256:13eb9c76a42eea8da3739a251aa07feceab3a205a191fe10da55c66c06832806
     /reviewer:
-      actorTemplate: incident-runtime-reviewer-50a93ab71f12@sha256:61384d3293dab9b94b9e518ace6606cf60b8e98c2af4ed8d618d7f29453d5715
-  revision: sha256:ce5f74575725ee66be67939eac59b939c229363f941adedbe3cee51146a75ce4
+      actorTemplate: incident-runtime-reviewer-58a28f02484e@sha256:ab1b357b0c179e6a21b3cb1c7202df01fe4c93f2c0f9af905d83b5e472a6fab1
+  revision: sha256:702243f4270d5b540bd7c96a47f318f4734798e2e8ed65ac1f2e7683f0059a1d

@@ -45,5 +45,5 @@ spec:
         https://search.example.com:443: {}
   digests:
     /:
-      actorTemplate: judge-runtime-45f217c2748b@sha256:8baeeaf130b42aed48d402764bee528bc7536ce9f7ee224bced88911a1cbf660
-  revision: sha256:3bdc790fa9352d68fd96845797ff67d45c4e0d425bde21320878f45759c7a516
+      actorTemplate: judge-runtime-308831fe6ea0@sha256:9989863107c7422d9c54a47176c2db20a8f5767e8c95aebeeb6989179443e803
+  revision: sha256:0eb9b8584865068f058c00d932b5bc170923289798c237beb5ac1bbbe32f5ed6

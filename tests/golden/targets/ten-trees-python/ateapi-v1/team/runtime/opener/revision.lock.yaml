@@ -51,5 +51,5 @@ spec:
         https://search.example.com:443: {}
   digests:
     /:
-      actorTemplate: opener-runtime-b5ea2b41bc1f@sha256:20aaf70c57d87323874f6716c39ecfc0f5d1e2e79c66566066fd1a90705f817f
-  revision: sha256:731b0569a3fe6cd6805c2f539ed1a58c117ee8ba61ce37a9e9b8da277686d476
+      actorTemplate: opener-runtime-15f90d7eb265@sha256:08f86d711ce578de7f19b9124ae80c82f065e5cbd44342aa7bfd576615b0a2b9
+  revision: sha256:40badaf19d0cb7ea634bd0aea7e85ce4f07b9e759c98762b8117e72890a98857

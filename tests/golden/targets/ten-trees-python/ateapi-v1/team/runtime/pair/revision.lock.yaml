@@ -53,5 +53,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: pair-runtime-cd9ef83d5144@sha256:424993150a9b3ea2a0b61ae3e01de1e55ff793d6c5027fcf219ccdd5748a1c96
-  revision: sha256:d0fe557aef0f2c82f43012032c091e3c328ecff4f9bdec3f8d5ee849cb7187db
+      actorTemplate: pair-runtime-c1a952a10af6@sha256:84704f979fc874c01732e49a3779babe13b0e962d3bb594760fa388cee832eab
+  revision: sha256:c195d03ae96f0db6e69fc4ee7c58998d8f8649b88e34e7c81fd6040b07ef0efc

@@ -39,5 +39,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: plain-runtime-348616539d14@sha256:ef98d299fb7114829b1dfbb5d6aa47134bb6c62ab22d399053042af5fd1393b4
-  revision: sha256:5d05e0987a47f8a8efe7fc359bc23b44ebdfffcbc91882f1b0fbc414879ddacf
+      actorTemplate: plain-runtime-ef027f417978@sha256:de1fb4394caa2549d97e9dd776f46910044c6ec8ba0a28fb557f88db54e52cf8
+  revision: sha256:a25ef99d99cfa31878641aed16125100d4640922b43f2f488ec34fa459352425

@@ -43,5 +43,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: strange-runtime-0bc87a28464d@sha256:fa7987e39f261998656293611d8fb14607d26dadc43c3ce1c98443d3374b80dd
-  revision: sha256:6e649832207b1885d1e29790118d9ef9192aaa6f643105350f0286ada1783ab4
+      actorTemplate: strange-runtime-79c7e8c63988@sha256:2ad8bb3567c5b5bef14e322a68961a38cbb2be7a4b70f76151f59d9fe6f08494
+  revision: sha256:d4e3b8394c8b907c4741f96973d6faebe6481f390a5fd2b636d7a3c00b91f643

@@ -52,5 +52,5 @@ spec:
         https://search.example.com:443: {}
   digests:
     /:
-      actorTemplate: templated-runtime-b6cf410d7555@sha256:513bd16b9031442d3279d177cd7e8bdaa12c748ae4205282fdfe3777bfdd84d7
-  revision: sha256:7eb16af24b133c637042045a0f3da653be0b43b4cc69176c207fef1fa28a11c8
+      actorTemplate: templated-runtime-346d2ce36458@sha256:2d0e1ec78cea665412ac6e3b3261e793c2be292747a3bde901bcb253283fbb21
+  revision: sha256:abccf4e81529e2291129afbdcc7805b6a126986f51265e2b4745eaddf327bc97

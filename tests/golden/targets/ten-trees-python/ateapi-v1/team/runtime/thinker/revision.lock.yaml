@@ -42,5 +42,5 @@ spec:
             env: ANTHROPIC_API_KEY
   digests:
     /:
-      actorTemplate: thinker-runtime-565309622d41@sha256:eefedf918b17ad46a8d1986dbcb77040d11ccb9f6081d1c9c8e57181615dd1cb
-  revision: sha256:8420e9268cdec24f4e967ff75a050059cddcc82f0beb966fe8c49a6707b3fced
+      actorTemplate: thinker-runtime-bdab0fdcf0f9@sha256:1c95d3fd79349d2c287cf23647857f03d180c3bb0e9891bb67900e9a9416cfcb
+  revision: sha256:2c1266244fc71252ea7491ba78e22af79f61ee1fde9105c6c3be64c8601df8d9

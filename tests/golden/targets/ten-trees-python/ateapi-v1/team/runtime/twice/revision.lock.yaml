@@ -65,5 +65,5 @@ spec:
             env: KAGENT_CREDENTIAL_A1E0840C9DC971D9
   digests:
     /:
-      actorTemplate: twice-runtime-94213c2d79b4@sha256:c01e63fe10fe69df15188297f1fcbef97a1db400223a1e54d4380f409534e15c
-  revision: sha256:e1fce20594082a878f3e14d1ea7137d030ea9dd0bcef308d2e217dd77f00ad2a
+      actorTemplate: twice-runtime-41909a82459d@sha256:21cd319e2dae4fd656748efb51b6f183e4880bfb70d2e9054a2c591f2245bda8
+  revision: sha256:8ecdc09d3f123e35a7c273956a1020de437384df16b5f7c3cb5194e9913a4eff

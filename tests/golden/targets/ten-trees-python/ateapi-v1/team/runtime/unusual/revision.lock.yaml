@@ -54,5 +54,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: unusual-runtime-8868ce3894c7@sha256:0ef8775fa45d14a636f71df181bf1dcad52f888186771264c6019b2766ff97ac
-  revision: sha256:99ab27632ead92fb51f677f9b9af8bc3a27e5d58247fe8016992c9f8fc7297c9
+      actorTemplate: unusual-runtime-a9d281bf56d4@sha256:5cabb085e19925d2d21d6f09fa6f85f668921c86c7fd89a1893f98884fcfb222
+  revision: sha256:9b5ddab4a1d37f94edef035c9b9a6311f0d6f4a1d384710e13d00239d92716cb

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: aide-runtime-3a0226ef0a6d
+  name: aide-runtime-c08b334cd9ab
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: aide-runtime-3a0226ef0a6d
+    name: aide-runtime-c08b334cd9ab
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: aide-runtime-judge-7a445771a626
+  name: aide-runtime-judge-a4d472371684
   namespace: team
   annotations:
     render.kagent.dev/binding-path: judge
 spec:
   metadata:
     atespace: team
-    name: aide-runtime-judge-7a445771a626
+    name: aide-runtime-judge-a4d472371684
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: caller-runtime-d5e6561b1c77
+  name: caller-runtime-5bef75a9a830
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: caller-runtime-d5e6561b1c77
+    name: caller-runtime-5bef75a9a830
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: caller-runtime-judge-d032f7abaf9e
+  name: caller-runtime-judge-644f87028d7f
   namespace: team
   annotations:
     render.kagent.dev/binding-path: judge
 spec:
   metadata:
     atespace: team
-    name: caller-runtime-judge-d032f7abaf9e
+    name: caller-runtime-judge-644f87028d7f
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: chief-runtime-e3a8828953ab
+  name: chief-runtime-d36b24cdf9a9
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: chief-runtime-e3a8828953ab
+    name: chief-runtime-d36b24cdf9a9
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: chief-runtime-aide-judge-b1b0c2135507
+  name: chief-runtime-aide-judge-282ec2e4073b
   namespace: team
   annotations:
     render.kagent.dev/binding-path: aide/judge
 spec:
   metadata:
     atespace: team
-    name: chief-runtime-aide-judge-b1b0c2135507
+    name: chief-runtime-aide-judge-282ec2e4073b
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

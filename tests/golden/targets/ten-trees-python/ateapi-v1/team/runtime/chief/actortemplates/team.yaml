@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: chief-runtime-team-34ff0c21d43b
+  name: chief-runtime-team-43b3427b817a
   namespace: team
   annotations:
     render.kagent.dev/binding-path: team
 spec:
   metadata:
     atespace: team
-    name: chief-runtime-team-34ff0c21d43b
+    name: chief-runtime-team-43b3427b817a
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

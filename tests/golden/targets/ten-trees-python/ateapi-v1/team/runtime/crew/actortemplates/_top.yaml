@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: crew-runtime-5367d87c3144
+  name: crew-runtime-1c5be01f9f4f
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: crew-runtime-5367d87c3144
+    name: crew-runtime-1c5be01f9f4f
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

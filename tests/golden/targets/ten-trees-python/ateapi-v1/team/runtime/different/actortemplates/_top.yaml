@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: different-runtime-a8068b9f0396
+  name: different-runtime-010f7b2aea46
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: different-runtime-a8068b9f0396
+    name: different-runtime-010f7b2aea46
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

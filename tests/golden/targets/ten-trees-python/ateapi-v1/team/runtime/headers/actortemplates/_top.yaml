@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: headers-runtime-37fcda7a1cf6
+  name: headers-runtime-b4777400b84b
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: headers-runtime-37fcda7a1cf6
+    name: headers-runtime-b4777400b84b
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

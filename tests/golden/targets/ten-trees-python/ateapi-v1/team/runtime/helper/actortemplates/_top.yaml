@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: helper-runtime-e7d1f714b101
+  name: helper-runtime-2525881a653f
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: helper-runtime-e7d1f714b101
+    name: helper-runtime-2525881a653f
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

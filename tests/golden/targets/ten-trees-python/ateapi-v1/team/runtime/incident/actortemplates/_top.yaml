@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-runtime-463f3e4fc68d
+  name: incident-runtime-85cd6ed7954e
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: incident-runtime-463f3e4fc68d
+    name: incident-runtime-85cd6ed7954e
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -59,7 +59,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

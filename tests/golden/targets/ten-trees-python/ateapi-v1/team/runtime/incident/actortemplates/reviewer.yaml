@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-runtime-reviewer-50a93ab71f12
+  name: incident-runtime-reviewer-58a28f02484e
   namespace: team
   annotations:
     render.kagent.dev/binding-path: reviewer
 spec:
   metadata:
     atespace: team
-    name: incident-runtime-reviewer-50a93ab71f12
+    name: incident-runtime-reviewer-58a28f02484e
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: judge-runtime-45f217c2748b
+  name: judge-runtime-308831fe6ea0
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: judge-runtime-45f217c2748b
+    name: judge-runtime-308831fe6ea0
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

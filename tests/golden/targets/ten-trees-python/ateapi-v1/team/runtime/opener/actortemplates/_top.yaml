@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: opener-runtime-b5ea2b41bc1f
+  name: opener-runtime-15f90d7eb265
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: opener-runtime-b5ea2b41bc1f
+    name: opener-runtime-15f90d7eb265
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: pair-runtime-cd9ef83d5144
+  name: pair-runtime-c1a952a10af6
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: pair-runtime-cd9ef83d5144
+    name: pair-runtime-c1a952a10af6
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

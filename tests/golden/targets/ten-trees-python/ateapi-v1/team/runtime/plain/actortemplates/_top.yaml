@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: plain-runtime-348616539d14
+  name: plain-runtime-ef027f417978
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: plain-runtime-348616539d14
+    name: plain-runtime-ef027f417978
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: templated-runtime-b6cf410d7555
+  name: templated-runtime-346d2ce36458
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: templated-runtime-b6cf410d7555
+    name: templated-runtime-346d2ce36458
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: thinker-runtime-565309622d41
+  name: thinker-runtime-bdab0fdcf0f9
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: thinker-runtime-565309622d41
+    name: thinker-runtime-bdab0fdcf0f9
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -55,7 +55,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

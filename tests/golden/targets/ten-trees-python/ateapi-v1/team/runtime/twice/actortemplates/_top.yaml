@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: twice-runtime-94213c2d79b4
+  name: twice-runtime-41909a82459d
   namespace: team
 spec:
   metadata:
     atespace: team
-    name: twice-runtime-94213c2d79b4
+    name: twice-runtime-41909a82459d
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: unusual-runtime-8868ce3894c7
+  name: unusual-runtime-a9d281bf56d4
   namespace: team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: team
-    name: unusual-runtime-8868ce3894c7
+    name: unusual-runtime-a9d281bf56d4
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -57,7 +57,7 @@ spec:
         httpGet:
           path: /readyz
           port: 8081
-        timeoutSeconds: 30
+        timeoutSeconds: 90
       volumeMounts:
         - name: data
           mountPath: /data

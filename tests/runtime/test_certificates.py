@@ -1,0 +1,76 @@
+"""A process that wakes from memory never restarts, so it must pick up a new CA by itself."""
+
+from __future__ import annotations
+
+import json
+import ssl
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import grpc
+import pytest
+import trustme
+from opentelemetry.sdk.trace.export import SpanExportResult
+
+from kagent_runtime.span_exporter import RenewingExporter
+from tests.runtime.actors import running
+from tests.servers import serving
+from tests.upstream_runtime.loopback import tunnel_proxy
+
+_HOSTS = {
+    "openai": "api.openai.com",
+    "anthropic": "api.anthropic.com",
+    "gemini": "generativelanguage.googleapis.com",
+    "bedrock": "bedrock-runtime.eu-west-1.amazonaws.com",
+}
+_KEYS = ("OPENAI_API_KEY", "ANTHROPIC_API_KEY", "GOOGLE_API_KEY", "AWS_BEARER_TOKEN_BEDROCK")
+
+
+@pytest.mark.parametrize("provider", _HOSTS)
+def test_untrusted_certificate_is_reported_until_the_bundle_has_its_ca(provider: str, tmp_path: Path) -> None:
+    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert(_HOSTS[provider]).configure_cert(context)
+    bundle = tmp_path / "bundle.pem"
+    trustme.CA().cert_pem.write_to_path(bundle)
+    model = {"type": provider, "model": "m", "region": "eu-west-1"}
+    with (
+        serving(lambda request: request.reply(b"{}", 401), context) as server,
+        tunnel_proxy(server.server_port) as proxy,
+    ):
+        env = dict.fromkeys(_KEYS, "some-secret") | {
+            "KAGENT_CONFIG_JSON": json.dumps({"name": "main", "model": model}),
+            "HTTPS_PROXY": proxy.url,
+            "SSL_CERT_FILE": str(bundle),
+            "AWS_CA_BUNDLE": str(bundle),
+        }
+        with running(env, tmp_path / "data") as actor:
+            failure = actor.ask().failure
+            assert failure.reason == "MODEL_UNAVAILABLE"
+            assert "CERTIFICATE_VERIFY_FAILED" in failure.message
+            assert "SSL_CERT_FILE" in failure.hint
+            authority.cert_pem.write_to_path(bundle)
+            assert actor.ask().failure.reason == "MODEL_AUTHENTICATION_FAILED"
+
+
+def test_spans_are_exported_again_after_a_rotation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    authority, bundle = trustme.CA(), tmp_path / "bundle.pem"
+    pem = authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.bytes()
+    methods = {"Export": grpc.unary_unary_rpc_method_handler(lambda *_: b"")}
+    service = grpc.method_handlers_generic_handler(
+        "opentelemetry.proto.collector.trace.v1.TraceService", methods
+    )
+    collector = grpc.server(ThreadPoolExecutor(1), [service])
+    port = collector.add_secure_port("127.0.0.1:0", grpc.ssl_server_credentials([(pem, pem)]))
+    collector.start()
+    try:
+        monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", f"https://127.0.0.1:{port}")
+        monkeypatch.setenv("OTEL_EXPORTER_OTLP_CERTIFICATE", str(bundle))
+        trustme.CA().cert_pem.write_to_path(bundle)
+        with monkeypatch.context() as patch:
+            patch.setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "1")  # Only the client that fails is impatient.
+            exporter = RenewingExporter()
+        authority.cert_pem.write_to_path(bundle)
+        assert exporter.export([]) is SpanExportResult.FAILURE
+        assert exporter.export([]) is SpanExportResult.SUCCESS
+    finally:
+        collector.stop(None)

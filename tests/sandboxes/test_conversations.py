@@ -1,0 +1,131 @@
+"""Hold conversations through the real server, with agents that are restored from memory snapshots."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from contextlib import ExitStack
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+import trustme
+
+from kagent_local.conformance.mcp_server import serving_mcp
+from kagent_local.conformance.model import Call, ModelRequest, Reply, scripted_model
+from kagent_runtime.providers import PLACEHOLDER
+from tests.apply.agents.harness import agent, commit_agents, manifest
+from tests.apply.revisions.harness import NAMESPACE, Upstream
+from tests.running import run, tree
+from tests.sandboxes.cluster import MODEL_KEY, Cluster, run_cluster
+from tests.sandboxes.gvisor import ENGINES
+from tests.sandboxes.network import HTTPS, Outside
+from tests.servers import serving
+from tests.support import REPOSITORY
+
+pytestmark = pytest.mark.server
+
+_TRY_EXITS = """
+import http.client, os, socket
+def get(host, **headers):
+    connection = http.client.HTTPSConnection(host)
+    connection.request("GET", "/", headers=headers)
+    return connection.getresponse().status
+print(get("forbidden.test"))
+for address in "127.0.0.1", socket.gethostbyname("forbidden.test"):
+    print("closed" if socket.socket().connect_ex((address, {port})) else "open")
+"""
+
+
+def _is_in_snapshots(cluster: Cluster, text: str) -> bool:
+    """Search the memory and the files of every snapshot, none of which is compressed."""
+    status = subprocess.call(["grep", "-rqF", text, cluster.workers.directory], env={"LC_ALL": "C"})
+    assert status in (0, 1)
+    return status == 0
+
+
+def _assert_only_golden_snapshots_booted(cluster: Cluster) -> None:
+    assert len(cluster.workers.cold_starts) == len(cluster.workers.control.templates)
+
+
+def _repeat_conversation(request: ModelRequest) -> Reply:
+    if request.prompt == "delete" and not request.results:
+        return Call(next(name for name in request.tools if name.endswith("delete")))
+    return " ".join(request.texts("user"))
+
+
+@pytest.mark.parametrize("engine", ENGINES)
+def test_conversation_survives_pauses_a_new_ca_and_a_fork(engine: str, tmp_path: Path) -> None:
+    with ExitStack() as stack:
+        model = stack.enter_context(scripted_model(_repeat_conversation))
+        mcp = stack.enter_context(serving_mcp(["delete"]))
+        tool = {"mcp": {"server": {"kind": "RemoteMCPServer", "name": "tools"}, "requireApproval": True}}
+        tools = manifest("RemoteMCPServer", "tools", description="", url="https://tools.test/mcp")
+        assistant = agent("assistant", tool)
+        commit_agents(tmp_path, "https://model.test/v1", tools, assistant, variant=engine, env=[])
+        outside = Outside()
+        outside.services["model.test", HTTPS] = model.server_port
+        outside.services["tools.test", HTTPS] = urlsplit(mcp.url).port or 0
+        cluster = stack.enter_context(run_cluster(tmp_path, outside))
+
+        original = cluster.client.start("assistant").instance_id
+        assert cluster.ask(original, "one").endswith("one")
+        assert MODEL_KEY in str(model.requests[-1].headers)
+        checkpoint = cluster.client.create_checkpoint(NAMESPACE, original)
+
+        waiting = cluster.client.send(NAMESPACE, original, "delete")
+        cluster.pause(original)
+        assert (mcp.called, cluster.workers.running) == ([], {})
+        outside.authority = trustme.CA()
+        assert cluster.ask(original, "approve", waiting.id).endswith("one delete")
+        assert mcp.called == ["delete"]
+
+        fork = cluster.client.fork(NAMESPACE, checkpoint.id).id
+        assert cluster.ask(fork, "two").endswith("one two")
+
+        cluster.pause(original)
+        cluster.pause(fork)
+        _assert_only_golden_snapshots_booted(cluster)
+        assert _is_in_snapshots(cluster, PLACEHOLDER)
+        assert not _is_in_snapshots(cluster, MODEL_KEY)
+        assert MODEL_KEY not in str(mcp.headers)
+
+
+def _investigate(request: ModelRequest) -> Reply:
+    if "reviewer" not in request.tools:
+        return f"{request.system.split()[0]} in turn {len(request.texts('user'))}."
+    if request.results:
+        return " ".join(request.results)
+    task = {"task": request.prompt}
+    return [Call("researcher", task), Call("reviewer", task), Call("load_skill", {"name": "code-review"})]
+
+
+def test_incident_example_runs_and_has_no_other_exit(tmp_path: Path) -> None:
+    source = shutil.copytree(REPOSITORY / "examples/incident", tmp_path / "source")
+    done = run("render", "--offline", ".", cwd=source)
+    assert done.status == 0, done.err
+    Upstream.make(tmp_path / "repo").commit(tree(source))
+    with ExitStack() as stack:
+        model = stack.enter_context(scripted_model(_investigate))
+        other = stack.enter_context(serving(lambda request: request.reply()))
+        outside = Outside()
+        outside.services["api.openai.com", HTTPS] = model.server_port
+        outside.services["forbidden.test", HTTPS] = other.server_port
+        cluster = stack.enter_context(run_cluster(tmp_path, outside))
+
+        instance = cluster.client.start("incident-coordinator").instance_id
+        reply = cluster.ask(instance, "Why is the shop down?")
+        for result in ("Investigate in turn 1.", "Review in turn 1.", "name: code-review"):
+            assert result in reply
+        assert len(cluster.workers.running) == 2  # The Dedicated reviewer has a sandbox of its own.
+        cluster.pause(instance)
+        assert "Review in turn 2." in cluster.ask(instance, "Are you sure?")
+
+        sandbox = cluster.workers.running[f"ai-{instance}"]
+        attempts = sandbox.run_python(_TRY_EXITS.format(port=other.server_port))
+        assert attempts.split() == ["403", "closed", "closed"]
+        assert not other.requests
+
+        cluster.pause(instance)
+        _assert_only_golden_snapshots_booted(cluster)
+        assert not _is_in_snapshots(cluster, MODEL_KEY)
