@@ -140,6 +140,17 @@ def test_message_fails_once_the_queue_timeout_has_passed(pool: Pool) -> None:
     send(caller, "again", conversation)
 
 
+def test_long_wait_behind_running_turns_is_logged(
+    pool: Pool, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kagent_apply.instances.workers._LONG_WAIT_SECONDS", 0.5)
+    pool.control.workers, caller = 1, pool.replica(drain=0)
+    send(caller, "hold", state="WORKING")
+    wait_for(lambda: bool(pool.assistant.held))
+    send(caller, "late", state="WORKING")
+    wait_for(lambda: "turns wait a long time for workers" in caplog.messages)
+
+
 def test_restart_does_not_restart_the_wait(pool: Pool) -> None:
     pool.control.workers, store = 0, f"sqlite:///{pool.directory}/store.sqlite"
     send(pool.replica(store=store, drain=0), "hello", state="WORKING")
