@@ -18,6 +18,7 @@ from bench.growth.results import Result, Size
 from bench.growth.review import bindings, routes, vendored
 from bench.growth.shared_skills import shared_skills
 from bench.growth.turns import turns
+from bench.growth.unread_replies import unread_replies
 from bench.growth.waiting_files import waiting_files
 from bench.measure import temporary_directory
 
@@ -30,6 +31,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "turns": turns,
     "questions": questions,
     "waiting-files": waiting_files,
+    "unread-replies": unread_replies,
     "fork": forks,
     "leaks": leaks,
     "pages": pages,

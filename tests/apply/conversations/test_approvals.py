@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import AsyncIterator
 
 import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 from a2a.types.a2a_pb2 import Message, StreamResponse, Task
 
-from kagent_runtime.protocol import event_number, reply_text
+from kagent_runtime.protocol import TRANSCRIPT_EXTENSION, event_number, reply_text
 from kagent_runtime.protocol.approvals import EXTENSION, Decision, answer_message, pending_calls
 from kagent_runtime.tasks import Actor
 from tests.apply.conversations.harness import CHILD, Harness, message, outcome, rejection, until, with_harness
@@ -140,7 +141,9 @@ async def test_denial_of_a_call_that_the_actor_already_ran_has_an_unknown_outcom
     await (await h.actors[""].start(approval(task), "")).result()  # A restore has erased this answer.
     await h.gateway.send(h.instance, message("deny", task_id=task.id))
     assert outcome(await h.wait(task.id)) == "FAILED OUTCOME_UNKNOWN"
-    assert (await h.gateway.describe(h.instance, task.id))["calls"][0]["status"] == "unknown"
+    described = await h.gateway.get_with_transcript(h.instance, task.id)
+    transcript = json.loads(described.metadata.fields[TRANSCRIPT_EXTENSION].string_value)
+    assert transcript["calls"][0]["status"] == "unknown"
 
 
 @with_harness

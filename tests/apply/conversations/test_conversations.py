@@ -18,6 +18,7 @@ from sqlalchemy import select
 
 from kagent_apply.conversations.conversations import LOST_KEY
 from kagent_apply.conversations.errors import ConversationError
+from kagent_apply.instances.lease import lease_time
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.store.interface import LeaseRequest, StoreError
@@ -239,6 +240,48 @@ async def test_leases_are_renewed_while_requests_occupy_every_thread(h: Harness)
     h.engine.gate.set()
     assert await numbers(stream)
     assert outcome(await h.wait(task)) == "COMPLETED"
+
+
+@with_harness
+async def test_leases_are_released_while_requests_occupy_every_thread(h: Harness) -> None:
+    await h.begin("wait")
+    burst_ended = threading.Event()
+    h.stack.callback(burst_ended.set)
+    for _ in range(100):
+        asyncio.get_running_loop().run_in_executor(None, burst_ended.wait)
+    with patch("kagent_apply.conversations.scheduler._RELEASE_SECONDS", 30):
+        await h.gateway.close()
+    assert h.tasks.acquire(LeaseRequest("new", 600))
+
+
+@with_harness
+async def test_task_is_loaded_after_the_last_events_of_its_stopped_reader(h: Harness) -> None:
+    task = await h.begin("wait")
+    scheduler = h.gateway._scheduler
+    ((key, reader),) = scheduler._readers.items()
+    append, is_writing, may_commit = TaskStore.append, threading.Event(), threading.Event()
+    h.stack.callback(may_commit.set)
+
+    def slow_append(*arguments: Any) -> set[int]:
+        is_writing.set()
+        may_commit.wait()
+        return append(*arguments)
+
+    with patch.object(TaskStore, "append", slow_append):
+        h.engine.turns["wait"].write(" for it")
+        await until(is_writing.is_set)
+        # A late renewal stops the reader, and finds that this replica still holds the task.
+        reader.running.cancel()
+        await until(lambda: key not in scheduler._readers)
+        scheduler._unstarted[key] = lease_time()
+        await until(lambda: not scheduler._unstarted)
+        await asyncio.sleep(0.3)
+        assert key not in scheduler._readers, "a new reader would store the same events again"
+        may_commit.set()
+
+    h.engine.gate.set()
+    finished = await h.wait(task)
+    assert (outcome(finished), reply_text(finished)) == ("COMPLETED", "wait for it")
 
 
 @with_harness

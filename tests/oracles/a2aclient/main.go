@@ -1,5 +1,6 @@
 // Holds a conversation through the Go A2A SDK on each interface of an agent card.
 // Usage: a2aclient CARD_URL TOKEN. Prints one JSON line for each interface.
+// With the single argument `errors`, it runs reportErrors instead.
 package main
 
 import (
@@ -70,6 +71,10 @@ func converse(ctx context.Context, client *a2aclient.Client) map[string]any {
 }
 
 func main() {
+	if os.Args[1] == "errors" {
+		reportErrors()
+		return
+	}
 	bearer := "Bearer " + os.Args[2]
 	ctx := a2aclient.AttachServiceParams(context.Background(), a2aclient.ServiceParams{"authorization": {bearer}})
 	card := must(agentcard.DefaultResolver.Resolve(ctx, os.Args[1], agentcard.WithRequestHeader("Authorization", bearer)))
