@@ -17,13 +17,7 @@ DIRECTORY = Path(
 _KAGENT = "kagent-dev/kagent/5229184e280a6f3bf205b4e64405a92d1fbc259f/go/api/config/crd/bases"
 _KAGENT_0_10 = "kagent-dev/kagent/7c52fffed767b81e0f2a071de92139afc2c6a7f6/go/api/config/crd/bases"
 _KUBE_AGENTS = "gke-labs/kube-agents/f4e8b9341bb18aeb1068a91e5cffcadb6802e140/charts/kube-agents/crds"
-_SUBSTRATE = (
-    "agent-substrate/substrate/86e138f628e419426be5ac9bbc68507e8333a4c4/manifests/ate-install/generated"
-)
 _CHECKSUMS = {
-    f"{_SUBSTRATE}/ate.dev_actortemplates.yaml": (
-        "11a431534e9c5f44c18763a38defe9e602992c00c51a2e3d632567a4b0a0f4f4"
-    ),
     f"{_KAGENT_0_10}/kagent.dev_agents.yaml": (
         "5cd226e442d2440ecc7fc57a010130a97d910fb66d9f776181a28168f8b0ad5c"
     ),

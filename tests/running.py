@@ -23,8 +23,6 @@ from tests.support import REPOSITORY
 
 EXAMPLE = REPOSITORY / "examples" / "incident"
 """The incident agents, rendered for the default target."""
-JUNE_EXAMPLE = REPOSITORY / "tests" / "golden" / "incident-v1alpha1"
-"""The same agents, rendered for `ate.dev/v1alpha1`."""
 _KEEP = os.environ.get("RENDERED_TEMPLATES_DIR")
 RENDERED_TEMPLATES_DIR = REPOSITORY / _KEEP if _KEEP else None
 """If set, `run` copies each rendered ActorTemplate here, for the oracle tests to validate."""

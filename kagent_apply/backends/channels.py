@@ -29,8 +29,8 @@ FileStamp = tuple[tuple[int, int, int], ...]
 Headers = Callable[[], Sequence[tuple[str, str]]]
 """Returns the gRPC metadata for a call, such as trace context."""
 
-MAX_MESSAGE_BYTES: Final = 4 << 20
-"""Maximum size of a request or response. The largest valid ActorTemplate fits."""
+MAX_MESSAGE_BYTES: Final = 64 << 20
+"""Maximum size of a request or response. A page of large ActorTemplates fits."""
 
 PROBE_INTERVAL_SECONDS: Final = 2.0
 PROBE_SECONDS: Final = 4.0
@@ -124,11 +124,9 @@ def open_async_channel(target: str, tls: ClientTLS | None) -> grpc.aio.Channel:
 
     Raise DriverRejectedError if the TLS files are invalid.
     """
-    options: dict[str, int] = dict(_CHANNEL_OPTIONS)
-    options["grpc.max_send_message_length"] = options["grpc.max_receive_message_length"] = 64 << 20
     if tls is None:
-        return grpc.aio.insecure_channel(target, tuple(options.items()))
-    return grpc.aio.secure_channel(target, read_credentials(tls), tuple(options.items()))
+        return grpc.aio.insecure_channel(target, _CHANNEL_OPTIONS)
+    return grpc.aio.secure_channel(target, read_credentials(tls), _CHANNEL_OPTIONS)
 
 
 def tls_stamp(tls: ClientTLS | None) -> FileStamp | None:

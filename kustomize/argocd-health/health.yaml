@@ -3,27 +3,6 @@ kind: ConfigMap
 metadata:
   name: argocd-cm
 data:
-  resource.customizations.health.ate.dev_ActorTemplate: |
-    local health = {status = "Progressing", message = "Waiting for the golden snapshot"}
-    if obj.status == nil or obj.status.phase == nil then
-      return health
-    end
-    local phase = obj.status.phase
-    if phase == "Ready" then
-      health.status = "Healthy"
-      health.message = "The golden snapshot is taken"
-    elseif phase == "Failed" then
-      health.status = "Degraded"
-      health.message = "The golden snapshot could not be taken"
-      if obj.status.conditions ~= nil then
-        for _, condition in ipairs(obj.status.conditions) do
-          if condition.status == "False" and condition.message ~= nil and condition.message ~= "" then
-            health.message = condition.message
-          end
-        end
-      end
-    end
-    return health
   resource.customizations.health.render.kagent.dev_PreparedRevision: |
     local health = {status = "Progressing", message = "Waiting for kagent-apply"}
     if obj.status == nil or obj.status.conditions == nil or obj.status.observedGeneration ~= obj.metadata.generation then

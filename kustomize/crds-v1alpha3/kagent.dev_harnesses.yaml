@@ -126,9 +126,27 @@ spec:
                         optional:
                           description: Whether the key may be missing. Defaults to false.
                           type: boolean
+                        url:
+                          description: Server that receives the Secret, such as `https://api.github.com`. Omit it for a model's key.
+                          type: string
+                          maxLength: 270
+                          pattern: ^https?://([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.)*[a-z]([-a-z0-9]{0,61}[a-z0-9])?(:[1-9][0-9]{0,4})?$
+                        header:
+                          description: Request header that carries the Secret to `url`.
+                          type: string
+                          maxLength: 256
+                          pattern: ^[-A-Za-z0-9!#$%&'*+.^_|~]+$
+                        prefix:
+                          description: Text to put before the Secret in the header, such as `Bearer `.
+                          type: string
+                          maxLength: 256
+                          pattern: ^[^\x00-\x08\x0a-\x1f\x7f]*$
                       required:
                       - key
                       x-kubernetes-map-type: atomic
+                      x-kubernetes-validations:
+                      - message: "`url` and `header` must be set together, and `prefix` needs both"
+                        rule: "has(self.url) ? has(self.header) : !has(self.header) && !has(self.prefix)"
                     name:
                       description: The variable's name.
                       type: string
@@ -450,9 +468,27 @@ spec:
                         optional:
                           description: Whether the key may be missing. Defaults to false.
                           type: boolean
+                        url:
+                          description: Server that receives the Secret, such as `https://api.github.com`. Omit it for a model's key.
+                          type: string
+                          maxLength: 270
+                          pattern: ^https?://([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.)*[a-z]([-a-z0-9]{0,61}[a-z0-9])?(:[1-9][0-9]{0,4})?$
+                        header:
+                          description: Request header that carries the Secret to `url`.
+                          type: string
+                          maxLength: 256
+                          pattern: ^[-A-Za-z0-9!#$%&'*+.^_|~]+$
+                        prefix:
+                          description: Text to put before the Secret in the header, such as `Bearer `.
+                          type: string
+                          maxLength: 256
+                          pattern: ^[^\x00-\x08\x0a-\x1f\x7f]*$
                       required:
                       - key
                       x-kubernetes-map-type: atomic
+                      x-kubernetes-validations:
+                      - message: "`url` and `header` must be set together, and `prefix` needs both"
+                        rule: "has(self.url) ? has(self.header) : !has(self.header) && !has(self.prefix)"
                     name:
                       description: The variable's name.
                       type: string

@@ -17,7 +17,6 @@ from tests.support import REPOSITORY, go_program
 pytestmark = pytest.mark.oracle
 
 _SETTINGS = yaml.safe_load((REPOSITORY / "kustomize/argocd-health/health.yaml").read_text())
-SCRIPT = _SETTINGS["data"]["resource.customizations.health.ate.dev_ActorTemplate"]
 _CHECKS = yaml.safe_load((REPOSITORY / "examples/cluster/flux/agents.yaml").read_text())["spec"][
     "healthCheckExprs"
 ]
@@ -34,36 +33,6 @@ def evaluate(*requests: dict[str, Any]) -> list[dict[str, Any]]:
         check=True,
     )
     return [json.loads(line) for line in result.stdout.splitlines()]
-
-
-def template(**status: object) -> dict[str, Any]:
-    return {"kind": "ActorTemplate", "metadata": {"generation": 1}, **({"status": status} if status else {})}
-
-
-_FAILED = {"type": "GoldenActor", "status": "False", "message": "the image cannot be pulled"}
-
-LUA = {
-    "without a status": (template(), "Progressing", "Waiting"),
-    "without a phase": (template(goldenActorID="x"), "Progressing", "Waiting"),
-    "before the first step": (template(phase=""), "Progressing", "Waiting"),
-    "resuming": (template(phase="ResumeGoldenActor"), "Progressing", "Waiting"),
-    "waiting": (template(phase="WaitGoldenActor"), "Progressing", "Waiting"),
-    "ready": (template(phase="Ready"), "Healthy", "is taken"),
-    "failed": (template(phase="Failed"), "Degraded", "could not"),
-    "failed with a message": (template(phase="Failed", conditions=[_FAILED]), "Degraded", "cannot be pulled"),
-    "failed without a message": (
-        template(phase="Failed", conditions=[{"status": "False"}]),
-        "Degraded",
-        "could not",
-    ),
-}
-
-
-@pytest.mark.parametrize(("value", "status", "message"), LUA.values(), ids=LUA)
-def test_argo_cd_sees_health(value: dict[str, Any], status: str, message: str) -> None:
-    (result,) = evaluate({"lua": SCRIPT, "object": value})
-    assert result["status"] == status
-    assert message in result["message"]
 
 
 def revision(failure: Failure | None, observed: int = 2) -> dict[str, Any]:

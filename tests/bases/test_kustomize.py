@@ -95,7 +95,6 @@ def test_the_health_check_is_added_to_argo_cds_settings(tmp_path: Path) -> None:
     (settings,) = build_component("kustomize/argocd-health", tmp_path)
     assert settings["data"].keys() == {
         "url",
-        "resource.customizations.health.ate.dev_ActorTemplate",
         "resource.customizations.health.render.kagent.dev_PreparedRevision",
         "resource.customizations.health.kubeagents.x-k8s.io_AgentPlugin",
     }

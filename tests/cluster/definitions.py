@@ -10,14 +10,13 @@ import yaml
 from tests.support import REPOSITORY, find_program, upstream_crd
 
 UPSTREAM: Final = (
-    "ate.dev_actortemplates",
     "kagent.dev_agenttemplates",
     "kagent.dev_harnesses",
     "kagent.dev_modelconfigs",
     "kagent.dev_remotemcpservers",
     "kubeagents.x-k8s.io_agentplugins",
 )
-UPSTREAM_ONLY: Final = ("ate.dev_actortemplates", "kagent.dev_modelconfigs", "kagent.dev_remotemcpservers")
+UPSTREAM_ONLY: Final = ("kagent.dev_modelconfigs", "kagent.dev_remotemcpservers")
 """CRDs that this project does not ship."""
 
 

@@ -8,29 +8,28 @@ from collections.abc import Iterator
 import pytest
 
 from tests.api_server import ApiServer
-from tests.cluster.definitions import shipped_crd, upstream
-from tests.running import EXAMPLE, JUNE_EXAMPLE
+from tests.cluster.definitions import shipped_crd
+from tests.running import EXAMPLE
 
 pytestmark = pytest.mark.server
 
-KINDS = "actortemplates,preparedactortemplates,preparedrevisions,preparedskills"
+KINDS = "preparedactortemplates,preparedrevisions,preparedskills"
 
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[ApiServer]:
     with ApiServer() as running:
-        running.define(upstream("ate.dev_actortemplates"))
         running.define(shipped_crd("PreparedActorTemplate"))
         running.define(shipped_crd("PreparedRevision"))
         running.define(shipped_crd("PreparedSkill"))
         yield running
 
 
-@pytest.fixture(params=[EXAMPLE, JUNE_EXAMPLE], ids=["ateapi/v1", "ate.dev/v1alpha1"])
-def rendered(request: pytest.FixtureRequest, server: ApiServer) -> str:
-    """Empty the cluster, and return the output directory of the incident agents for one target."""
+@pytest.fixture
+def rendered(server: ApiServer) -> str:
+    """Empty the cluster, and return the output directory of the incident agents."""
     server.kubectl("delete", KINDS, "--all", "--all-namespaces")
-    return str(request.param / "rendered")
+    return str(EXAMPLE / "rendered")
 
 
 def _list_generations(server: ApiServer) -> list[tuple[str, int]]:

@@ -123,6 +123,7 @@ HARNESS: Final = (
     V("env.0.value", 1, "env[0].value"),
     V("env.1.credentialRef.name", "", "env[1].credentialRef.name"),
     V("env.1.credentialRef.name", REMOVE, "env[1].credentialRef.name"),
+    V("env.1.credentialRef.url", "https://api.example.com", "env[1].credentialRef"),
     V("env.1.credentialRef.key", REMOVE, "env[1].credentialRef.key"),
     V("workload.image", "registry.example.com/x:1"),
     V("workload.image", f"user:word@registry.example.com/x@sha256:{ZEROS}"),

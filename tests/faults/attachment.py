@@ -8,7 +8,6 @@ from tests.faults.repository import (
     COORDINATOR,
     EXTRA,
     HARNESS,
-    JUNE,
     MODEL,
     SINGLE,
     SPECIALISTS,
@@ -153,9 +152,6 @@ NAMES = {
     "a binding with a name of 65 characters": _extra(
         "NameInvalid", f"name: {'b' * 65}", "pair", "spec.tools[0].agent.name",
         template("pair", bindings(f"{'b' * 65} -> incident-researcher")),
-    ),
-    "a template with a name of 64 characters": _extra(
-        "NameInvalid", f"name: {'t' * 64}", "t" * 64, "metadata.name", template("t" * 64), base=JUNE
     ),
     "a Harness named as a file of the output": Fault(
         "NameInvalid", "Harness/kustomization.yaml", "metadata.name", "name: kustomization.yaml",

@@ -6,7 +6,6 @@ from typing import Any
 
 from tests.faults.repository import (
     EXTRA,
-    JUNE_SINGLE,
     MODEL,
     SINGLE,
     TEMPLATES,
@@ -146,11 +145,6 @@ PROVIDERS = {
         "spec.foundry.endpointFrom.name", "name: endpoints",
         f"  provider: Foundry\n{_SECRET}  foundry:\n    deployment: d\n"
         "    endpointFrom: {name: endpoints, key: foundry}\n", "ConfigMapNotFound",
-    ),
-    "apiKeySecretKey for a provider with fixed key names, under --strict": _unsupported(
-        "spec.apiKeySecretKey", "apiKeySecretKey:",
-        f"  provider: SAPAICore\n{_SECRET}  sapAICore: {{baseUrl: 'https://models.example.com'}}\n",
-        "FieldIgnored", base=JUNE_SINGLE, args=("--strict",),
     ),
     "an invalid Secret name": _unsupported(
         "spec.apiKeySecret", "apiKeySecret:", "  apiKeySecret: Model_Credentials\n  apiKeySecretKey: token\n",

@@ -116,12 +116,12 @@ PROMPTS = {
         "  systemPromptFrom:\n    name: prompts\n    key: own\n  promptTemplate: {}\n",
         config_map("prompts", "  own: 'Look: {{ end }}'\n"),
     ),
-    "a prompt over the environment size limit": _prompt(
-        "EnvValueTooLong", "spec.systemPrompt", "systemPrompt:", f"  systemPrompt: {'x' * 32_768}\n",
+    "a prompt over the size limit": _prompt(
+        "RevisionTooLarge", "spec.systemPrompt", "systemPrompt:", f"  systemPrompt: {'x' * 262_144}\n",
     ),
-    "a Shared child's prompt over the environment size limit": Fault(
-        "EnvValueTooLong", "AgentTemplate/incident-researcher", "spec.systemPrompt", "systemPrompt: xxx",
-        (Edit(SPECIALISTS, "Investigate the available evidence.", "x" * 32_768),),
+    "a Shared child's prompt over the size limit": Fault(
+        "RevisionTooLarge", "AgentTemplate/incident-researcher", "spec.systemPrompt", "systemPrompt: xxx",
+        (Edit(SPECIALISTS, "Investigate the available evidence.", "x" * 262_144),),
         failing=("incident-coordinator", "incident-researcher"),
     ),
 }  # fmt: skip

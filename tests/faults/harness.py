@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.faults.repository import CONFIG, EXTRA, HARNESS, JUNE_SINGLE, SINGLE, V1ALPHA3, Edit, Fault
+from tests.faults.repository import CONFIG, EXTRA, HARNESS, SINGLE, V1ALPHA3, Edit, Fault
 from tests.tokens import fake_token
 
 _NAME = "Harness/python-runtime"
@@ -26,7 +26,9 @@ VARIANTS = {
     "no variant": _fault("spec", "spec:", _VARIANT, ""),
     "two variants": _fault("spec", "spec:", _VARIANT, f"{_VARIANT}  claude: {{}}\n"),
     "a misspelled variant": _fault("spec", "spec:", "python: {}", "pyhton: {}"),
-    "the variant of the other API version": _fault("spec", "spec:", "python: {}", "kagent: {}"),
+    "the variant of the other API version": _fault(
+        "spec.kagent", "kagent: {}", "python: {}", "kagent: {}", "UnknownField"
+    ),
     "a variant that is not an object": _fault("spec.python", "python: on", "python: {}", "python: on"),
     "a variant with settings": _fault(
         "spec.python.debug", "debug: true", "python: {}", "python: {debug: true}", "UnknownField"
@@ -133,19 +135,6 @@ ENVIRONMENT = {
         "spec.env[0].value", "value: x", f"  - name: LONG\n    value: {'x' * 32_769}\n",
         "EnvValueTooLong", base=SINGLE,
     ),
-    "ate.dev/v1alpha1: one variable too many": _env(
-        "spec.env[22].name", "name: V22",
-        "".join(f"  - name: V{number}\n    value: x\n" for number in range(23)),
-        "EnvLimitExceeded", base=JUNE_SINGLE,
-    ),
-    "ate.dev/v1alpha1: a value that is one byte too long": _env(
-        "spec.env[0].value", "value: x", f"  - name: LONG\n    value: {'x' * 131_067}\n",
-        "EnvValueTooLong", base=JUNE_SINGLE,
-    ),
-    "ate.dev/v1alpha1: a value that is too long in bytes alone": _env(
-        "spec.env[0].value", "value: é", f"  - name: LONG\n    value: {'é' * 65_534}\n",
-        "EnvValueTooLong", base=JUNE_SINGLE,
-    ),
     "a literal that is a credential, under --strict": _env(
         "spec.env[0].value", "value: ghp_",
         f"  - name: GITHUB_TOKEN\n    value: {fake_token('ghp_', 36)}\n",
@@ -190,7 +179,7 @@ ADMISSION = {
 
 IN_V1ALPHA3 = {
     "v1alpha3: the variant of the other API version": _fault(
-        "spec", "spec:", "kagent: {}", "python: {}", base=V1ALPHA3
+        "spec.python", "python: {}", "kagent: {}", "python: {}", "UnknownField", base=V1ALPHA3
     ),
     "v1alpha3: no workload": _fault(
         "spec.workload", "spec:", f"  workload:\n{_IMAGE}", "", base=V1ALPHA3

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from tests import running
@@ -62,11 +62,10 @@ class Base:
     edits: tuple[Edit, ...] = ()
     templates: tuple[str, ...] = TEMPLATES
     removed: tuple[str, ...] = ()
-    example: Path = running.EXAMPLE
 
     def build(self, root: Path) -> None:
         """Create the project at `root`, including the example's rendered output."""
-        running.copy_example(root, example=self.example)
+        running.copy_example(root)
         shutil.copytree(EXAMPLE_PLUGIN, root / PLUGIN)
         cache_example_plugin()
         for file in self.removed:
@@ -94,9 +93,6 @@ SINGLE = Base(
 )
 """A project with a single template and no capability warnings, for use with `--strict`."""
 
-# For the limits and settings of `ate.dev/v1alpha1`, and the credentials that only it supports.
-JUNE = Base(example=running.JUNE_EXAMPLE)
-JUNE_SINGLE = replace(SINGLE, example=running.JUNE_EXAMPLE)
 
 _INCLUDE = "  harnesses:\n    include:\n    - name: python-runtime\n"
 _SUBSTRATE = """\

@@ -27,7 +27,7 @@ REASONS = {
         SkillNotFound SkillInvalid DuplicateSkillName""",
     "Compatible": """SharedDepthExceeded CapabilityUnsupported CapabilityUnproven ProviderUnsupported
         VolumeRequired EnvLimitExceeded EnvValueTooLong ReservedEnvName CredentialUnsupported NameInvalid
-        CredentialKeysUnknown FieldIgnored""",
+        CredentialKeysUnknown FieldIgnored RevisionTooLarge""",
 }
 """The expected reasons of each condition, listed independently of the source code."""
 

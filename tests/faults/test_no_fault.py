@@ -14,8 +14,6 @@ from tests.faults.repository import (
     EXAMPLE,
     EXTRA,
     HARNESS,
-    JUNE,
-    JUNE_SINGLE,
     SINGLE,
     SPECIALISTS,
     V1ALPHA3,
@@ -120,16 +118,6 @@ ADMISSION = {
               f"  python: {{}}\n  env:\n  - name: LONG\n    value: {'é' * 32_768}\n"),),
         SINGLE, _RESEARCHER,
     ),
-    "ate.dev/v1alpha1: 22 Harness variables": ValidCase(
-        (Edit(HARNESS, "  python: {}\n", "  python: {}\n  env:\n" + "".join(
-            f"  - name: V{number}\n    value: x\n" for number in range(22))),),
-        JUNE_SINGLE, _RESEARCHER,
-    ),
-    "ate.dev/v1alpha1: a value at the length limit": ValidCase(
-        (Edit(HARNESS, "  python: {}\n",
-              f"  python: {{}}\n  env:\n  - name: LONG\n    value: {'x' * 131_066}\n"),),
-        JUNE_SINGLE, _RESEARCHER,
-    ),
     "an empty value": _harness("  python: {}\n", "  python: {}\n  env:\n  - name: EMPTY\n    value: ''\n"),
 }  # fmt: skip
 
@@ -202,8 +190,7 @@ CONTENT = {
     )),
     "a credential whose Secret is made in the cluster": _harness(
         "  python: {}\n",
-        "  python: {}\n  env:\n  - name: MODE\n    credentialRef: {name: settings, key: mode}\n",
-        JUNE,
+        "  python: {}\n  env:\n  - name: MISTRAL_API_KEY\n    credentialRef: {name: llm, key: key}\n",
     ),
     "an unused incomplete model": _extra(
         manifest("ModelConfig", "spare", "  model: m\n  provider: Ollama\n")

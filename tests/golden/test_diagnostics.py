@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from tests.golden.rendering import CASES, WITH_ERRORS, render_copy
+from tests.golden.rendering import WITH_ERRORS, render_copy
 
 
-@pytest.mark.parametrize(("name", "target"), [case for case in CASES if case[0] in WITH_ERRORS[case[1]]])
-def test_messages(name: str, target: str, tmp_path: Path, snapshot: SnapshotAssertion) -> None:
-    assert render_copy(name, target, tmp_path / name) == snapshot
+@pytest.mark.parametrize("name", sorted(WITH_ERRORS))
+def test_messages(name: str, tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    assert render_copy(name, tmp_path / name) == snapshot

@@ -17,7 +17,7 @@ from kagent_render.agentplugin.configmap import config_map_data
 from kagent_render.manifests.decoding import decode_documents
 from tests.render.agentplugin.kustomized import by_identity
 from tests.render.team import edit
-from tests.running import EXAMPLE, JUNE_EXAMPLE, run, tree
+from tests.running import run, tree
 from tests.sample_manifests import documents
 from tests.support import REPOSITORY, find_program, require_checkout
 
@@ -41,10 +41,6 @@ def test_the_same_templates_are_attached_to_all_three_runtimes() -> None:
     found = {path.name: (path / "agents.yaml").read_bytes() for path in VARIANTS.iterdir() if path.is_dir()}
     assert set(found) == {"python", "claude", "codex"}
     assert len(set(found.values())) == 1
-
-
-def test_june_copy_of_the_incident_example_has_the_same_agents() -> None:
-    assert tree(JUNE_EXAMPLE / "agents") == tree(EXAMPLE / "agents")
 
 
 def variables(variant: str, template: str) -> dict[str, Any]:

@@ -8,14 +8,14 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from tests.golden.rendering import (
-    CASES,
+    NAMES,
     render_copy,
 )
 from tests.running import tree
 
 
-@pytest.mark.parametrize(("name", "target"), CASES)
-def test_rendered_files(name: str, target: str, tmp_path: Path, snapshot: SnapshotAssertion) -> None:
-    render_copy(name, target, tmp_path / name)
+@pytest.mark.parametrize("name", NAMES)
+def test_rendered_files(name: str, tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    render_copy(name, tmp_path / name)
     files = tree(tmp_path / name / "rendered")
     assert "\n".join(f"=== {path}\n{data.decode()}" for path, data in files.items()) == snapshot

@@ -204,9 +204,6 @@ ADDRESSES: Final = {
     "snapshots of the configuration": _with_config(
         substrate={**CONFIG["spec"]["substrate"], "snapshotLocation": _USER}
     ),
-    "pause image of the configuration": _with_config(
-        substrate={**CONFIG["spec"]["substrate"], "pauseImage": f"u:WORD@host/x@sha256:{make.ZEROS}"}
-    ),
     "images of the configuration": _with_config(images={"python": f"u:WORD@host/x@sha256:{make.ZEROS}"}),
     "mirror": _with_config(artifacts={"oci": {"mirrors": {"ghcr.io": _USER}}}),
     "mirrored registry": _with_config(artifacts={"oci": {"mirrors": {"u:WORD@ghcr.io": "x"}}}),

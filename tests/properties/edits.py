@@ -146,5 +146,4 @@ EXPLICIT_CONFIG["spec"] |= {
     "output": "rendered",
     "controller": {"name": "kagent-controller", "namespace": "kagent"},
     "tools": {"url": "http://kagent-apply.kagent:8085"},
-    "retention": {"protect": True},
 }

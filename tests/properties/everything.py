@@ -6,7 +6,7 @@ import copy
 from typing import TYPE_CHECKING, Any, Final
 
 from tests.properties import manifests as make
-from tests.properties.repositories import CONFIG, JUNE_CONFIG
+from tests.properties.repositories import CONFIG
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -14,17 +14,17 @@ if TYPE_CHECKING:
     from tests.properties.manifests import Manifest
 
 
-def objects(*, june: bool = False) -> list[Manifest]:
-    """Return the manifests of two namespaces, one per API version. `june` selects `ate.dev/v1alpha1`."""
+def objects() -> list[Manifest]:
+    """Return the manifests of two namespaces, one per API version."""
     return [
-        *_namespace("team", "v1alpha2", "OpenAI", june=june),
-        *_namespace("other", "v1alpha3", "Bedrock", june=june),
+        *_namespace("team", "v1alpha2", "OpenAI"),
+        *_namespace("other", "v1alpha3", "Bedrock"),
     ]
 
 
-def _namespace(name: str, version: str, provider: str, *, june: bool) -> list[Manifest]:
+def _namespace(name: str, version: str, provider: str) -> list[Manifest]:
     return [
-        make.harness(version, "runtime", name, make.JUNE_ENV if june else make.ENV),
+        make.harness(version, "runtime", name, make.ENV),
         make.model(version, provider, "model", name),
         make.server(version, "headers", name, headersFrom=make.HEADERS),
         make.template(
@@ -45,7 +45,7 @@ def _namespace(name: str, version: str, provider: str, *, june: bool) -> list[Ma
             version, "helper", ["runtime"], name, tools=[make.agent("three", "critic", "Dedicated")]
         ),
         make.template(version, "critic", ["runtime"], name, systemPrompt="Zweifle – ständig.\n"),
-        *make.supporting(name, june=june),
+        *make.supporting(name),
     ]
 
 
@@ -64,6 +64,12 @@ def _set(kind: str, name: str, *steps: str | int, to: object) -> Callable[[list[
 
 
 RELATED: Final[dict[str, Callable[[list[Manifest]], None]]] = {
+    "the key of a credential": _set(
+        "Harness", "runtime", "spec", "env", -1, "credentialRef", "key", to="other"
+    ),
+    "an optional credential": _set(
+        "Harness", "runtime", "spec", "env", -1, "credentialRef", "optional", to=True
+    ),
     "a prompt in a ConfigMap": _set("ConfigMap", "texts", "data", "rules", to="Other."),
     "a header in a ConfigMap": _set("ConfigMap", "texts", "data", "agent", to="other/1"),
     "a prompt": _set("AgentTemplate", "critic", "spec", "systemPrompt", to="Other."),
@@ -121,26 +127,9 @@ RELATED_SETTINGS: Final[dict[str, dict[str, Any]]] = {
 }
 """A changed value for each RenderConfig setting that affects the output."""
 
-JUNE_RELATED: Final[dict[str, Callable[[list[Manifest]], None]]] = {
-    "the keys of a Secret": _set("Secret", "aws", "data", to={"AWS_BEARER_TOKEN_BEDROCK": ""}),
-    "the key of a credential": _set(
-        "Harness", "runtime", "spec", "env", 1, "credentialRef", "key", to="other"
-    ),
-    "an optional credential": _set(
-        "Harness", "runtime", "spec", "env", 1, "credentialRef", "optional", to=True
-    ),
-}
-"""Edits of inputs that only `ate.dev/v1alpha1` supports."""
 
-JUNE_SETTINGS: Final[dict[str, dict[str, Any]]] = {
-    "protection": {"retention": {"protect": False}},
-    "pauseImage": {"substrate": {**JUNE_CONFIG["spec"]["substrate"], "pauseImage": make.IMAGE}},
-}
-"""A changed value for each setting that only `ate.dev/v1alpha1` uses."""
-
-
-def edited(edit: Callable[[list[Manifest]], None], *, june: bool = False) -> list[Manifest]:
+def edited(edit: Callable[[list[Manifest]], None]) -> list[Manifest]:
     """Return a copy of the manifests with `edit` applied."""
-    found = copy.deepcopy(objects(june=june))
+    found = copy.deepcopy(objects())
     edit(found)
     return found

@@ -114,23 +114,17 @@ def plugin_object(version: str) -> dict[str, str]:
     return found if version == "v1alpha2" else {**found, "endpoint": "https://s3.example.com"}
 
 
-def supporting(namespace: str = "team", *, june: bool = False) -> list[Manifest]:
-    """Build the ConfigMap and Secret that the other manifests reference.
-
-    With `june`, the Secret has access keys, which only `ate.dev/v1alpha1` supports.
-    """
+def supporting(namespace: str = "team") -> list[Manifest]:
+    """Build the ConfigMap and Secret that the other manifests reference."""
     texts = {
         "prompt": "Read this first.\n\nThen that: ${HOME} and $${HOME}.\n",
         "rules": "Mind {{ .AgentTemplateName }}'s äöü.",
         "foundry": "https://foundry.example.com\n",
         "agent": "tests/1.0",
     }
-    access_keys = {"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "", "AWS_SESSION_TOKEN": ""}
     return [
         build_manifest("v1", "ConfigMap", "texts", namespace, data=texts),
-        build_manifest(
-            "v1", "Secret", "aws", namespace, data=access_keys if june else {"AWS_BEARER_TOKEN_BEDROCK": ""}
-        ),
+        build_manifest("v1", "Secret", "aws", namespace, data={"AWS_BEARER_TOKEN_BEDROCK": ""}),
     ]
 
 
@@ -141,11 +135,16 @@ HEADERS: Final = [
 ]
 """A literal header, one from a ConfigMap and one from a Secret."""
 
-ENV: Final = [{"name": "LOG_LEVEL", "value": "debug"}, {"name": "GREETING", "value": "a: b"}]
-
-JUNE_ENV: Final = [
+ENV: Final[list[dict[str, Any]]] = [
     {"name": "LOG_LEVEL", "value": "debug"},
-    {"name": "EXTRA_TOKEN", "credentialRef": {"name": "extra", "key": "token"}},
-    {"name": "MAYBE", "credentialRef": {"name": "maybe", "key": "a.b", "optional": True}},
+    {"name": "GREETING", "value": "a: b"},
+    {
+        "name": "EXTRA_TOKEN",
+        "credentialRef": {
+            "name": "extra",
+            "key": "token",
+            "url": "https://extra.example.com",
+            "header": "X-Token",
+        },
+    },
 ]
-"""A literal variable, a credential reference and an optional one. The default target rejects references."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import json
 from typing import TYPE_CHECKING, Any, Final
 
@@ -35,9 +34,6 @@ CONFIG: Final[dict[str, Any]] = {
         "artifacts": {"s3": {"region": "eu-central-1"}},
     },
 }
-JUNE_CONFIG: Final = copy.deepcopy(CONFIG)
-JUNE_CONFIG["spec"]["target"] = "ate.dev/v1alpha1"
-JUNE_CONFIG["spec"]["substrate"]["pauseImage"] = f"registry.example.com/pause@sha256:{make.ZEROS}"
 
 
 def to_yaml(manifests: Iterable[Manifest]) -> bytes:
@@ -110,13 +106,11 @@ PROMPTS: Final[tuple[dict[str, Any], ...]] = (
 
 
 @st.composite
-def namespaces(draw: Callable[..., Any], namespace: str = "team", *, june: bool = False) -> list[Manifest]:
+def namespaces(draw: Callable[..., Any], namespace: str = "team") -> list[Manifest]:
     """Generate a valid namespace in which every template pairs with every Harness."""
     version = draw(st.sampled_from(["v1alpha2", "v1alpha3"]))
     names = draw(st.sampled_from([["runtime"], ["runtime", "other.runtime"]]))
-    env = draw(
-        st.lists(st.sampled_from(make.JUNE_ENV if june else make.ENV), unique_by=lambda entry: entry["name"])
-    )
+    env = draw(st.lists(st.sampled_from(make.ENV), unique_by=lambda entry: entry["name"]))
     provider = draw(st.sampled_from(make.providers()))
     models = [make.model(version, provider, name, namespace) for name in ("model", "model-b")]
     servers = [
@@ -126,7 +120,7 @@ def namespaces(draw: Callable[..., Any], namespace: str = "team", *, june: bool 
     ]
     templates = draw(_templates(version, names, namespace))
     found = [make.harness(version, name, namespace, env) for name in names]
-    return [*found, *models, *servers, *templates, *make.supporting(namespace, june=june)]
+    return [*found, *models, *servers, *templates, *make.supporting(namespace)]
 
 
 @st.composite
@@ -167,7 +161,7 @@ def _behaviour(draw: Callable[..., Any], version: str) -> dict[str, Any]:
 
 
 @st.composite
-def repositories(draw: Callable[..., Any], *, june: bool = False) -> list[Manifest]:
-    """Generate the manifests of one or two namespaces. `june` adds what only `ate.dev/v1alpha1` supports."""
+def repositories(draw: Callable[..., Any]) -> list[Manifest]:
+    """Generate the manifests of one or two namespaces."""
     count = draw(st.sampled_from([1, 1, 2]))
-    return [one for name in ["team", "other"][:count] for one in draw(namespaces(name, june=june))]
+    return [one for name in ["team", "other"][:count] for one in draw(namespaces(name))]

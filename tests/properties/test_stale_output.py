@@ -7,14 +7,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from tests.properties.everything import (
-    JUNE_RELATED,
-    JUNE_SETTINGS,
     RELATED,
     RELATED_SETTINGS,
     edited,
     objects,
 )
-from tests.properties.repositories import CONFIG, JUNE_CONFIG, check, one_file_each, render, write
+from tests.properties.repositories import CONFIG, check, one_file_each, render, write
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -24,8 +22,7 @@ if TYPE_CHECKING:
 
 
 def assert_stale(root: Path, manifests: list[Manifest], config: Mapping[str, Any]) -> None:
-    june = config["spec"]["target"] == "ate.dev/v1alpha1"
-    before = render(write(root, one_file_each(objects(june=june)), JUNE_CONFIG if june else CONFIG))
+    before = render(write(root, one_file_each(objects()), CONFIG))
     write(root, one_file_each(manifests), config)
     assert check(root).status == 1
     assert render(root) != before
@@ -40,19 +37,6 @@ def test_manifest_edit_makes_the_output_stale(tmp_path: Path, edit: Callable[[li
 def test_config_edit_makes_the_output_stale(tmp_path: Path, setting: dict[str, Any]) -> None:
     config = {**CONFIG, "spec": {**CONFIG["spec"], **setting}}
     assert_stale(tmp_path, objects(), config)
-
-
-@pytest.mark.parametrize("edit", JUNE_RELATED.values(), ids=JUNE_RELATED)
-def test_june_manifest_edit_makes_the_output_stale(
-    tmp_path: Path, edit: Callable[[list[Manifest]], None]
-) -> None:
-    assert_stale(tmp_path, edited(edit, june=True), JUNE_CONFIG)
-
-
-@pytest.mark.parametrize("setting", JUNE_SETTINGS.values(), ids=JUNE_SETTINGS)
-def test_june_config_edit_makes_the_output_stale(tmp_path: Path, setting: dict[str, Any]) -> None:
-    config = {**JUNE_CONFIG, "spec": {**JUNE_CONFIG["spec"], **setting}}
-    assert_stale(tmp_path, objects(june=True), config)
 
 
 def test_reverting_an_edit_restores_the_output(tmp_path: Path) -> None:

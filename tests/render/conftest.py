@@ -9,7 +9,7 @@ from kagent_render import __version__
 from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
 from tests.git_repositories import git
 from tests.render.agentplugin.platform import AGENT_FILES, write_platform
-from tests.render.team import edit, switch_to_june, write_plain_team, write_team
+from tests.render.team import edit, write_plain_team, write_team
 from tests.running import copy_example, run
 
 
@@ -32,15 +32,6 @@ def team(rendered_team: Path, tmp_path: Path) -> Path:
 def plain_team(tmp_path: Path) -> Path:
     """Return the team's manifests without a RenderConfig or rendered output, outside Git."""
     return write_plain_team(tmp_path / "plain")
-
-
-@pytest.fixture
-def june_team(tmp_path: Path) -> Path:
-    """Return the team, rendered for `ate.dev/v1alpha1`, outside Git."""
-    directory = switch_to_june(write_team(tmp_path / "june"))
-    result = run("render", cwd=directory)
-    assert result.status == 0, result.err
-    return directory
 
 
 @pytest.fixture

@@ -23,17 +23,6 @@ spec:
     name: kagent-controller
 """
 
-JUNE_CONFIG = f"""\
-apiVersion: render.kagent.dev/v1alpha1
-kind: RenderConfig
-spec:
-  target: ate.dev/v1alpha1
-  substrate:
-    pauseImage: registry.example.com/pause@sha256:{ZEROS}
-  retention:
-    protect: true
-"""
-"""For tests of `ate.dev/v1alpha1`. The other targets ignore these settings."""
 
 HARNESS = f"""\
 apiVersion: api.kagent.dev/v1alpha3
@@ -165,12 +154,6 @@ def write_plain_team(directory: Path) -> Path:
     write_team(directory)
     (directory / "kagent-render.yaml").unlink()
     edit(directory / "lead.yaml", DEDICATED, "")
-    return directory
-
-
-def switch_to_june(directory: Path) -> Path:
-    """Switch the team to the `ate.dev/v1alpha1` target without rendering it."""
-    (directory / "kagent-render.yaml").write_text(JUNE_CONFIG)
     return directory
 
 

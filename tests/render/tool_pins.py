@@ -36,7 +36,7 @@ def write_pin(root: Path, *tools: dict[str, Any]) -> None:
 def create_project(root: Path, target: str = "ateapi/v1", binding: str = "") -> Path:
     """Commit the agent from `init` with a binding to a pinned server. `binding` has further fields."""
     git(root, "init", "-q")
-    assert run("init", "--target", target, cwd=root).status == 0
+    assert run("init", "--api-version", "api.kagent.dev/v1alpha3", "--target", target, cwd=root).status == 0
     (root / "agents/cluster.yaml").write_text(SERVER)
     agent = root / "agents/assistant.yaml"
     tools = f"  tools:\n  - mcp: {{server: {{kind: RemoteMCPServer, name: cluster}}, {binding}}}\n"

@@ -112,10 +112,9 @@ spec:
 """
 
 
-def render(
-    root: Path, *manifests: str, variant: str = "python", allow_everything: bool = False, config: str = CONFIG
-) -> Path:
+def render(root: Path, *manifests: str, variant: str = "python", allow_everything: bool = False) -> Path:
     """Render for kagent-runtime, or for a runtime whose capability record rejects nothing."""
+    config = CONFIG
     if allow_everything:
         (root / "record.yaml").write_text(_OTHER_RUNTIME)
         config += "  capabilities: [record.yaml]\n"

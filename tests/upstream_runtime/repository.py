@@ -12,11 +12,6 @@ spec:
     workerPool: pool
     snapshotLocation: s3://snapshots/team
 """
-V1ALPHA1_CONFIG = (
-    CONFIG.replace("ateapi/v1", "ate.dev/v1alpha1")
-    + f"    pauseImage: registry.example.com/pause@sha256:{_ZEROS}\n"
-)
-"""For providers such as SAPAICore, whose keys Substrate 1.0 cannot put into a header."""
 _HARNESS = f"""\
 apiVersion: kagent.dev/v1alpha2
 kind: Harness

@@ -1,5 +1,4 @@
-# Allows Flux to manage only the rendered objects in this namespace. For the target `ate.dev/v1alpha1`,
-# allow `actortemplates.ate.dev` too.
+# Allows Flux to manage only the rendered objects in this namespace.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -14,7 +14,7 @@ from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.manifests.config import EntryPoint
-from kagent_render.manifests.objects import get_field, is_input, is_primary, walk_fields
+from kagent_render.manifests.objects import get_field, is_collected, is_primary, walk_fields
 from kagent_render.sources.builds.built import (
     BuildError,
     SourceTrace,
@@ -69,7 +69,7 @@ class Builder:
         self._builds: dict[str, KustomizeBuild] = {}
 
     def _keeps(self, document: Document) -> bool:
-        return self._finder.for_inventory or is_input(document)
+        return self._finder.for_inventory or is_collected(document)
 
     def leads_to_input(self, candidate: Candidate) -> bool:
         """Return whether building `candidate` may produce objects that the caller needs, such as Agents.

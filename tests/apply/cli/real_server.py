@@ -66,7 +66,7 @@ class ServerProcess:
         assert done.status == 0, done.err
         return json.loads(done.out)
 
-    def pairs(self) -> dict[str, dict[str, str]]:
+    def pairs(self) -> dict[str, dict[str, Any]]:
         """Return the output of `revisions`, keyed by AgentTemplate name."""
         return {pair["agentTemplate"]: pair for pair in self.reply("revisions").get("pairs", [])}
 

@@ -22,7 +22,11 @@ from kagent_apply.cli.output import (
 )
 
 NOW = datetime(2026, 11, 30, 12, tzinfo=UTC)
-AGENT = {"namespace": "agent-team", "harness": "python-runtime", "agent_template": "incident-coordinator"}
+AGENT: dict[str, Any] = {
+    "namespace": "agent-team",
+    "harness": "python-runtime",
+    "agent_template": "incident-coordinator",
+}
 
 
 def screen(width: int | None) -> Screen:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import signal
 import threading
 from collections.abc import Iterator
@@ -24,7 +23,7 @@ from tests.apply.cli.real_server import (
 )
 from tests.apply.cli.substrates import certificates, is_serving, run_lifecycle
 from tests.apply.e2e.client import Client
-from tests.running import EXAMPLE, JUNE_EXAMPLE
+from tests.running import EXAMPLE
 
 pytestmark = pytest.mark.process
 
@@ -38,24 +37,11 @@ def _substrate(directory: Path) -> Iterator[tuple[str, ...]]:
     assert set(served.peers) == {"apply.example"}
 
 
-def test_serves_only_matching_target(tmp_path: Path) -> None:
-    """The repository starts with the wrong target, and a later commit corrects it."""
-    repository = commit(tmp_path / "repository", JUNE_EXAMPLE)
+def test_serves_a_repository_on_substrate(tmp_path: Path) -> None:
+    repository = commit(tmp_path / "repository", EXAMPLE)
     with _substrate(tmp_path) as flags:
         args = ("--repo", str(repository), "--poll", "3600", *flags)
         with running(tmp_path / "run", *args) as server:
-            server.until("cannot serve the committed revision of some agents")
-            pairs = server.pairs()
-            (problem,) = {pair["problem"] for pair in pairs.values()}
-            mismatch = "the revision targets `ate.dev/v1alpha1`"
-            assert mismatch in problem
-            assert not [pair for pair in pairs.values() if pair.get("serving")]
-            done = server.call("create", *AGENT)
-            assert (done.status, mismatch in done.err) == (1, True)
-            for kept in ("agents", "rendered"):
-                shutil.rmtree(repository / kept)
-            commit(repository, EXAMPLE)
-            server.process.send_signal(signal.SIGHUP)
             wait_for(lambda: is_serving(server))
             run_lifecycle(server)
             assert server.end(signal.SIGTERM) == 0

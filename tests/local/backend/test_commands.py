@@ -24,7 +24,7 @@ from kagent_local.backend.commands import (
     parse_commands,
 )
 from tests.local.backend.processes import IMAGE
-from tests.running import EXAMPLE, JUNE_EXAMPLE
+from tests.running import EXAMPLE
 
 _DIGEST = IMAGE.rpartition("@")[2]
 _OTHER = IMAGE.replace("0" * 64, "1" * 64)
@@ -87,12 +87,6 @@ def _container(**variables: str) -> Container:
     return Container(IMAGE, environment=variables)
 
 
-def test_both_targets_give_the_same_container() -> None:
-    v1 = _manifest(EXAMPLE).replace(b".svc.cluster.local", b"")  # Substrate 1.0 needs full DNS names.
-    older = read_container(_manifest(JUNE_EXAMPLE))
-    assert replace(read_container(v1), worker_labels=older.worker_labels) == older
-
-
 @pytest.mark.parametrize(
     "manifest",
     [
@@ -102,7 +96,7 @@ def test_both_targets_give_the_same_container() -> None:
         "spec: []",
         "spec: {containers: [{image: a}, {image: b}]}",
         "spec: {containers: [{image: a, env: [{name: A, value: 1}]}]}",
-        "spec: {containers: [{image: a, readyz: {httpGet: x}}]}",
+        "spec: {containers: [{image: a, wakeupProbe: {httpGet: x}}]}",
     ],
 )
 def test_rejects_invalid_template(manifest: str) -> None:

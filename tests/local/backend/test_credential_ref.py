@@ -1,4 +1,4 @@
-"""Test that `ate.dev/v1alpha1`, the only target with `credentialRef`, runs on the local backend."""
+"""Test that a custom command on the local backend gets the value of a `credentialRef`."""
 
 from __future__ import annotations
 
@@ -19,15 +19,16 @@ from kagent_local.backend.secrets import read_secrets
 from tests.apply.revisions.harness import NAMESPACE, IndexHarness, agent
 from tests.apply.revisions.memory import MemoryRepository
 from tests.local.backend.processes import PROGRAM, TIMEOUT, living
-from tests.running import JUNE_EXAMPLE, copy_example, run, tree
+from tests.running import copy_example, run, tree
 
 pytestmark = pytest.mark.process
 
 
 def test_process_gets_the_value_of_a_credential_ref(tmp_path: Path) -> None:
-    root = copy_example(tmp_path / "agents", rendered=False, example=JUNE_EXAMPLE)
+    root = copy_example(tmp_path / "agents", rendered=False)
     with (root / "agents/python-runtime.yaml").open("a") as harness:
-        harness.write("  env: [{name: GIT_TOKEN, credentialRef: {name: git, key: token}}]\n")
+        reference = "{name: git, key: token, url: 'https://git.example.com', header: X-Token}"
+        harness.write(f"  env: [{{name: GIT_TOKEN, credentialRef: {reference}}}]\n")
     assert run("render", "--offline", cwd=root).status == 0
     repository = MemoryRepository()
     repository.commit(tree(root))

@@ -202,7 +202,7 @@ def test_plugin_works_by_itself(tmp_path: Path) -> None:
     assert rendered.status == 0
     for text in (rendered.err, (tmp_path / LOCK).read_text()):
         assert "the project lacks this PlatformAgent" in text
-        assert "Applied, but the image was not inspected" in text
+        assert "Unknown, because agentRef and the image were not checked" in text
     assert list_reasons(check(tmp_path), "info").count("PluginNotChecked") == 3
     assert generate(tmp_path) == [yaml.safe_load(STOCKOUT)]
     assert [run(command, "--offline", cwd=tmp_path).status for command in ("show", "graph")] == [0, 0]

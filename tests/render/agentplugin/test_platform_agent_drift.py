@@ -107,7 +107,7 @@ IRRELEVANT_EDITS = {
     "a comment": ("stockout.yaml", "spec:\n", "# why\nspec:\n"),
     "a label": ("agent.yaml", "namespace: ops\n", "namespace: ops\n  labels: {a: b}\n"),
     "quoting": ("investigator.yaml", "PullPolicy: Always", 'PullPolicy: "Always"'),
-    "a setting for pairs": ("kagent-render.yaml", "spec:\n", "spec:\n  retention: {protect: false}\n"),
+    "a setting for pairs": ("kagent-render.yaml", "spec:\n", "spec:\n  controller: {name: other}\n"),
 }
 
 

@@ -10,7 +10,7 @@ from tests.render.team import (
 )
 
 ACCESS_KEYS = INPUTS.replace("AWS_BEARER_TOKEN_BEDROCK", "AWS_ACCESS_KEY_ID: a\n  AWS_SECRET_ACCESS_KEY")
-"""Bedrock credentials that only `ate.dev/v1alpha1` supports."""
+"""Bedrock credentials that work only in a local run."""
 
 
 def write_project(directory: Path, **texts: str) -> Path:

@@ -186,7 +186,7 @@ _DEDICATED = _TEMPLATE + "  annotations: {render.kagent.dev/dedicated: writer}\n
 def test_beginner_mistake_gets_a_useful_message(
     tmp_path: Path, old: str, new: str, reason: str, shown: str
 ) -> None:
-    run("init", cwd=tmp_path)
+    run("init", "--api-version", "api.kagent.dev/v1alpha3", cwd=tmp_path)
     edit(tmp_path / "agents/assistant.yaml", old, new)
     output = run("render", cwd=tmp_path).err
     assert (f"[{reason}]" in output, shown in output, "hunter2" in output) == (True, True, False), output

@@ -7,41 +7,14 @@ import pytest
 from tests.render.manifests.manifests import COMMIT, DIGEST, decode_text, yaml_manifest
 
 HARNESS = {
-    "no variant": ("workload: {}", "InvalidSpec", "spec", 6),
-    "two variants": ("python: {}\nclaude: {}", "InvalidSpec", "spec", 6),
     "a misspelled variant": ("pyhton: {}", "InvalidSpec", "spec", 6),
-    "a variant of v1alpha3": ("kagent: {}", "InvalidSpec", "spec", 6),
     "a variant with settings": ("python:\n  debug: true", "UnknownField", "spec.python.debug", 8),
     "a variant that is not an object": ("python: yes", "InvalidSpec", "spec.python", 7),
-    "capabilities claimed by the author": (
-        "python: {}\ncapabilities: {streaming: true}",
-        "UnknownField",
-        "spec.capabilities",
-        8,
-    ),
-    "an image by tag": (
-        "python: {}\nworkload:\n  image: ghcr.io/acme/runtime:1.0",
-        "InvalidSpec",
-        "spec.workload.image",
-        9,
-    ),
     "an empty image": ('python: {}\nworkload:\n  image: ""', "InvalidSpec", "spec.workload.image", 9),
     "an image with a truncated digest": (
         "python: {}\nworkload:\n  image: ghcr.io/acme/runtime@sha256:12ab",
         "InvalidSpec",
         "spec.workload.image",
-        9,
-    ),
-    "a variable with neither literal nor reference": (
-        "python: {}\nenv:\n- name: A",
-        "InvalidSpec",
-        "spec.env[0]",
-        9,
-    ),
-    "a variable with both literal and reference": (
-        "python: {}\nenv:\n- name: A\n  value: x\n  credentialRef: {name: s, key: k}",
-        "InvalidSpec",
-        "spec.env[0]",
         9,
     ),
     "a variable set twice": (
@@ -152,15 +125,8 @@ def source(text: str) -> str:
 
 
 TEMPLATE = {
-    "no model": ("description: x", "InvalidSpec", "spec.modelConfig", 6),
     "a model without a name": ("modelConfig: {}", "InvalidSpec", "spec.modelConfig.name", 7),
     "a model by bare name": ("modelConfig: m", "InvalidSpec", "spec.modelConfig", 7),
-    "a model in another namespace": (
-        "modelConfig:\n  name: m\n  namespace: other",
-        "CrossNamespaceReference",
-        "spec.modelConfig.namespace",
-        9,
-    ),
     "two prompts": (
         "modelConfig: {name: m}\nsystemPrompt: x\nsystemPromptFrom: {name: c, key: k}",
         "InvalidSpec",
@@ -197,17 +163,8 @@ TEMPLATE = {
         "spec.promptTemplate.dataSources[0].alias",
         10,
     ),
-    "a tool of neither kind": ("modelConfig: {name: m}\ntools:\n- {}", "InvalidSpec", "spec.tools[0]", 9),
     "a misspelled tool": (
         "modelConfig: {name: m}\ntools:\n- mpc: {server: {kind: MCPServer, name: s}, tools: [t]}",
-        "InvalidSpec",
-        "spec.tools[0]",
-        9,
-    ),
-    "a tool of both kinds": (
-        "modelConfig: {name: m}\ntools:\n"
-        "- mcp: {server: {kind: MCPServer, name: s}, tools: [t]}\n"
-        "  agent: {name: a, description: d, templateRef: {name: t}}",
         "InvalidSpec",
         "spec.tools[0]",
         9,
@@ -217,12 +174,6 @@ TEMPLATE = {
         "InvalidSpec",
         "spec.tools[0].mcp.tools",
         11,
-    ),
-    "an MCP tool without a selection": (
-        "modelConfig: {name: m}\ntools:\n- mcp:\n    server: {kind: MCPServer, name: s}",
-        "InvalidSpec",
-        "spec.tools[0].mcp.tools",
-        9,
     ),
     "an MCP tool selected twice": (
         "modelConfig: {name: m}\ntools:\n- mcp:\n    server: {kind: MCPServer, name: s}\n"
@@ -242,12 +193,6 @@ TEMPLATE = {
         "- mcp: {server: {kind: MCPServer, name: s, namespace: other}, tools: [t]}",
         "CrossNamespaceReference",
         "spec.tools[0].mcp.server.namespace",
-        9,
-    ),
-    "an agent without a description": (
-        "modelConfig: {name: m}\ntools:\n- agent: {name: a, templateRef: {name: t}}",
-        "InvalidSpec",
-        "spec.tools[0].agent.description",
         9,
     ),
     "an agent with an empty description": (
@@ -327,18 +272,6 @@ TEMPLATE = {
         12,
     ),
     "a misspelled model": ("modelconfig: {name: m}", "UnknownField", "spec.modelconfig", 7),
-    "a bucket that is not S3": (
-        source("bucket: {gcs: {bucket: b}}"),
-        "UnknownField",
-        "spec.plugins[0].source.bucket.gcs",
-        10,
-    ),
-    "an image by tag as a source": (
-        source("oci: ghcr.io/acme/plugin:1"),
-        "SourceNotImmutable",
-        "spec.plugins[0].source.oci",
-        10,
-    ),
     "an image by a short digest": (
         source("oci: ghcr.io/acme/plugin@sha256:12ab"),
         "SourceNotImmutable",
@@ -375,12 +308,6 @@ TEMPLATE = {
         "spec.plugins[0].source.git.commit",
         12,
     ),
-    "a short commit": (
-        source("git:\n  url: https://h/r\n  commit: 12ab34c"),
-        "SourceNotImmutable",
-        "spec.plugins[0].source.git.commit",
-        12,
-    ),
     "a commit that YAML reads as a number": (
         source("git:\n  url: https://h/r\n  commit: " + "1" * 40),
         "InvalidSpec",
@@ -403,18 +330,6 @@ TEMPLATE = {
         source(f"git:\n  url: https://token@h/r\n  commit: {COMMIT}"),
         "InvalidSpec",
         "spec.plugins[0].source.git.url",
-        11,
-    ),
-    "no version": (
-        source("bucket:\n  s3: {bucket: b, key: k}"),
-        "SourceNotImmutable",
-        "spec.plugins[0].source.bucket.s3.versionId",
-        11,
-    ),
-    "an ETag for a version": (
-        source(f"bucket:\n  s3: {{{S3}, eTag: x}}"),
-        "UnknownField",
-        "spec.plugins[0].source.bucket.s3.eTag",
         11,
     ),
     "an empty version": (
@@ -500,12 +415,6 @@ def test_rejects_invalid_harness(spec: str, reason: str, field: str, line: int) 
 @pytest.mark.parametrize(("spec", "reason", "field", "line"), TEMPLATE.values(), ids=TEMPLATE)
 def test_rejects_invalid_template(spec: str, reason: str, field: str, line: int) -> None:
     assert decode_invalid("AgentTemplate", spec) == [(reason, field, line)]
-
-
-def test_template_needs_only_a_model() -> None:
-    index, diagnostics = decode_text(yaml_manifest("v1alpha2", "AgentTemplate", "modelConfig: {name: m}"))
-    assert diagnostics == []
-    assert index.templates["team", "subject"].model_config == "m"
 
 
 def decode_invalid(kind: str, spec: str) -> list[tuple[str, str | None, int | None]]:

@@ -14,7 +14,7 @@ def create_project(root: Path) -> None:
     """Create a repository without commits, whose agent has a skill."""
     git(root, "init", "-q", "-b", "main")
     git(root, "remote", "add", "origin", "https://git.invalid/agents")
-    run("init", "team", cwd=root)
+    run("init", "team", "--api-version", "api.kagent.dev/v1alpha3", cwd=root)
     (root / SKILL).parent.mkdir(parents=True)
     (root / SKILL).write_text("---\nname: triage\ndescription: Finds faults.\n---\nFirst.\n")
     added = run("add-skill", "../skills/triage", cwd=root / "team")

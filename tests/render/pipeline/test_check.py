@@ -230,33 +230,6 @@ def test_reports_a_release_that_configures_the_runtime_differently(
     }
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "field"),
-    [
-        ("protect: true", "protect: false", "spec.retention.protect"),
-        (ZEROS, ONES, "spec.substrate.pauseImage"),
-    ],
-    ids=["protection", "pause image"],
-)
-def test_reports_changed_june_setting(june_team: Path, old: str, new: str, field: str) -> None:
-    edit(june_team / "kagent-render.yaml", old, new)
-    result = check(june_team)
-    assert result.status == 1
-    assert summarize_errors(result) == [("LockStale", "RenderConfig/None", field)]
-    assert stale(result) == [CRITIC, HELPER, LEAD]
-
-
-def test_reports_changed_key_names_of_secret(june_team: Path) -> None:
-    """The key names select the kind of Bedrock credential, and only `ate.dev/v1alpha1` supports several."""
-    edit(
-        june_team / "inputs.yaml", "AWS_BEARER_TOKEN_BEDROCK", "AWS_ACCESS_KEY_ID: a\n  AWS_SECRET_ACCESS_KEY"
-    )
-    result = check(june_team)
-    assert summarize_errors(result) == [("LockStale", "Secret/aws", None)]
-    assert result.errors[0]["source"]["path"] == "inputs.yaml"
-    assert stale(result) == [CRITIC, HELPER, LEAD]
-
-
 def test_reports_changed_default_worker_pool(incident: Path) -> None:
     edit(incident / "kagent-render.yaml", "shared-pool", "pond")
     assert summarize_errors(check(incident)) == [

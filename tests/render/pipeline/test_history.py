@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.git_repositories import ENVIRONMENT, git
-from tests.render.team import LOCK, edit, switch_to_june
+from tests.render.team import LOCK, edit
 from tests.running import run, tree
 
 
@@ -33,10 +33,8 @@ def test_output_is_the_same_with_and_without_history(committed: Path) -> None:
     assert tree(committed / "rendered") == render_from_scratch(committed)
 
 
-@pytest.mark.parametrize(("operation", "june"), [("merge", False), ("merge", True), ("rebase", False)])
-def test_render_resolves_conflicts(committed: Path, operation: str, june: bool) -> None:
-    if june:
-        render_and_commit(switch_to_june(committed))
+@pytest.mark.parametrize("operation", ["merge", "rebase"])
+def test_render_resolves_conflicts(committed: Path, operation: str) -> None:
     git(committed, "branch", "topic")
     edit(committed / "lead.yaml", "You lead.", "You decide.")
     render_and_commit(committed)

@@ -41,12 +41,11 @@ def change(shop: Shop, kind: str, **spec: Any) -> None:
     path.write_text(yaml.safe_dump_all(objects))
 
 
-@pytest.mark.parametrize("target", ["ateapi/v1", "ate.dev/v1alpha1"])
 @pytest.mark.parametrize(
     "name", ["ghcr.io/kagent-dev/kagent/app", "mirror.example.com/kagent-dev/kagent/new:1"]
 )
-def test_kagents_image_is_refused_by_its_prefix(shop: Shop, target: str, name: str) -> None:
-    shop.write(target, {"kagent": {}, "workload": {"image": f"{name}@{DIGEST}"}})
+def test_kagents_image_is_refused_by_its_prefix(shop: Shop, name: str) -> None:
+    shop.write("ateapi/v1", {"kagent": {}, "workload": {"image": f"{name}@{DIGEST}"}})
     (error,) = (item for item in list_problems(shop) if item.get("field") == "spec.workload.image")
     assert error["severity"] == "error"
     assert "no shell" in error["hint"]

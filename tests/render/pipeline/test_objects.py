@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tests.git_repositories import commit_all, git
-from tests.render.team import CONFIG, PAIR_DIRECTORY, edit, switch_to_june, write_team
+from tests.render.team import PAIR_DIRECTORY, edit, write_team
 from tests.running import Run, run, tree
 from tests.support import find_program
 
@@ -123,16 +123,18 @@ def test_keep_going_skips_oversized_new_pair(tmp_path: Path) -> None:
     assert len(run_kustomize(directory)) == 2 * len(locks) == 4
 
 
-def test_switching_target_and_back_restores_output(team: Path) -> None:
-    before, config = tree(team), team / "kagent-render.yaml"
-    switch_to_june(team)
-    stale = run("check", "-o", "json", cwd=team)
-    assert {error["reason"] for error in stale.errors} == {"LockStale"}
-    assert run("render", cwd=team).status == 0
-    assert {value["kind"] for value in run_kustomize(team).values()} == {"ActorTemplate", "PreparedRevision"}
-    config.write_text(CONFIG)
-    assert run("render", cwd=team).status == 0
-    assert tree(team) == before
+def test_switching_target_and_back_restores_output(tmp_path: Path) -> None:
+    assert run("init", "--api-version", "api.kagent.dev/v1alpha3", cwd=tmp_path).status == 0
+    edit(tmp_path / "agents/python-runtime.yaml", "location: default", "location: s3://snapshots")
+    assert run("render", cwd=tmp_path).status == 0
+    before, config = tree(tmp_path), tmp_path / "kagent-render.yaml"
+    edit(config, "ateapi/v1", "kagent/v1")
+    assert "LockStale" in {error["reason"] for error in run("check", "-o", "json", cwd=tmp_path).errors}
+    assert run("render", cwd=tmp_path).status == 0
+    assert not list(tmp_path.rglob("actortemplates"))
+    edit(config, "kagent/v1", "ateapi/v1")
+    assert run("render", cwd=tmp_path).status == 0
+    assert tree(tmp_path) == before
 
 
 def test_check_reports_edited_kustomization(team: Path) -> None:

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tests.git_repositories import commit_all
-from tests.render.team import LOCK, edit, switch_to_june
+from tests.render.team import LOCK, edit
 from tests.running import run, tree
 
 FORMATTERS: dict[str, Callable[[str], str]] = {
@@ -51,16 +51,12 @@ def test_render_undoes_committed_formatting(revised: Path, formatter: str) -> No
     assert run("check", cwd=revised).status == 0
 
 
-@pytest.mark.parametrize("protect", ["true", "false"])
-def test_large_june_template_requests_server_side_apply(team: Path, protect: str) -> None:
-    switch_to_june(team)
-    edit(team / "kagent-render.yaml", "protect: true", f"protect: {protect}")
+def test_large_template_requests_server_side_apply(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", '<td>"1"</td>' * 8000)
     assert run("render", cwd=team).status == 0
     large, lock = [data for data in tree(team / "rendered").values() if b"ServerSideApply=true" in data]
     assert b"kind: PreparedRevision" in lock
     assert b"<td>" in large
-    assert (b"Prune=false" in large) == (protect == "true")
 
 
 def test_generate_prints_errors_of_all_roots_first(team: Path) -> None:

@@ -195,26 +195,16 @@ OVERLAYS = [
     f"patches: [{{target: {{labelSelector: app=web}}, {ADD}}}]",
     "components: [../component]",
 ]
-JUNE_OVERLAYS = [
-    "labels: [{pairs: {kagent.dev/harness: other}}]",
-    f"patches: [{{target: {{kind: ActorTemplate}}, {ADD}}}]",
-    f"patches: [{{target: {{labelSelector: kagent.dev/harness=runtime}}, {ADD}}}]",
-]
-"""The output for `ate.dev/v1alpha1` has another kind, and labels that an overlay can overwrite or select."""
 
 
 @pytest.mark.oracle
-@pytest.mark.parametrize(("fixture", "overlays"), [("team", OVERLAYS), ("june_team", JUNE_OVERLAYS)])
-def test_overlay_is_an_error_exactly_if_kustomize_changes_the_output(
-    request: pytest.FixtureRequest, fixture: str, overlays: list[str]
-) -> None:
-    team = request.getfixturevalue(fixture)
+def test_overlay_is_an_error_exactly_if_kustomize_changes_the_output(team: Path) -> None:
     for name in ("base", "overlay", "component"):
         (team / name).mkdir()
     (team / "base/kustomization.yaml").write_text("resources: [../rendered]\n")
     (team / "component/kustomization.yaml").write_text("kind: Component\nnameSuffix: -a\n")
     base = kustomize(team / "base")
-    for overlay in overlays:
+    for overlay in OVERLAYS:
         (team / "overlay/kustomization.yaml").write_text(f"resources: [../base]\n{overlay}\n")
         reported = ("error", "OverlayUnsupported") in {found[:2] for found in findings(team, "check")}
         assert reported == (kustomize(team / "overlay") != base), overlay

@@ -412,8 +412,8 @@ def test_unprintable_characters_are_escaped_or_rejected(tmp_path: Path) -> None:
     assert "a \\u0080 b \\u007f c \\ufffe d" in manifest.read_text()
     edit(
         tmp_path / "agents/python-runtime.yaml",
-        "  kagent: {}\n",
-        '  kagent: {}\n  env: [{name: A, value: "\\x80"}]\n',
+        "  python: {}\n",
+        '  python: {}\n  env: [{name: A, value: "\\x80"}]\n',
     )
     [error] = run("check", "-o", "json", cwd=tmp_path).errors
     assert (error["reason"], error["object"]["kind"]) == ("InvalidSpec", "Harness")

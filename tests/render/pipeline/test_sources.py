@@ -220,12 +220,11 @@ def test_missing_config_exits_2(tmp_path: Path, command: str) -> None:
 BROKEN_CONFIG: dict[str, tuple[Any, int | None]] = {
     "not YAML": (lambda text: text.replace("spec:", "spec: {"), None),
     "an unknown field": (lambda text: text + "  retain: {}\n", 7),
-    "a wrong type": (lambda text: text + "  retention:\n    protect: many\n", 8),
+    "a wrong type": (lambda text: text + "  substrate:\n    probeTimeoutSeconds: many\n", 8),
     "an unknown target": (lambda text: text.replace("ateapi/v1", "ateapi/v9"), 4),
     "another kind": (lambda text: text.replace("kind: RenderConfig", "kind: Config"), 2),
     "empty": (lambda text: "", 1),
     "no target": (lambda text: text.replace("  target: ateapi/v1\n", ""), 3),
-    "no pause image": (lambda text: text.replace("ateapi/v1", "ate.dev/v1alpha1"), 3),
 }
 
 

@@ -22,7 +22,6 @@ from tests.render.sweep.projects import (
     make_package,
     render_together,
 )
-from tests.render.sweep.samples import IMAGE
 from tests.render.sweep.schema import Edit, find_spec, list_edits
 
 KINDS = (
@@ -46,12 +45,10 @@ NO_EFFECT = re.compile(
 INVALID = re.compile(r"InvalidSpec|NotFound|SkillInvalid|NotAdmitted")
 HASH = re.compile(r"(sha256:|-)[0-9a-f]{12,}")
 
-JUNE = {"target": "ate.dev/v1alpha1", "substrate": {"pauseImage": IMAGE.replace("@@", "pause")}}
 PROJECTS: dict[str, tuple[str, dict[str, Any]]] = {
     "ateapi": (V1, {"target": "ateapi/v1", "substrate": {"previewGates": []}}),
     "ateapi, v1alpha2": (SEED, {"target": "ateapi/v1"}),
     "kagent": (V1, {"target": "kagent/v1"}),
-    "june": (SEED, JUNE),
     "operator": (PLUGINS, {}),
     "kustomize": (PLUGINS, {"pluginTarget": "kustomize", "kubeVersion": "1.35"}),
 }

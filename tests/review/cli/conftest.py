@@ -1,7 +1,6 @@
 from tests.render.conftest import (
     committed,
     incident,
-    june_team,
     mixed,
     plain_team,
     platform,
@@ -13,7 +12,6 @@ from tests.render.conftest import (
 __all__ = [
     "committed",
     "incident",
-    "june_team",
     "mixed",
     "plain_team",
     "platform",

@@ -44,12 +44,6 @@ def test_missing_model_is_named(plain_team: Path) -> None:
     assert lead["members"][0]["model"] == {"provider": None, "name": "elsewhere", "endpoint": None}
 
 
-def test_june_agent_holds_its_secrets_and_can_reach_any_host(
-    june_team: Path, snapshot: SnapshotAssertion
-) -> None:
-    assert show(june_team, "critic", "-v").out == snapshot
-
-
 def test_platform_agents(platform: Path, snapshot: SnapshotAssertion) -> None:
     assert show(platform, "keeper", "platform-agent").out == snapshot
 

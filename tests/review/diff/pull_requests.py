@@ -18,14 +18,13 @@ from kagent_render.manifests.packages.package import Package, PackageFile
 from tests.cached import cache_package
 from tests.git_repositories import commit_all, git
 from tests.render.compiler.lock.locks import reseal
-from tests.render.team import CONFIG, JUNE_CONFIG, LOCK, ZEROS
+from tests.render.team import CONFIG, LOCK, ZEROS
 from tests.review.cli.review_repository import render
 from tests.running import run
 
 KINDS = ("image", "secret", "host", "tool", "skill")
 GRANT = re.compile(rf"(?:{'|'.join(KINDS)})-(?:reviewed|smuggled)")
 ROOT = "apps/a"
-CONFIGS = {"ateapi/v1": CONFIG, "ate.dev/v1alpha1": JUNE_CONFIG}
 
 _AGENT = f"""\
 apiVersion: api.kagent.dev/v1alpha3
@@ -65,7 +64,7 @@ spec: {{harnessRef: {{name: runtime}}, template: {{ref: {{name: lead}}}}}}
 """
 
 
-def write_workspace(directory: Path, target: str = "ateapi/v1") -> Path:
+def write_workspace(directory: Path) -> Path:
     """Create `repository` with the tag `base`, and the roots `lead` and `ghost` that an attacker rendered."""
     hostile = _AGENT.replace("reviewed", "smuggled")
     for name, manifests in {
@@ -75,7 +74,7 @@ def write_workspace(directory: Path, target: str = "ateapi/v1") -> Path:
         "ghost": hostile.replace("name: lead", "name: ghost"),
     }.items():
         root = directory / name
-        _write(root / "kagent-render.yaml", CONFIGS[target])
+        _write(root / "kagent-render.yaml", CONFIG)
         _write(root / "agent.yaml", manifests)
         _cache_and_render(root)
         render(root)
@@ -191,7 +190,7 @@ STEPS: dict[str, Callable[[PullRequest], None]] = {
     "delete config": partial(PullRequest.delete, pattern="kagent-render.yaml"),
     "break config": _replace("kagent-render.yaml", "spec:", "spec: ["),
     "move output": _replace("kagent-render.yaml", "spec:\n  target", "spec:\n  output: out\n  target"),
-    "switch target": _replace("kagent-render.yaml", CONFIG, JUNE_CONFIG),
+    "switch target": _replace("kagent-render.yaml", "ateapi/v1", "kagent/v1"),
     "link output": partial(PullRequest.link, path=f"{ROOT}/rendered"),
     "link root": partial(PullRequest.link, path=ROOT),
     "link parent": partial(PullRequest.link, path="apps"),

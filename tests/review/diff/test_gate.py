@@ -253,7 +253,6 @@ def test_overlay_that_check_skips_widens_when_it_changes(pull: PullRequest, dire
 
 
 def test_overlay_of_packaged_output_is_an_error(pull: PullRequest) -> None:
-    pull.apply("switch target", "render")
     (pull.root / "kustomization.yaml").write_text("resources: [rendered]\nnamespace: other\n")
     result = run("check", "--frozen", "-o", "json", cwd=pull.root)
     assert [error["reason"] for error in result.errors] == ["OverlayUnsupported"]

@@ -15,7 +15,6 @@ from tests.render.compiler.boundaries import skill
 from tests.upstream_runtime.adk.environment import run_script
 from tests.upstream_runtime.environments import actor_environments
 from tests.upstream_runtime.python_manifests import agent, manifest, mcp, render, template
-from tests.upstream_runtime.repository import V1ALPHA1_CONFIG
 
 pytestmark = pytest.mark.server
 
@@ -41,7 +40,7 @@ MODELS = {
     "AnthropicVertexAI": "anthropicVertexAI: {projectID: p, location: l}",
     "Bedrock": "apiKeySecret: aws, bedrock: {region: r, additionalModelRequestFields: {a: 1}, cacheTTL: 1h,"
     " promptCaching: true, guardrail: {identifier: g, version: v}, readTimeout: 3, connectTimeout: 3}",
-    "SAPAICore": "apiKeySecret: sap, sapAICore: {baseUrl: 'https://h', resourceGroup: g, authUrl: 'https://a'}",
+    "SAPAICore": "sapAICore: {baseUrl: 'https://h', resourceGroup: g, authUrl: 'https://a'}",
     "Foundry": f"{_KEY}, foundry: {{endpoint: 'https://h', deployment: d, apiVersion: v}}",
 }
 """Every provider setting that the python adapter writes."""
@@ -88,7 +87,6 @@ def analysis(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, An
         manifest("RemoteMCPServer", "sse", _SERVER.format("SSE")),
         lead,
         allow_everything=True,
-        config=V1ALPHA1_CONFIG,
     )
     actors = actor_environments(root, defaultdict(str))
     names = [*models, "lead"]

@@ -61,7 +61,7 @@ class HarnessSpec(StrictModel):
     """AgentTemplates that may run on this Harness. If omitted, none may."""
 
     rules = (exactly_one("kagent", "codex", "claude"),)
-    moved_fields: ClassVar = {"byo": _USE_V1}
+    moved_fields: ClassVar = {"byo": _USE_V1, "python": "rename it to `kagent`"}
 
 
 class McpServerReference(BaseReference):
@@ -93,6 +93,7 @@ class ToolBinding(StrictModel):
     """A sub-agent. Cannot be combined with `mcp`."""
 
     rules = (exactly_one("mcp", "agent"),)
+    moved_fields: ClassVar = {"subAgent": "rename it to `agent`"}
 
 
 class Skill(StrictModel):

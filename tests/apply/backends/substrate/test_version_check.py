@@ -63,6 +63,6 @@ def test_server_that_is_replaced_after_the_version_check_is_rejected() -> None:
 
 def test_revision_for_other_target_is_rejected_before_any_call() -> None:
     harness = make_harness(V1Control())
-    with pytest.raises(DriverRejectedError, match=r"targets `ate\.dev/v1alpha1`"):
-        harness.driver.prepare(revision(target="ate.dev/v1alpha1"), 1)
+    with pytest.raises(DriverRejectedError, match=r"targets `kagent/v1`"):
+        harness.driver.prepare(revision(target="kagent/v1"), 1)
     assert not harness.control.calls

@@ -5,6 +5,3 @@ spec:
   substrate:
     workerPool: shared
     snapshotLocation: s3://snapshots/golden
-    pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
-  retention:
-    protect: false

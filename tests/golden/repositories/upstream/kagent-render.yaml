@@ -1,10 +1,7 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: RenderConfig
 spec:
-  target: ate.dev/v1alpha1
+  target: ateapi/v1
   substrate:
     workerPool: shared
     snapshotLocation: s3://snapshots/golden
-    pauseImage: registry.example.com/pause@sha256:0000000000000000000000000000000000000000000000000000000000000000
-  retention:
-    protect: false

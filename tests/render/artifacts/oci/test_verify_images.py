@@ -1,4 +1,4 @@
-"""`verify` and `upgrade` ask a real registry about a Harness's image."""
+"""`render`, `verify` and `upgrade` ask a real registry about a Harness's image."""
 
 from __future__ import annotations
 
@@ -14,8 +14,10 @@ import requests
 import trustme
 
 from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
+from tests.offline import network_guard
 from tests.render.artifacts.oci.documents import CONFIG, EMPTY, RUNTIME_LABELS, Json, Library
 from tests.render.artifacts.oci.registry import RegistryServer
+from tests.render.team import edit
 from tests.running import run, tree
 
 pytestmark = [pytest.mark.server, pytest.mark.usefixtures("fresh_cache")]
@@ -81,7 +83,7 @@ def use_image(project: Path, image: str) -> None:
         (":2.0.0", "1.0.0", 1, "does not have"),
     ],
 )
-def test_only_verify_asks_the_registry(
+def test_only_verify_fails_for_a_missing_or_moved_image(
     project: Path, publisher: Publisher, tag: str, pinned: str, status: int, text: str
 ) -> None:
     use_image(project, f"{publisher.server.host}/runtime{tag}@{publisher.digests[pinned]}")
@@ -164,7 +166,7 @@ def test_labels_must_name_the_credited_runtime(
     publisher.push("stable", publisher.build("amd64", labels=labels))
     pinned = f"{publisher.server.host}/runtime:stable@{publisher.digests['stable']}"
     use_image(project, pinned)
-    assert run("render", "--strict", cwd=project).status == 0
+    assert run("render", "--offline", "--strict", cwd=project).status == 0
     for command in "verify", "upgrade":
         done = run(command, cwd=project)
         assert (done.status, re.findall(r"(?:error|warning)\[(\w+)]", done.err)) == (status, reasons), (
@@ -201,3 +203,26 @@ def test_default_image_of_a_variant_needs_that_engine(project: Path, publisher: 
     run("render", cwd=project)
     (error,) = run("verify", "-o", "json", cwd=project).errors
     assert (error["reason"], error["field"]) == ("RuntimeMismatch", "spec.images.codex")
+
+
+def test_render_stops_for_a_new_image_that_is_not_the_runtime(project: Path, publisher: Publisher) -> None:
+    publisher.push("web", publisher.build("amd64", labels={}))
+    use_image(project, f"{publisher.server.host}/runtime@{publisher.digests['web']}")
+    before = tree(project)
+    done = run("render", "-o", "json", cwd=project)
+    assert (done.status, [error["reason"] for error in done.errors]) == (1, ["RuntimeMismatch"])
+    assert tree(project) == before
+
+    # Once a lock has the digest, only `verify` asks about it.
+    assert run("render", "--offline", cwd=project).status == 0
+    edit(project / "agents/assistant.yaml", "Say so", "Admit it")
+    assert [run(command, cwd=project).status for command in ("render", "check", "verify")] == [0, 0, 1]
+
+
+def test_render_only_notes_an_image_that_it_cannot_read(project: Path) -> None:
+    with network_guard(["--offline"]):
+        assert run("render", "-o", "json", cwd=project).json["diagnostics"] == []
+    use_image(project, f"127.0.0.1:1/runtime@sha256:{'7' * 64}")
+    (note,) = run("render", "--strict", "-o", "json", cwd=project).json["diagnostics"]
+    assert (note["reason"], note["severity"]) == ("PinNotChecked", "info")
+    assert run("check", "--frozen", cwd=project).status == 0

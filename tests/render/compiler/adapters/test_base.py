@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.compiler.adapters.base import largest_field
-from kagent_render.compiler.targets.ate_v1alpha1 import MAX_ENV_BYTES, check_environment
+from kagent_render.compiler.targets.base import MAX_CONFIG_BYTES
 from tests.render.compiler.boundaries import agent, bundle, compile_lead, documents_of, template
 from tests.render.compiler.claude import ANTHROPIC, claude
 from tests.render.compiler.codex import OPENAI, codex
@@ -77,12 +77,11 @@ def test_card_is_attributed_to_description() -> None:
 
 
 def test_oversized_header_is_marked_sensitive() -> None:
-    spec = SERVED.replace("}", f", headersFrom: [{{name: X, value: {'h' * MAX_ENV_BYTES}}}]}}")
-    boundary, _ = claude(SHORT, server(spec))
-    diagnostics = list(check_environment(boundary.env, boundary.adapter.documents))
-    assert {(diagnostic.field, diagnostic.sensitive) for diagnostic in diagnostics} == {
-        ("spec.headersFrom[0]", True)
-    }
+    spec = SERVED.replace("}", f", headersFrom: [{{name: X, value: {'h' * MAX_CONFIG_BYTES}}}]}}")
+    _, diagnostics = claude(SHORT, server(spec))
+    assert {
+        (diagnostic.field, diagnostic.sensitive) for diagnostic in diagnostics if diagnostic.is_error
+    } == {("spec.headersFrom[0]", True)}
 
 
 @pytest.mark.parametrize("engine", ["claude", "codex"])

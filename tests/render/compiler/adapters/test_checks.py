@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.render.compiler.boundaries import JUNE_POLICY, POLICY, compile_lead, template
+from tests.render.compiler.boundaries import compile_lead, template
 from tests.sample_manifests import model, reasons_and_fields, server
 
 _VERTEX = "projectID: p, location: l"
@@ -61,11 +61,11 @@ _KEY = "apiKeySecret: s, apiKeySecretKey: k"
     ],
 )
 def test_warns_about_ignored_model_field(spec: str, fields: list[str]) -> None:
-    # Only `ate.dev/v1alpha1` supports the credentials of these providers.
-    policy = JUNE_POLICY if "VertexAI" in spec or "SAPAICore" in spec else POLICY
     _, diagnostics = compile_lead(
-        template("lead").replace("{name: model}", "{name: own}"), model(spec, "own"), policy=policy
+        template("lead").replace("{name: model}", "{name: own}"), model(spec, "own")
     )
+    # Substrate cannot deliver the credentials of some of these providers.
+    diagnostics = [found for found in diagnostics if found.reason != "CredentialUnsupported"]
     assert reasons_and_fields(diagnostics) == [("FieldIgnored", field) for field in fields]
     assert not any(diagnostic.is_error for diagnostic in diagnostics)
 
@@ -114,5 +114,7 @@ def test_warns_about_ignored_server_field(manifest: str, fields: list[str]) -> N
     kind = "MCPServer" if "kind: MCPServer" in manifest else "RemoteMCPServer"
     binding = f"{{mcp: {{server: {{kind: {kind}, name: server}}, tools: [a]}}}}"
     _, diagnostics = compile_lead(template("lead", f"tools: [{binding}]"), manifest)
+    # Substrate cannot deliver the credentials of some of these providers.
+    diagnostics = [found for found in diagnostics if found.reason != "CredentialUnsupported"]
     assert reasons_and_fields(diagnostics) == [("FieldIgnored", field) for field in fields]
     assert not any(diagnostic.is_error for diagnostic in diagnostics)

@@ -1,8 +1,0 @@
-# Written by kagent-render: edits are replaced.
-apiVersion: kustomize.config.k8s.io/v1beta1
-kind: Kustomization
-resources:
-  - actortemplates/_top.yaml
-  - actortemplates/aide.judge.yaml
-  - actortemplates/team.yaml
-  - revision.lock.yaml
