@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 from pathlib import Path
 
@@ -60,6 +61,17 @@ def test_stale_lock_is_annotated_and_fails(job: Job) -> None:
     assert "::error file=lead.yaml,line=20,col=3,title=LockStale" in result.stdout
     assert "`LockStale`" in job.summary
     assert "LockStale" in Path(job.outputs["sarif"]).read_text()
+
+
+def test_verify_input_asks_the_registry(job: Job) -> None:
+    harness = job.checkout / "harness.yaml"
+    image = f"127.0.0.1:1/runtime@sha256:{'7' * 64}"
+    harness.write_text(re.sub(r"[\w./-]+@sha256:\w+", image, harness.read_text()))
+    assert run("render", "--offline", cwd=job.checkout).status == 0
+    commit_all(job.checkout)
+    assert job.run("check", INPUT_STRICT="true").returncode == 0
+    verified = job.run("check", INPUT_STRICT="true", INPUT_VERIFY="true")
+    assert (verified.returncode, "PinNotChecked" in verified.stdout) == (1, True)
 
 
 def test_strict_input_fails_on_warnings(job: Job) -> None:

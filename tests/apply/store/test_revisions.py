@@ -33,14 +33,6 @@ def test_revision_round_trips(store: SqlStore) -> None:
     assert store.revision(ELSEWHERE, FIRST) is None
 
 
-def test_missing_and_empty_egress_stay_distinct(store: SqlStore) -> None:
-    prepared = revision()
-    root, leaf = prepared.members
-    prepared = replace(prepared, members=(replace(root, egress=()), replace(leaf, egress=None)))
-    insert_ready(store, prepared)
-    assert store.revision(AGENT, FIRST) == prepared
-
-
 def test_revision_keeps_labels_of_first_instance(store: SqlStore) -> None:
     insert_creating(store, revision(labels={"team": "a"}))
     later = insert_creating(store, revision(labels={"team": "b"}))

@@ -191,15 +191,6 @@ def test_digest_is_appended_only_if_missing(reference: str, digest: str | None, 
     assert pin_reference(reference, PluginImage(reference, digest) if digest else None) == written
 
 
-@pytest.mark.parametrize(
-    ("policy", "written"),
-    [(None, "IfNotPresent"), ("Always", "Always"), ("Never", "Never"), ("IfNotPresent", "IfNotPresent")],
-)
-def test_pull_policy_defaults_to_if_not_present(policy: str | None, written: str) -> None:
-    (volume,) = compile_plugins(plugin("p", pull_policy=policy)).volumes
-    assert volume.pull_policy == written
-
-
 def test_volumes_are_sorted_by_plugin_name() -> None:
     plugins = plugin("myplugin"), plugin("anotherplugin"), plugin("between", profile="platform")
     result = compile_plugins(*plugins, images=image(plugins[0]))

@@ -23,6 +23,10 @@ _SOURCE: Final = r"(plugins|skills)\[\]\.source"
 DIFFERENCES: Final = {
     "the command that an actor needs in order to boot": (r"workload\.(command|args)(\[\])? \w+",),
     "a binding without a list of tools, which upstream allowed later": (r"tools\[\]\.mcp required",),
+    "where the egress gateway sends a Harness's Secret": (
+        r"env\[\]\.credentialRef\.(url|header|prefix) \w+",
+        r"env\[\]\.credentialRef x-kubernetes-validations",
+    ),
     # Stricter than upstream, because these objects could not be rendered.
     "a selector that no controller can evaluate": (
         rf"{_SELECTOR}\.matchLabels\{{\}} (maxLength|pattern)",

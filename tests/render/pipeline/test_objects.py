@@ -146,7 +146,7 @@ def test_check_reports_edited_kustomization(team: Path) -> None:
 
 
 def test_agents_whose_objects_would_share_a_name_are_rejected(tmp_path: Path) -> None:
-    assert run("init", cwd=tmp_path).status == 0
+    assert run("init", "--api-version", "api.kagent.dev/v1alpha3", cwd=tmp_path).status == 0
     found = [
         manifest
         for path in (tmp_path / "agents").iterdir()

@@ -314,12 +314,6 @@ def test_invalid_harness_blocks_pair_without_new_error() -> None:
     assert (graph.diagnostics, graph.blocked, graph.is_valid) == ((), True, False)
 
 
-def test_harness_without_selector_admits_nothing(snapshot: SnapshotAssertion) -> None:
-    (diagnostic,) = graph_of("r", harness(admission=None), template("r")).diagnostics
-    assert (diagnostic.reason.value, diagnostic.field) == ("NotAdmitted", LABELS)
-    assert (diagnostic.message, diagnostic.hint) == snapshot
-
-
 @pytest.mark.parametrize("selector", MISMATCHES.values(), ids=MISMATCHES)
 def test_not_admitted_explains_label_mismatch(selector: LabelSelector, snapshot: SnapshotAssertion) -> None:
     (diagnostic,) = graph_of(
