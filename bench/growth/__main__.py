@@ -16,6 +16,7 @@ from bench.growth.pages import pages
 from bench.growth.questions import questions
 from bench.growth.results import Result, Size
 from bench.growth.review import bindings, routes, vendored
+from bench.growth.rollout import rollout
 from bench.growth.shared_skills import shared_skills
 from bench.growth.turns import turns
 from bench.growth.unread_replies import unread_replies
@@ -36,6 +37,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "leaks": leaks,
     "pages": pages,
     "history": history,
+    "rollout": rollout,
     "streams": open_streams,
 }
 

@@ -1,4 +1,4 @@
-"""Run Argo CD's own controller, repo server and plugin server, with the shipped plugin and health checks.
+"""Run Argo CD's own controllers, repo server and plugin server, with the shipped plugin and health checks.
 
 conda-forge's `argocd` contains all of them, and `ARGOCD_BINARY_NAME` selects one. To try another version,
 put it first on PATH.
@@ -28,7 +28,7 @@ _REFRESH = "argocd.argoproj.io/refresh"
 
 
 class ArgoCD:
-    """Argo CD, installed in `cluster` and running until that stops. It manages one Application at a time."""
+    """Argo CD, installed in `cluster` and running until that stops. Methods use the selected Application."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -42,12 +42,31 @@ class ArgoCD:
         project["spec"]["sourceRepos"] = [repository.as_uri()]
         application["spec"]["source"]["repoURL"] = repository.as_uri()
         self._repository = repository
-        self._path = f"{_APPLICATIONS}/{application['metadata']['name']}"
+        self.select(application["metadata"]["name"])
         self.cluster.apply([project, application], "--namespace=argocd")
 
+    def deploy_set(self, application_set: Object) -> None:
+        """Create an ApplicationSet for the repository and the AppProject of the last `deploy`."""
+        spec, url = application_set["spec"], self._repository.as_uri()
+        spec["generators"][0]["git"]["repoURL"] = spec["template"]["spec"]["source"]["repoURL"] = url
+        self.cluster.apply([application_set], "--namespace=argocd")
+
+    def await_generated(self, *names: str) -> None:
+        """Make the ApplicationSet look at the repository now, and wait for exactly these Applications."""
+        refresh = "argocd.argoproj.io/application-set-refresh=true"
+        self.cluster.run_kubectl("annotate", "applicationsets", "--all", "--namespace=argocd", refresh)
+        self.cluster.wait_for(
+            lambda: self.cluster.request("GET", _APPLICATIONS).value["items"],
+            lambda items: {item["metadata"]["name"] for item in items} == set(names),
+        )
+
+    def select(self, name: str) -> None:
+        self._path = f"{_APPLICATIONS}/{name}"
+
     def remove(self) -> None:
-        """Delete the Application and its AppProject. What they applied stays."""
-        self.cluster.run_kubectl("delete", "applications,appprojects", "--all", "--namespace=argocd")
+        """Delete the Applications, and then their AppProject, which their finalizers need."""
+        for kinds in ("applicationsets,applications", "appprojects"):
+            self.cluster.run_kubectl("delete", kinds, "--all", "--namespace=argocd", "--ignore-not-found")
 
     def read(self) -> Any:
         """Return the Application."""
@@ -73,7 +92,7 @@ class ArgoCD:
         return _comparison_error(self.cluster.wait_for(self.read, _comparison_error))
 
     def _install(self) -> None:
-        for name in ("application", "appproject"):
+        for name in ("application", "applicationset", "appproject"):
             text = (go_module(*MODULE) / f"manifests/crds/{name}-crd.yaml").read_text()
             self.cluster.define(yaml.load(text, yaml.CSafeLoader))
         settings = yaml.safe_load((REPOSITORY / "kustomize/argocd-health/health.yaml").read_text())
@@ -93,6 +112,7 @@ class ArgoCD:
             skip_or_fail("requires network namespaces")
         argocd, cache = find_program("argocd"), f"--redis=127.0.0.1:{cache_port}"
         controller = [argocd, cache, "--namespace=argocd", f"--repo-server=127.0.0.1:{repo_port}"]
+        generator = [argocd, "--namespace=argocd", f"--argocd-repo-server=127.0.0.1:{repo_port}"]
         commands = {
             "redis-server": [find_program("redis-server"), "--bind", "127.0.0.1", "--port", str(cache_port)],
             "argocd-cmp-server": [argocd, f"--config-dir-path={REPOSITORY}/kustomize/argocd-cmp"],
@@ -101,6 +121,7 @@ class ArgoCD:
                 *("--metrics-address=127.0.0.1", f"--metrics-port={free_port()}"),
             ],
             "argocd-application-controller": isolate(controller, self.cluster.port, cache_port, repo_port),
+            "argocd-applicationset-controller": isolate(generator, self.cluster.port, repo_port),
         }
         directory = str(self.cluster.directory)
         environment = {

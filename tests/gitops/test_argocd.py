@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests.fleets import write_fleet_team
 from tests.git_repositories import commit_files, git
 from tests.gitops.argocd import ArgoCD
 from tests.gitops.cluster import read_example
@@ -41,6 +43,80 @@ def test_every_commit_reaches_new_instances(
     deploy(argocd, repository, file, path)
     with serve(argocd.cluster, tmp_path / "server") as server:
         Story(argocd.cluster, repository, server, argocd.sync).tell()
+
+
+def list_agents(argocd: ArgoCD) -> dict[str, str]:
+    """Return the UID of each PreparedRevision, by its agent's name."""
+    items = argocd.cluster.request("GET", "/apis/render.kagent.dev/v1alpha1/preparedrevisions").value["items"]
+    return {item["metadata"]["name"].removesuffix("-runtime"): item["metadata"]["uid"] for item in items}
+
+
+def test_commit_that_cannot_be_applied_does_not_block_its_revert(argocd: ArgoCD, tmp_path: Path) -> None:
+    deploy(argocd, create_repository(tmp_path), "agents.yaml")
+    argocd.sync("Progressing")
+    write_fleet_team(tmp_path / "agents", "not-in-the-project", ["intruder"])
+    render_and_commit(tmp_path, "--offline")
+    argocd.refresh()
+    argocd.cluster.wait_for(argocd.read, lambda found: found["status"]["operationState"].get("retryCount"))
+
+    git(tmp_path, "revert", "--no-edit", "HEAD")
+    (tmp_path / "agents/courier.yaml").unlink()
+    render_and_commit(tmp_path, "--offline")
+    argocd.sync("Progressing")
+    assert list(list_agents(argocd)) == ["assistant"]
+
+
+def test_split_keeps_every_agent_and_later_prunes_the_last_ones(argocd: ArgoCD, tmp_path: Path) -> None:
+    teams = {"port": ["pilot"], "quay": ["porter"], "yard": ["welder"]}
+    project = read_example("argocd/project.yaml")
+    for namespace, agents in teams.items():
+        write_fleet_team(tmp_path / "agents", namespace, agents)
+        project["spec"]["destinations"].append({**project["spec"]["destinations"][0], "namespace": namespace})
+    render_and_commit(tmp_path, "--offline")
+    argocd.deploy(tmp_path, project, read_example("argocd/agents.yaml"))
+    argocd.sync("Progressing")
+    before = list_agents(argocd)
+
+    # These are the steps in docs/guides/gitops.md.
+    old = ("application", "agents", "--namespace=argocd")
+    argocd.cluster.run_kubectl("patch", *old, "--type=merge", '--patch={"metadata": {"finalizers": null}}')
+    argocd.cluster.run_kubectl("delete", *old)
+    argocd.deploy_set(read_example("argocd/agents-by-namespace.yaml"))
+    argocd.await_generated("agents-port", "agents-quay", "agents-yard")
+    for namespace in teams:
+        argocd.select(f"agents-{namespace}")
+        argocd.sync("Progressing")
+    assert list_agents(argocd) == before
+
+    write_fleet_team(tmp_path / "agents", "yard", ["welder", "painter"])
+    # Reverting a namespace's first commit deletes its output directory too, as here for `quay`.
+    for directory in ("port", "quay", "rendered/quay"):
+        shutil.rmtree(tmp_path / "agents" / directory)
+    render_and_commit(tmp_path, "--offline")
+    argocd.sync("Progressing")
+    applied = argocd.read()["status"]["operationState"]["syncResult"]["resources"]
+    assert {resource["name"].partition("-")[0] for resource in applied} == {"painter"}
+    argocd.select("agents-port")
+    argocd.sync()
+    argocd.await_generated("agents-port", "agents-yard")
+    assert list(list_agents(argocd)) == ["painter", "welder"]
+
+
+def test_plugin_prunes_the_last_agent_of_a_namespace(argocd: ArgoCD, tmp_path: Path) -> None:
+    write_fleet_team(tmp_path / "agents", "agent-team", ["pilot"])
+    write_fleet_team(tmp_path / "agents", "yard", ["welder"])
+    render_and_commit(tmp_path, "--offline")
+    application = read_example("argocd/agents-with-plugin.yaml")
+    application["spec"]["source"]["path"] = "agents/rendered/agent-team"
+    application["spec"]["syncPolicy"]["automated"]["allowEmpty"] = True
+    argocd.deploy(tmp_path, read_example("argocd/project.yaml"), application)
+    argocd.sync("Progressing")
+    assert list(list_agents(argocd)) == ["pilot"]
+
+    shutil.rmtree(tmp_path / "agents/agent-team")
+    render_and_commit(tmp_path, "--offline")
+    argocd.sync()
+    assert not list_agents(argocd)
 
 
 def test_plugin_refuses_a_stale_lock_until_it_is_rendered(argocd: ArgoCD, tmp_path: Path) -> None:

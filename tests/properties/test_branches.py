@@ -115,7 +115,7 @@ def test_kustomize_yields_the_actor_templates_of_existing_pairs(repository: Path
     ]
     for path in (repository / "agents").glob("*.yaml"):
         path.unlink()
-    assert list(render(repository)) == ["kustomization.yaml"]
+    assert list(render(repository)) == ["agent-team/kustomization.yaml", "kustomization.yaml"]
     assert kustomize(repository / "rendered") == []
 
 

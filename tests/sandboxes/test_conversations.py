@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 import shutil
 import subprocess
 from contextlib import ExitStack
@@ -16,6 +17,7 @@ from kagent_local.conformance.model import Call, ModelRequest, Reply, scripted_m
 from kagent_runtime.providers import PLACEHOLDER
 from tests.apply.agents.harness import agent, commit_agents, manifest
 from tests.apply.revisions.harness import NAMESPACE, Upstream
+from tests.render.team import append
 from tests.running import run, tree
 from tests.sandboxes.cluster import MODEL_KEY, Cluster, run_cluster
 from tests.sandboxes.gvisor import ENGINES
@@ -25,13 +27,23 @@ from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
+_LONG_PROMPT = "".join(f"Rule {number:05}: prüfe.\n" for number in range(10_000)) + "That is all."  # 200 KB
+_GIT_TOKEN = secrets.token_hex(16)
+_GIT_VARIABLE = """\
+  env:
+  - name: GIT_TOKEN
+    credentialRef: {name: git, key: token, url: "https://git.test", header: Authorization, prefix: "Bearer "}
+"""
+
 _TRY_EXITS = """
 import http.client, os, socket
 def get(host, **headers):
     connection = http.client.HTTPSConnection(host)
     connection.request("GET", "/", headers=headers)
     return connection.getresponse().status
-print(get("forbidden.test"))
+print(os.environ["GIT_TOKEN"])
+for host in "git.test", "forbidden.test":
+    print(get(host, Authorization=os.environ["GIT_TOKEN"]))
 for address in "127.0.0.1", socket.gethostbyname("forbidden.test"):
     print("closed" if socket.socket().connect_ex((address, {port})) else "open")
 """
@@ -62,6 +74,7 @@ def test_conversation_survives_pauses_a_new_ca_and_a_fork(engine: str, tmp_path:
         tool = {"mcp": {"server": {"kind": "RemoteMCPServer", "name": "tools"}, "requireApproval": True}}
         tools = manifest("RemoteMCPServer", "tools", description="", url="https://tools.test/mcp")
         assistant = agent("assistant", tool)
+        assistant["spec"]["template"]["inline"]["systemPrompt"] = _LONG_PROMPT
         commit_agents(tmp_path, "https://model.test/v1", tools, assistant, variant=engine, env=[])
         outside = Outside()
         outside.services["model.test", HTTPS] = model.server_port
@@ -71,6 +84,7 @@ def test_conversation_survives_pauses_a_new_ca_and_a_fork(engine: str, tmp_path:
         original = cluster.client.start("assistant").instance_id
         assert cluster.ask(original, "one").endswith("one")
         assert MODEL_KEY in str(model.requests[-1].headers)
+        assert _LONG_PROMPT in model.requests[-1].system
         checkpoint = cluster.client.create_checkpoint(NAMESPACE, original)
 
         waiting = cluster.client.send(NAMESPACE, original, "delete")
@@ -102,6 +116,7 @@ def _investigate(request: ModelRequest) -> Reply:
 
 def test_incident_example_runs_and_has_no_other_exit(tmp_path: Path) -> None:
     source = shutil.copytree(REPOSITORY / "examples/incident", tmp_path / "source")
+    append(source / "agents/python-runtime.yaml", _GIT_VARIABLE)
     done = run("render", "--offline", ".", cwd=source)
     assert done.status == 0, done.err
     Upstream.make(tmp_path / "repo").commit(tree(source))
@@ -110,7 +125,8 @@ def test_incident_example_runs_and_has_no_other_exit(tmp_path: Path) -> None:
         other = stack.enter_context(serving(lambda request: request.reply()))
         outside = Outside()
         outside.services["api.openai.com", HTTPS] = model.server_port
-        outside.services["forbidden.test", HTTPS] = other.server_port
+        outside.services["git.test", HTTPS] = outside.services["forbidden.test", HTTPS] = other.server_port
+        outside.secrets["git/token"] = _GIT_TOKEN
         cluster = stack.enter_context(run_cluster(tmp_path, outside))
 
         instance = cluster.client.start("incident-coordinator").instance_id
@@ -123,9 +139,10 @@ def test_incident_example_runs_and_has_no_other_exit(tmp_path: Path) -> None:
 
         sandbox = cluster.workers.running[f"ai-{instance}"]
         attempts = sandbox.run_python(_TRY_EXITS.format(port=other.server_port))
-        assert attempts.split() == ["403", "closed", "closed"]
-        assert not other.requests
+        assert attempts.split() == [PLACEHOLDER, "200", "403", "closed", "closed"]
+        assert [request.headers["Authorization"] for request in other.requests] == [f"Bearer {_GIT_TOKEN}"]
 
         cluster.pause(instance)
         _assert_only_golden_snapshots_booted(cluster)
         assert not _is_in_snapshots(cluster, MODEL_KEY)
+        assert not _is_in_snapshots(cluster, _GIT_TOKEN)

@@ -4,4 +4,4 @@ namespace: argocd
 resources:
 - platform.yaml
 - project.yaml
-- agents.yaml # or agents-with-plugin.yaml
+- agents.yaml # or agents-with-plugin.yaml, or agents-by-namespace.yaml

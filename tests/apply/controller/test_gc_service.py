@@ -10,12 +10,13 @@ import pytest
 from kagent_apply import Settings
 from kagent_apply.controller.applied import AppliedRevision, AppliedState
 from kagent_apply.controller.gc import GarbageCollector
+from kagent_apply.revisions.status import PairStatus
 from tests.apply.checkpoints.harness import connect, delete_everything, history, start
 from tests.apply.controller.cluster import TemplateSubstrate
 from tests.apply.e2e import agents, composition
 from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file
-from tests.apply.revisions.harness import NAMESPACE, edition, read, revision
+from tests.apply.revisions.harness import NAMESPACE, agent, edition, read, revision
 from tests.running import object_name
 
 pytestmark = pytest.mark.process
@@ -72,3 +73,26 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
 
         delete_everything(client)
         until(lambda: collect() == current)
+
+
+def test_way_back_stays_for_a_day_despite_later_rollouts_and_outages() -> None:
+    first, second = template_names(1, "incident-reviewer"), template_names(2, "incident-reviewer")
+    templates = TemplateSubstrate(names={NAMESPACE: sorted(first | second)})
+    collector = GarbageCollector(templates, dict, lambda _: None, Settings().cluster_grace)
+
+    def collect(hour: float, applied: int, serving: int) -> set[str]:
+        state = AppliedState("", [AppliedRevision({}, read("reviewer", edition(applied)), Mock())])
+        status = PairStatus(agent("reviewer"), str(serving), str(applied), "")
+        collector.collect(state, [status], hour * 3600)
+        return set(templates.names[NAMESPACE])
+
+    collect(0, applied=2, serving=2)
+    collect(10, applied=3, serving=2)
+    collector.pause("the API server is unavailable")
+    collect(11, applied=3, serving=3)
+    assert collect(23.9, applied=3, serving=3) == first | second
+    assert collect(24, applied=3, serving=3) == second
+    collect(30, applied=2, serving=2)  # A revert uses the template again, so it gets a new day.
+    collect(31, applied=3, serving=3)
+    assert collect(54, applied=3, serving=3) == second
+    assert not collect(55, applied=3, serving=3)

@@ -91,7 +91,7 @@ def test_empty_stdin_requires_allow_empty(platform: Path) -> None:
 def test_stdin_with_only_agents_removes_pairs(mixed: Path) -> None:
     result = render(mixed, "-f", "-", stdin="---\n".join(AGENT_FILES.values()).encode())
     assert result.status == 0
-    assert not (mixed / "rendered/team").exists()
+    assert not (mixed / "rendered/team/runtime").exists()
     assert (mixed / LOCK).exists()
 
 

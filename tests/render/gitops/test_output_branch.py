@@ -183,3 +183,21 @@ def test_commit_takes_only_the_projects_that_name_a_branch(tmp_path: Path) -> No
     assert (both.status, "different output branches" in both.err) == (2, True)
     assert run("commit", "production", cwd=tmp_path).status == 0
     assert {path.partition("/")[0] for path in list_files(tmp_path, "live")} == {"production"}
+
+
+def test_new_project_can_use_an_output_branch(tmp_path: Path) -> None:
+    assert run("init", cwd=tmp_path).status == 0
+    edit(tmp_path / "kagent-render.yaml", "\nspec:\n", f"\nspec:\n{SETTING}")
+    commit_files(tmp_path, {})
+    for command in (["check"], ["render", "--staged"], ["commit"], ["check"]):
+        assert run(*command, cwd=tmp_path).status == 0
+    assert not git(tmp_path, "status", "--porcelain")
+
+
+@pytest.mark.parametrize("changed", ["lead.yaml", LOCK])
+def test_no_hint_says_to_render_beside_the_sources(project: Path, changed: str) -> None:
+    assert run("render", "--offline", cwd=project).status == 0
+    edit(project / changed, "You lead.", "You direct.")
+    errors = run("check", cwd=project).err
+    assert "kagent-render commit" in errors
+    assert "kagent-render render" not in errors

@@ -73,6 +73,8 @@ def test_merge_is_right_or_one_render_repairs_it(
     branches: Path, tmp_path: Path, ours: str, theirs: str
 ) -> None:
     fresh = write_sources(tmp_path / "fresh")
+    if "delete-namespace" in (ours, theirs):  # An emptied namespace keeps its kustomization.
+        assert run("render", cwd=fresh).status == 0
     EDITS[ours](fresh)
     EDITS[theirs](fresh)
     assert run("render", cwd=fresh).status == 0

@@ -362,7 +362,7 @@ def test_empty_stdin_requires_allow_empty(team: Path, stdin: bytes) -> None:
     assert "--allow-empty" in result.err
     assert tree(team) == before
     assert run("render", "-f", "-", "--allow-empty", cwd=team, stdin=stdin).status == 0
-    assert list(tree(team / "rendered")) == ["kustomization.yaml"]
+    assert list(tree(team / "rendered")) == ["kustomization.yaml", "team/kustomization.yaml"]
 
 
 def test_renders_revision_or_index_into_working_tree(team: Path) -> None:
