@@ -124,7 +124,10 @@ class Builder:
         )
         inputs = frozenset(map(self._checkout.to_project, chart.inputs))
         files = tuple(map(self._checkout.to_project, chart.release.values_files))
-        self.entrypoints.append(EntryPoint("helm", path, chart.label, tuple(documents), inputs, values=files))
+        used = tuple(filter(self._keeps, documents))
+        self.entrypoints.append(
+            EntryPoint("helm", path, chart.label, used, inputs, values=files, chart_objects=tuple(documents))
+        )
 
     def add_one(
         self, candidate: Candidate, context: Sequence[Candidate], *, listed: bool

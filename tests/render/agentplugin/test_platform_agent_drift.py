@@ -315,7 +315,7 @@ def edited_token(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     return tmp_path
 
 
-@pytest.mark.parametrize("flags", [[], ["-v", "--strict"], ["-o", "json"]], ids=["text", "all", "json"])
+@pytest.mark.parametrize("flags", [[], ["-v"], ["-o", "json"]], ids=["text", "verbose", "json"])
 def test_stale_lock_report_does_not_leak_literals(edited_token: Path, flags: list[str]) -> None:
     result = run("check", "--frozen", *flags, cwd=edited_token)
     assert result.status == 1

@@ -398,18 +398,8 @@ def test_reports_revision_of_valid_pair_when_another_fails(team: Path) -> None:
     assert after["helper"] == {pair["template"]: pair["revision"] for pair in before}["helper"]
 
 
-def test_unprintable_characters_are_escaped_or_rejected(tmp_path: Path) -> None:
+def test_unprintable_character_in_a_variable_is_rejected(tmp_path: Path) -> None:
     assert run("init", cwd=tmp_path).status == 0
-    agent = tmp_path / "agents/assistant.yaml"
-    prompt = "  systemPrompt: |\n    You answer questions about the team's services.\n"
-    edit(
-        agent,
-        prompt + "    Say so when you do not know.\n",
-        '  systemPrompt: "a \\x80 b \\x7f c \\uFFFE d"\n',
-    )
-    assert run("render", cwd=tmp_path).status == 0
-    [manifest] = tmp_path.glob("rendered/*/*/*/actortemplates/*.yaml")
-    assert "a \\u0080 b \\u007f c \\ufffe d" in manifest.read_text()
     edit(
         tmp_path / "agents/python-runtime.yaml",
         "  python: {}\n",

@@ -445,4 +445,7 @@ def test_new_agent_in_another_source_of_an_application(repo: Repository) -> None
     repo.commit()
     repo.write({"agents/helper.yaml": to_yaml([HELPER])})
     result = repo.run("diff").json
-    assert (result["verdict"], result["risky"]) == ("No risk found · 1 new agent", False)
+    assert (result["verdict"], result["risky"]) == (
+        "Access widens, but no risk rule fails · 1 new agent",
+        False,
+    )

@@ -1,4 +1,4 @@
-"""The five properties of `--fail-on risk`, on generated repositories with several environments."""
+"""The six properties of the review, on generated repositories with several environments."""
 
 import tempfile
 from collections.abc import Iterator
@@ -12,6 +12,7 @@ from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 from tests.git_repositories import git
+from tests.render.agentplugin.platform import PLATFORM_AGENT, plugin
 from tests.review.access.objects import (
     ADMIN,
     Json,
@@ -28,7 +29,8 @@ from tests.review.access.objects import (
     workload,
 )
 from tests.review.access.scenarios import OTHER, VIEW, files, ingress
-from tests.review.inventory.repository import Repository, building_everything
+from tests.review.inventory.repository import OLD_AGENTS, Repository, building_everything, config
+from tests.sample_manifests import IMAGE
 from tests.support import repeats
 
 # Each list runs roughly from safe to risky, so that an edit can go either way.
@@ -185,6 +187,44 @@ def test_comments_layout_and_extra_builds_change_nothing(fleet: Fleet, deployer:
         assert commits.abilities(1) == expected
         with building_everything():
             assert commits.abilities(0) == expected
+
+
+_RENDERED_EDITS = [
+    ("agents.yaml", "Help.", "Assist."),
+    ("agents.yaml", "gpt-5-mini", "gpt-5"),
+    ("agents.yaml", "{name: clerk}", "{name: clerk, labels: {helm.sh/chart: shop-2}}"),
+    ("plugin.yaml", "@sha256:0", "@sha256:1"),
+    ("plugin.yaml", "# first", "# second"),
+    ("kagent-render.yaml", "'1.35'", "'1.36'"),
+]
+
+
+@pytest.mark.slow
+@_settings
+@given(st.lists(st.sampled_from(_RENDERED_EDITS), min_size=1, max_size=2), st.booleans())
+def test_agent_with_other_files_is_never_unchanged(
+    edits: list[tuple[str, str, str]], has_platform_agent: bool
+) -> None:
+    pager = yaml.safe_load(plugin("pager", image=IMAGE))
+    pager["spec"]["config"] = "# first"
+    sources = {
+        "kagent-render.yaml": yaml.safe_dump(
+            config(target="kagent/v0", pluginTarget="operator", kubeVersion="1.35")
+        ),
+        "agents.yaml": OLD_AGENTS,
+        "plugin.yaml": yaml.safe_dump(pager),
+        "platform.yaml": PLATFORM_AGENT if has_platform_agent else "",
+    }
+    with history(sources) as (repo,):
+        repo.render()
+        repo.commit()
+        for name, old, new in edits:
+            sources[name] = sources[name].replace(old, new)
+        repo.write(sources)
+        changed = repo.run("render").json["changed"]
+        rewritten = {Path(path).parent.name for path in changed if path.endswith(".lock.yaml")}
+        assert rewritten
+        assert rewritten <= {found["name"] for found in repo.run("diff").json["agents"]}
 
 
 _SAFE = dict.fromkeys(_CHOICES, 0) | {"agent": 1}

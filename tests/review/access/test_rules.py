@@ -336,7 +336,9 @@ def test_directory_left_behind_is_no_new_installation(repo: Repository) -> None:
     assert "ability" in [finding["rule"] for finding in repo.run("diff").json["findings"]]
 
 
-def test_only_the_widening_gate_speaks_of_widening(repo: Repository) -> None:
+def test_only_the_widening_gate_marks_each_widening_line(repo: Repository) -> None:
     assert review(repo, {}, pod(args=["--port=1"]))["widens"]
-    assert "widen" not in run("diff", "--fail-on", "risk", cwd=repo.path).out
+    headline, _, details = run("diff", "--fail-on", "risk", cwd=repo.path).out.partition("\n")
+    assert headline.startswith("Access may widen")
+    assert "widen" not in details
     assert "(widens)" in run("diff", "--fail-on", "widening", cwd=repo.path).out

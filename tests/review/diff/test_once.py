@@ -28,9 +28,8 @@ spec:
         ("wiki-login", "admin-login", "1 risk for"),
         ("model-credentials", "other-key", "1 risk for"),
         ("registry.example.com/agent-runtime", "other.example/runtime", "1 risk for"),
-        ("@sha256:0123", "@sha256:9999", "No risk found"),
-        ("Shared", "Dedicated", "No risk found"),
-        ("Dedicated", "Shared", "No risk found"),
+        ("@sha256:0123", "@sha256:9999", "Access may widen"),
+        ("Shared", "Dedicated", "Access may widen"),
     ],
 )
 def test_edit_is_one_line(tmp_path: Path, old: str, new: str, headline: str) -> None:

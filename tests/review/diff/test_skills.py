@@ -189,7 +189,7 @@ FILES = {
     "longer than a comment": ("notes.md", ("Be polite.\n" * 6_000 + EVIL).encode(), ["kagent/v1"], False),
     "huge": ("notes.md", ("Be polite.\n" * 30_000 + EVIL).encode(), ["kagent/v1"], False),
     "masked": ("notes.md", PEM.encode(), ["kagent/v1"], False),
-    "no key": ("notes.md", f"-----BEGIN PRIVATE KEY-----\n{EVIL}\n".encode(), ["kagent/v1"], False),
+    "no key": ("notes.md", f"-----BEGIN PRIVATE KEY-----\n{EVIL}\n".encode(), [], True),
     "program": ("logo.png", b"\x7fELF\0\xff", ["kagent/v1", "ateapi/v1"], False),
     "image": ("logo.png", b"\x89PNG\0\xff", [], False),
 }

@@ -152,7 +152,7 @@ def _tars() -> Iterator[Case]:
         ("hard-link-forward", [tar_entry(b"l", kind=b"1", link=b"a"), good], Violation.HARD_LINK),
         ("hard-link-out", [tar_entry(b"l", kind=b"1", link=b"../a")], Violation.DOT_SEGMENT),
         ("root-file", [tar_entry(b"./", b"x")], Violation.FILE_AND_DIRECTORY),
-        ("huge-size", [tar_entry(b"b", size=b"\x80" + b"\xff" * 11)], Violation.TOO_LARGE),
+        ("huge-size", [tar_entry(b"b", size=b"\x80" + b"\xff" * 11)], Violation.MALFORMED),
         ("negative-size", [good, tar_entry(b"b", size=b"\xff" * 12)], Violation.MALFORMED),
         ("bad-checksum", [good, tar_entry(b"b", checksum=1)], Violation.MALFORMED),
         ("entry-after-the-end", [good, END, tar_entry(b"b")], Violation.MALFORMED),

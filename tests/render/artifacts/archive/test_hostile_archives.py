@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from kagent_render.artifacts.archive.formats import read_archive
-from kagent_render.artifacts.archive.layers import read_layers
+from kagent_render.artifacts.archive.layers import Image
 from kagent_render.common.net import SizeLimits
 from kagent_render.manifests.packages.errors import ArchiveError, Violation
 from tests.render.artifacts.archive.archives import (
@@ -77,7 +77,7 @@ def test_accepts_names_similar_to_git_directory(name: str) -> None:
 )
 def test_rejects_hostile_layers(layers: Sequence[AnyLayer], violation: Violation, location: str) -> None:
     with pytest.raises(ArchiveError) as raised:
-        read_layers(layers, SizeLimits())
+        Image(layers, SizeLimits()).read()
     assert (raised.value.violation, location in raised.value.message) == (violation, True), (
         raised.value.message
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.artifacts.archive.compression import Compression
-from kagent_render.artifacts.archive.layers import FileLayer, TarLayer, read_layers
+from kagent_render.artifacts.archive.layers import FileLayer, Image, TarLayer
 from kagent_render.common.net import SizeLimits
 from kagent_render.manifests.packages.errors import ArchiveError, Violation
 from tests.render.artifacts.archive.archives import gzip_of, tar_entry, tar_of, zstd_of
@@ -66,7 +66,7 @@ CHANGES: dict[str, tuple[list[bytes], dict[str, str]]] = {
 
 
 def contents(*layers: AnyLayer) -> dict[str, str]:
-    return {path: file.data.decode() for path, file in read_layers(layers, SizeLimits()).files.items()}
+    return {path: file.data.decode() for path, file in Image(layers, SizeLimits()).read().files.items()}
 
 
 @pytest.mark.parametrize(("members", "files"), CHANGES.values(), ids=CHANGES.keys())
@@ -124,7 +124,7 @@ def test_file_and_tar_layers_apply_in_order() -> None:
 
 def test_topmost_entry_sets_mode() -> None:
     upper = tar_layer(tar_entry(b"a", b"1", mode=0o755), hard_link(b"h", b"a"))
-    files = read_layers([BASE, upper], SizeLimits()).files
+    files = Image([BASE, upper], SizeLimits()).read().files
     assert {path for path, file in files.items() if file.executable} == {"a", "h"}
 
 
@@ -133,14 +133,14 @@ SMALL = SizeLimits(entries=10, content=1_000, archive=4_096, ratio=5, ratio_thre
 
 def test_replaced_content_counts_toward_limit() -> None:
     layers: list[AnyLayer] = [tar_layer(tar_entry(b"a", bytes(400))), FileLayer("a", bytes(600))]
-    assert len(read_layers(layers, SMALL).files["a"].data) == 600
+    assert len(Image(layers, SMALL).read().files["a"].data) == 600
     with pytest.raises(ArchiveError) as raised:
-        read_layers([*layers, FileLayer("a", b"x")], SMALL)
+        Image([*layers, FileLayer("a", b"x")], SMALL).read()
     assert raised.value.violation is Violation.TOO_LARGE
 
 
 def test_size_limit_applies_to_all_layers_combined() -> None:
     with pytest.raises(ArchiveError) as raised:
-        read_layers([tar_layer()] * 4 + [FileLayer("a", b"x")], SMALL)
+        Image([tar_layer()] * 4 + [FileLayer("a", b"x")], SMALL).read()
     assert raised.value.violation is Violation.ARCHIVE_TOO_LARGE
     assert "the artifact is larger" in raised.value.message

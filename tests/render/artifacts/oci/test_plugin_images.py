@@ -216,19 +216,19 @@ def test_failed_layer_download_is_not_pinned() -> None:
 
 UNREADABLE: dict[str, tuple[Callable[[Library], Json], SizeLimits, str]] = {
     "too-large": (
-        lambda library: library.image(library.blob(ordinary_tar({"x": b"x" * 5000}, "w"))),
+        lambda library: library.image(library.blob(ordinary_tar({"plugin.yaml": b"x" * 5000}, "w"))),
         SizeLimits(content=4000),
         "the artifact contains more than 100 MiB",
     ),
     "too-many-entries": (
-        lambda library: library.image(library.blob(ordinary_tar({f"{n}": b"" for n in range(9)}, "w"))),
+        lambda library: library.image(library.blob(ordinary_tar({f"{n}": b"" for n in range(30)}, "w"))),
         SizeLimits(entries=5),
         "the artifact contains more than 10,000 entries",
     ),
     "unsafe": (
-        lambda library: library.image(library.blob(ordinary_tar({"../x": b""}, "w"))),
+        lambda library: library.image(library.blob(ordinary_tar({"../plugin.yaml": b""}, "w"))),
         SizeLimits(),
-        "entry `../x` of layer 1 has a `.` or `..` path segment",
+        "entry `../plugin.yaml` of layer 1 has a `.` or `..` path segment",
     ),
     "no-archive": (
         lambda library: library.image(library.blob(b"text", "text/plain")),

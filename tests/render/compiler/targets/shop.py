@@ -41,7 +41,8 @@ _OBJECTS: dict[str, tuple[str, dict[str, Any]]] = {
 def binding(*tools: str, approval: bool = False) -> dict[str, Any]:
     """Return a binding of the server `orders`. Without `tools`, it grants all of them."""
     server = {"kind": "RemoteMCPServer", "name": "orders"}
-    return {"mcp": {"server": server, "tools": list(tools), "requireApproval": approval}}
+    selection = {"tools": list(tools)} if tools else {}
+    return {"mcp": {"server": server, **selection, "requireApproval": approval}}
 
 
 def write_shop(root: Path, *layers: Overrides, target: str = "kagent/v1") -> Path:

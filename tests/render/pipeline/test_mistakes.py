@@ -1,0 +1,218 @@
+"""A mistake that is still visible in a file never silently removes an agent or a protection."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from kagent_render import Options, Project
+from kagent_render.manifests.v0_fields import AGENT_FIELDS
+from tests.git_repositories import commit_all, git
+from tests.render.agentplugin.platform import OPERATOR_CONFIG, plugin
+from tests.render.team import MEMBER, edit
+from tests.review.access.objects import agent, model, remote, to_yaml, uses
+from tests.review.inventory.repository import Repository, config
+from tests.running import run, tree
+from tests.sample_manifests import format_manifest
+from tests.support import upstream_crd
+
+V1 = "api.kagent.dev/v1alpha3"
+SPEC = "{harnessRef: {name: runtime}, template: {ref: {name: helper}}}"
+EXTRA = format_manifest(V1, "Agent", "extra", SPEC)
+
+
+def list_errors(directory: Path, *arguments: str) -> list[tuple[str, str, int]]:
+    errors = run(*arguments, "--offline", "-o", "json", cwd=directory).errors
+    return [(error["reason"], error["source"]["path"], error["source"]["line"]) for error in errors]
+
+
+@pytest.fixture
+def project(committed: Path) -> Path:
+    (committed / "extra.yaml").write_text(EXTRA)
+    assert list_errors(committed, "render", "--strict") == []
+    commit_all(committed)
+    return committed
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "line"),
+    [
+        ("kind: Agent\n", "", 1),
+        ("kind:", "Kind:", 2),
+        ("kind: Agent", "kind: Assistant", 2),
+        ("kind: Agent", "kind: ModelConfig", 2),
+        ("apiVersion", "apiversion", 1),
+        ("kagent.dev", "kagnet.dev", 1),
+        ("api.kagent", "Api.kagent", 1),
+        ("api.kagent", "kagent", 1),
+        ("/v1alpha3", "", 1),
+        (f"apiVersion: {V1}\nkind: Agent\n", "", 1),
+        ("kagent.dev/v1alpha3\n", "kagnet.dev/v1alpha3\n  ", 2),
+    ],
+)
+def test_damaged_manifest_keeps_its_agent(project: Path, old: str, new: str, line: int) -> None:
+    before = tree(project / "rendered")
+    edit(project / "extra.yaml", old, new)
+    assert [error[1:] for error in list_errors(project, "render", "--keep-going")] == [("extra.yaml", line)]
+    assert tree(project / "rendered") == before
+
+
+def test_hook_and_output_branch_keep_the_agent_too(project: Path) -> None:
+    git(project, "config", "user.name", "Test")
+    git(project, "config", "user.email", "test@example.com")
+    assert list_errors(project, "commit", "--branch", "deploy") == []
+    edit(project / "extra.yaml", "kagent.dev", "kagnet.dev")
+    git(project, "add", ".")
+    assert list_errors(project, "render", "--staged") == [("InvalidSpec", "extra.yaml", 1)]
+    git(project, "rm", "-r", "rendered")
+    commit_all(project)
+    assert list_errors(project, "commit", "--branch", "deploy") == [("InvalidSpec", "extra.yaml", 1)]
+    git(project, "cat-file", "-e", "deploy:rendered/team/runtime/extra")
+
+
+@pytest.mark.parametrize(
+    "namesake",
+    [
+        format_manifest("v1", "Service", "extra", "{ports: [{port: 80}]}"),
+        format_manifest("v1", "ConfigMap", "extra", "null"),
+        format_manifest("apps/v1", "Deployment", "extra", "{template: {}}"),
+        format_manifest("agent.kagenti.dev/v1alpha1", "Agent", "extra", "{replicas: 1}"),
+        format_manifest(V1, "ScheduledRun", "extra", "{schedule: '@daily'}"),
+        EXTRA.replace("kagent.dev", "kagnet.dev").replace("namespace: team", "namespace: other"),
+        MEMBER.format("extra").partition("---\n")[2],
+    ],
+    ids=range(7),
+)
+def test_namesake_does_not_prevent_a_removal(project: Path, namesake: str) -> None:
+    (project / "extra.yaml").write_text(namesake)
+    result = run("render", "--offline", cwd=project)
+    assert (result.status, "removed team/extra" in result.err) == (0, True)
+
+
+def test_list_without_its_kind_keeps_its_agents(project: Path) -> None:
+    (project / "extra.yaml").write_text(
+        yaml.safe_dump({"apiVersion": "v1", "items": [yaml.safe_load(EXTRA)]})
+    )
+    assert list_errors(project, "render") == [("InvalidSpec", "extra.yaml", 1)]
+
+
+@pytest.mark.oracle
+@pytest.mark.parametrize("tool", ["kustomize", "helm"])
+def test_damage_is_found_if_a_build_renames_the_agent(tmp_path: Path, tool: str) -> None:
+    repo, path = Repository(tmp_path), "app/templates/agent.yaml"
+    repo.write({"kagent-render.yaml": config(target="kagent/v0"), "other.yaml": agent(name="other")})
+    if tool == "helm":
+        settings = config(target="kagent/v0", entrypoints=[{"helm": {"chart": "app"}}])
+        chart = {"apiVersion": "v2", "name": "app", "version": "1.0.0"}
+        repo.write(
+            {"kagent-render.yaml": settings, "app/Chart.yaml": chart, path: agent(name="{{ .Chart.Name }}")}
+        )
+    else:
+        overlay = {"namePrefix": "prod-", "namespace": "prod", "resources": ["templates/agent.yaml"]}
+        repo.write({"app/kustomization.yaml": overlay, path: agent()})
+    repo.render()
+    edit(tmp_path / path, "kagent.dev", "kagnet.dev")
+    assert repo.findings() == [("InvalidSpec", path)]
+
+
+def test_plugin_is_kept_if_damaged_and_named_if_removed(tmp_path: Path) -> None:
+    repo = Repository(tmp_path)
+    repo.write({"kagent-render.yaml": OPERATOR_CONFIG, "a.yaml": plugin("kept"), "b.yaml": plugin("pager")})
+    repo.render()
+    before = tree(tmp_path / "rendered")
+    edit(tmp_path / "b.yaml", "kubeagents.x-k8s.io", "example.com")
+    assert list_errors(tmp_path, "render", "--keep-going") == [("InvalidSpec", "b.yaml", 1)]
+    assert tree(tmp_path / "rendered") == before
+    repo.write({"b.yaml": None})
+    assert re.findall(r"removed AgentPlugin \S+/(\w+)", run("render", "--offline", cwd=tmp_path).err) == [
+        "pager"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "reason"),
+    [
+        ("/dedicated", "/isolated", "UnknownField"),
+        ("render.kagent.dev/", "", "UnknownField"),
+        ("render.kagent.dev/", "render.kagnet.io/", "UnknownField"),
+        ("  annotations:\n", "", "UnknownField"),
+        ("dedicated: critic", "dedicated:critic", "InvalidSpec"),
+        ("dedicated: critic", "dedicated:", "InvalidSpec"),
+        ("/dedicated", "/abilities", "FieldIgnored"),
+        ("[find, open]", "[]", "ToolListEmpty"),
+        ("[find, open]", "", "ToolListEmpty"),
+        ("      tools: [find, open]\n", "", None),
+        ("render.kagent.dev/", "example.com/", None),
+    ],
+)
+def test_lost_protection_is_reported(team: Path, old: str, new: str, reason: str | None) -> None:
+    edit(team / "lead.yaml", old, new)
+    assert [error[0] for error in list_errors(team, "render", "--strict")] == ([reason] if reason else [])
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "reason"),
+    [
+        ("requireApproval", "requiresApproval", "UnknownField"),
+        ("  description: Helps.\n  declarative", "declarative", "UnknownField"),
+        ("        - find\n", "", "ToolListEmpty"),
+    ],
+)
+def test_mistake_in_a_v0_agent_is_a_warning(tmp_path: Path, old: str, new: str, reason: str) -> None:
+    repo = Repository(tmp_path)
+    objects = to_yaml([agent(uses("find"), stream=True), model(), remote()])
+    repo.write({"kagent-render.yaml": config(target="kagent/v0"), "all.yaml": objects})
+    assert repo.findings("warning") == []
+    edit(tmp_path / "all.yaml", old, new)
+    assert repo.findings("warning") == [(reason, "all.yaml")]
+
+
+@pytest.mark.oracle
+def test_v0_fields_are_those_of_the_crd() -> None:
+    def compare(known: Any, schema: Any) -> None:
+        properties = schema.get("items", schema)["properties"]
+        assert known.keys() == properties.keys()
+        for name, inner in known.items():
+            if inner is not None:
+                compare(inner, properties[name])
+
+    crd = yaml.load(upstream_crd("kagent.dev_agents.yaml").read_text(), yaml.CSafeLoader)
+    (version,) = (found for found in crd["spec"]["versions"] if found["name"] == "v1alpha2")
+    compare(AGENT_FIELDS, version["schema"]["openAPIV3Schema"]["properties"]["spec"])
+
+
+def _mistype(line: str) -> Iterator[str]:
+    """Yield the versions of a line that have one visible mistake."""
+    yield f"  {line}"
+    yield line.removeprefix("  ")
+    yield line.replace(": ", ":", 1)
+    yield re.sub(r"\w(\w:)", r"\1", line, count=1)
+    yield re.sub(r"[a-z]", lambda letter: letter[0].upper(), line, count=1)
+    yield line.replace("kagent", "kagnet")
+    if line.startswith(("apiVersion:", "kind:")):
+        yield from ("", line[:-1], line.lower())
+
+
+def _plan_protections(directory: Path) -> object:
+    """Return the sandboxes and tools of each agent, or None if `render --strict` would fail."""
+    (project,) = Project.discover(directory)
+    plan = project.plan(Options(offline=True, strict=True))
+    if not plan.report.ok:
+        return None
+    locks = [result.lock.spec for result in plan.report.agents if result.lock]
+    return [(list(lock["sandboxes"]), lock["agents"]["/"].get("tools")) for lock in locks]
+
+
+def test_no_mistyped_line_silently_loses_anything(project: Path) -> None:
+    expected, file = _plan_protections(project), project / "lead.yaml"
+    assert expected
+    lines = file.read_text().splitlines()
+    for index, line in enumerate(lines):
+        for mistyped in set(_mistype(line)) - {line}:
+            file.write_text("\n".join([*lines[:index], mistyped, *lines[index + 1 :]]))
+            assert _plan_protections(project) in (None, expected), mistyped

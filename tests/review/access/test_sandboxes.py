@@ -1,0 +1,88 @@
+"""Review the move of a sub-agent into its parent's sandbox."""
+
+import pytest
+import yaml
+
+from tests.git_repositories import commit_all
+from tests.review.access.objects import V0, Json, manifest, model, remote
+from tests.review.access.scenarios import annotate, files
+from tests.review.inventory.repository import Repository, config
+from tests.running import run
+from tests.sample_manifests import IMAGE
+from tests.support import REPOSITORY
+
+V1 = "api.kagent.dev/v1alpha3"
+
+
+def write_tree(version: str, *, is_dedicated: bool) -> Json:
+    payments = remote("payments", "https://payments.example/mcp", version)
+    login = {"type": "Secret", "name": "payments-admin", "key": "token"}
+    payments["spec"]["headersFrom"] = [{"name": "Authorization", "valueFrom": login}]
+    substrate = {"workerPoolRef": {"name": "pool"}, "snapshotPolicy": {"location": "s3://snapshots/ops"}}
+    harness: Json = {"workload": {"image": IMAGE}, "substrate": substrate}
+    template: Json = {"modelConfig": {"name": "chat"}, "systemPrompt": "Help."}
+    child: Json = {"name": "reader", "description": "Reads mail.", "templateRef": {"name": "reader"}}
+    tools = {"mcp": {"server": {"kind": "RemoteMCPServer", "name": "payments"}, "tools": ["refund"]}}
+    if version == V1:
+        harness["kagent"] = {}
+        inline = template | {"tools": [tools, {"subAgent": child}]}
+        clerk = manifest(
+            "Agent", "ops/clerk", V1, spec={"harnessRef": {"name": "runtime"}, "template": {"inline": inline}}
+        )
+        if is_dedicated:
+            clerk = annotate(clerk, {"render.kagent.dev/dedicated": "reader"})
+    else:
+        harness |= {"python": {}, "allowedAgentTemplates": {"selector": {}}}
+        template["harnesses"] = {"include": [{"name": "runtime"}]}
+        if is_dedicated:
+            child["isolation"] = "Dedicated"
+        clerk = manifest(
+            "AgentTemplate", "ops/clerk", V0, spec=template | {"tools": [tools, {"agent": child}]}
+        )
+    reader = manifest("AgentTemplate", "ops/reader", version, spec=template)
+    shared = [
+        manifest("Harness", "ops/runtime", version, spec=harness),
+        model(openAI={"apiFormat": "responses"}) | {"apiVersion": version},
+    ]
+    return files(all=[*shared, payments, reader, clerk]) | {"kagent-render.yaml": config()}
+
+
+@pytest.mark.parametrize("version", [V0, V1])
+def test_one_line_names_what_becomes_shared(repo: Repository, version: str) -> None:
+    for is_dedicated in (True, False):
+        commit_all(repo.path)
+        repo.write(write_tree(version, is_dedicated=is_dedicated))
+        repo.render()
+    result = run("diff", "--offline", "--fail-on", "risk", cwd=repo.path)
+    headline, block, *_ = result.out.split("\n\n")
+    assert (result.status, headline.startswith("Access widens")) == (0, True)
+    _, line = block.splitlines()
+    assert "Secret payments-admin/token, host payments.example" in line
+    assert "openai" not in line
+
+
+@pytest.mark.parametrize("version", [V0, V1])
+@pytest.mark.parametrize(("to_dedicated", "rules"), [(False, ["egress"]), (True, [])])
+def test_sharing_a_sandbox_with_a_shell_is_a_risk(
+    repo: Repository, version: str, to_dedicated: bool, rules: list[str]
+) -> None:
+    # A runtime for Codex that is not ours has a shell.
+    catalog = REPOSITORY / "kagent_render/compiler/capabilities/catalog"
+    record = yaml.safe_load((catalog / "kagent-runtime-codex.yaml").read_text())
+    record["metadata"]["name"] = record["spec"]["runtime"]["name"] = "other"
+    digest = IMAGE.partition("@")[2]
+    record["spec"] |= {"images": [digest], "transcript": digest}
+    del record["spec"]["default"]
+    for is_dedicated in (not to_dedicated, to_dedicated):
+        commit_all(repo.path)
+        text = write_tree(version, is_dedicated=is_dedicated)["all.yaml"]
+        text = text.replace("python: {}", "codex: {}").replace("kagent: {}", "codex: {}")
+        repo.write(
+            {
+                "all.yaml": text,
+                "record.yaml": record,
+                "kagent-render.yaml": config(capabilities=["record.yaml"]),
+            }
+        )
+        repo.render()
+    assert [finding["rule"] for finding in repo.run("diff").json["findings"]] == rules
