@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
@@ -19,8 +19,10 @@ SMALL_REPLY_BYTES: Final = 4 << 10
 """Smaller replies are always sent, so that one stalled download does not end the caller's other streams."""
 
 _CONCURRENT_LOADS: Final = 4
+_SLOW_DOWN_BYTES: Final = 8 << 20
+"""While this much is being sent to a caller, its next replies wait in the store."""
 _STALLED_SECONDS: Final = 5.0
-"""A caller that has finished reading no large reply for this long is no longer waited for."""
+"""A reply delays others for at most this long, because its client may be one of many with the same name."""
 
 
 class ReplyBudget:
@@ -32,11 +34,11 @@ class ReplyBudget:
 
     def __init__(self) -> None:
         self.unsent_responses = 0
-        self._unsent: dict[asyncio.Task[None], int] = {}
         self._unsent_bytes = 0
+        self._recent_bytes = 0  # The part of the unsent bytes that does not count as stalled yet.
         self._loads = asyncio.Semaphore(_CONCURRENT_LOADS)
         self._progress = asyncio.Event()
-        self._stalled_at = 0.0
+        self._unsent: dict[asyncio.Task[None], int] = {}
 
     @property
     def is_exhausted(self) -> bool:
@@ -48,11 +50,9 @@ class ReplyBudget:
         """Run a block that reads a reply from the store. Its size is unknown, so only a few run at a time."""
         async with self._loads:
             # A caller that asks for much at once, and does read it, is slowed down before it is refused.
-            with suppress(TimeoutError):
-                while self._unsent_bytes >= MAX_UNSENT_BYTES // 4:
-                    self._progress.clear()
-                    async with asyncio.timeout_at(self._stalled_at):
-                        await self._progress.wait()
+            while self._recent_bytes >= _SLOW_DOWN_BYTES:
+                self._progress.clear()
+                await self._progress.wait()
             yield
 
     async def send(self, data: bytes, write: Callable[[bytes], Coroutine[Any, Any, None]]) -> None:
@@ -60,22 +60,24 @@ class ReplyBudget:
         if len(data) <= SMALL_REPLY_BYTES:
             await write(data)
             return
-        if not self._unsent:
-            self._note_progress()
         writing = asyncio.create_task(write(data))
         self._unsent[writing] = len(data)
         self._unsent_bytes += len(data)
         writing.add_done_callback(self._release)
         # If the server interrupts the request, gRPC still keeps the data until the client reads or leaves.
+        # Neither of these two waits therefore cancels the write.
+        self._recent_bytes += len(data)
+        try:
+            await asyncio.wait([writing], timeout=_STALLED_SECONDS)
+        finally:
+            self._recent_bytes -= len(data)
+            self._progress.set()
         await asyncio.shield(writing)
 
     def _release(self, writing: asyncio.Task[None]) -> None:
         self._unsent_bytes -= self._unsent.pop(writing)
-        self._note_progress()
-
-    def _note_progress(self) -> None:
-        self._stalled_at = asyncio.get_running_loop().time() + _STALLED_SECONDS
-        self._progress.set()
+        if not writing.cancelled():
+            writing.exception()  # If the request has ended, asyncio would log its failed write as unhandled.
 
 
 class ReplyBudgets:

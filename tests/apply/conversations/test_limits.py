@@ -20,6 +20,7 @@ from a2a.types.a2a_pb2 import (
     TaskArtifactUpdateEvent,
 )
 from google.protobuf.json_format import MessageToDict
+from starlette.types import Message
 
 from kagent_apply.conversations.tools import tools_app
 from kagent_runtime.protocol import reply_text, status_event, text_event
@@ -115,3 +116,33 @@ async def test_calls_to_a_dedicated_agent_are_bounded(h: Harness) -> None:
             h.engine.gate.set()
             assert "result" in (await retry).json()
     assert h.engine.started.count("wait here") == 1
+
+
+@with_harness
+async def test_call_to_a_dedicated_agent_counts_until_its_reply_is_read(h: Harness) -> None:
+    await h.begin("wait")
+    headers = [
+        (b"authorization", f"Bearer {h.engine.turns['wait'].token}".encode()),
+        (b"accept", b"application/json"),
+        (b"content-type", b"application/json"),
+    ]
+    scope = {"type": "http", "method": "POST", "path": f"/mcp/{CHILD}", "headers": headers}
+    body = b'{"jsonrpc": "2.0", "id": 1, "method": "tools/list"}'
+    receive = AsyncMock(return_value={"type": "http.request", "body": body})
+    stalled = asyncio.Event()
+
+    async def never_read(sent: Message) -> None:
+        if b"invoke" in sent.get("body", b""):
+            stalled.set()
+            await asyncio.Event().wait()
+
+    app = tools_app(h.gateway)
+    with (
+        patch.object(h.gateway, "card", AsyncMock(return_value=AgentCard())),
+        patch("kagent_apply.conversations.tools._MAX_CALLS", 1),
+    ):
+        unread = asyncio.ensure_future(app(scope, receive, never_read))
+        await until(stalled.is_set)
+        await app(scope, receive, AsyncMock())
+        await until(unread.done)
+        await unread

@@ -13,6 +13,7 @@ from typing import Any
 import grpc
 import pytest
 from grpc_health.v1 import health_pb2
+from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest
 from opentelemetry.trace import NoOpTracer, get_current_span
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import CreateAgentInstanceRequest
@@ -354,6 +355,34 @@ def test_rejects_new_streams_at_limit_and_keeps_running_ones() -> None:
         assert_responsive(client)
         fakes.store.down = STORE_DOWN
         assert {next(stream).status for stream in streams} == {STATUS.NOT_SERVING}
+
+
+@pytest.mark.parametrize("path", [HEALTH, WATCH, REFLECTION])
+def test_unread_calls_without_credentials_are_bounded(path: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_apply.server.public_calls._MAX_BYTES", 260_000)  # Room for one of the calls.
+    request = ServerReflectionRequest(list_services="").SerializeToString() if path == REFLECTION else b""
+    headers = [("x-padding", "x" * 60_000)]
+    no_window = [("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 0)]
+    with (
+        serving(Fakes()) as (server, client),
+        grpc.insecure_channel(f"127.0.0.1:{server.port}", no_window) as hostile,
+    ):
+
+        def is_refused() -> bool:
+            try:
+                next(client.channel.unary_stream(HEALTH)(b"", 60, headers))
+            except grpc.RpcError as error:
+                return error.code() is grpc.StatusCode.RESOURCE_EXHAUSTED
+            return False
+
+        unread = hostile.unary_stream(path)(request, 600, headers)
+        unread.initial_metadata()
+        assert is_refused()
+        with monkeypatch.context() as full:
+            full.setattr("kagent_apply.server.public_calls._MAX_BYTES", 0)
+            assert_responsive(client)
+        unread.cancel()
+        wait_until(lambda: not is_refused())
 
 
 def test_excess_connections_are_closed() -> None:
