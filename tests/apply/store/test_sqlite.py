@@ -117,7 +117,7 @@ def test_failing_write_does_not_affect_others(database: SQLiteDatabase) -> None:
 
 
 def test_failed_commit_fails_only_its_batch(database: SQLiteDatabase) -> None:
-    orphan = text("INSERT INTO prepared_member VALUES ('k', 0, '', '', '', '', NULL, '{}')")
+    orphan = text("INSERT INTO prepared_member VALUES ('k', 0, '', '', '', '', '[]', '{}')")
     deferred = text("PRAGMA defer_foreign_keys = ON")
 
     def break_commit(connection: Connection) -> int:
