@@ -53,6 +53,39 @@ def test_masked_variable_has_a_warning(team: Path) -> None:
     _assert_masked_with_a_warning(Repository(team), "spec.env[0].value")
 
 
+@pytest.mark.parametrize(
+    ("value", "locked"),
+    [
+        ("correct horse battery staple", "correct horse battery staple"),
+        ("horse&b4ttery;", "horse&b4ttery;"),
+        ("Bearer horse4", "Bearer (not shown: "),
+        ("run --token=horse4", "run --token=(not shown: "),
+    ],
+)
+def test_password_has_one_warning_whether_or_not_it_is_masked(team: Path, value: str, locked: str) -> None:
+    edit(team / "harness.yaml", "  env:\n", f"  env:\n  - {{name: PASSWORD, value: '{value}'}}\n")
+    errors = Repository(team).run("render", "--strict").errors
+    assert [(error["reason"], error["field"]) for error in errors] == [
+        ("CredentialLiteral", "spec.env[0].value")
+    ]
+    assert "horse" not in run("render", "--offline", cwd=team).err
+    assert locked in (team / LOCK).read_text()
+
+
+def test_passphrase_of_a_v0_agent_has_a_warning(tmp_path: Path) -> None:
+    header = {"name": "X-Password", "value": "correct horse"}
+    objects = [agent(uses("find", headersFrom=[header])), model(), remote()]
+    repo = Repository(tmp_path)
+    repo.write({"kagent-render.yaml": config(target="kagent/v0"), "all.yaml": to_yaml(objects)})
+    assert [error["reason"] for error in repo.run("render", "--strict").errors] == ["CredentialLiteral"]
+
+
+def test_ordinary_sentence_is_no_passphrase(team: Path) -> None:
+    edit(team / "lead.yaml", "Leads.", '"Password: ask the user for it"')
+    edit(team / "harness.yaml", "  env:\n", "  env:\n  - {name: TOKEN_COMMAND, value: gh auth token}\n")
+    assert Repository(team).run("render", "--strict").errors == []
+
+
 def test_masked_value_of_a_config_map_has_a_warning(tmp_path: Path) -> None:
     header = {"name": "Authorization", "valueFrom": {"type": "ConfigMap", "name": "settings", "key": "a"}}
     settings = manifest("ConfigMap", "ops/settings", data={"a": "Bearer hunter2"})

@@ -62,6 +62,14 @@ def test_damaged_manifest_keeps_its_agent(project: Path, old: str, new: str, lin
     assert tree(project / "rendered") == before
 
 
+def test_template_that_is_called_an_agent_is_reported_at_its_kind(tmp_path: Path) -> None:
+    run("init", cwd=tmp_path)
+    assert list_errors(tmp_path, "render") == []
+    edit(tmp_path / "agents/assistant.yaml", "kind: AgentTemplate", "kind: Agent")
+    errors = Repository(tmp_path).run("render").errors
+    assert [(error["reason"], error["field"]) for error in errors] == [("InvalidSpec", "kind")]
+
+
 def test_hook_and_output_branch_keep_the_agent_too(project: Path) -> None:
     git(project, "config", "user.name", "Test")
     git(project, "config", "user.email", "test@example.com")
@@ -140,6 +148,8 @@ def test_plugin_is_kept_if_damaged_and_named_if_removed(tmp_path: Path) -> None:
         ("/dedicated", "/isolated", "UnknownField"),
         ("render.kagent.dev/", "", "UnknownField"),
         ("render.kagent.dev/", "render.kagnet.io/", "UnknownField"),
+        ("render.kagent.dev/", "api.kagent.dev/", "UnknownField"),
+        ("render.kagent.dev/", "kagent-render/", "UnknownField"),
         ("  annotations:\n", "", "UnknownField"),
         ("dedicated: critic", "dedicated:critic", "InvalidSpec"),
         ("dedicated: critic", "dedicated:", "InvalidSpec"),
