@@ -50,3 +50,9 @@ def test_bundled_explanations_match_page() -> None:
 def test_explanations_fit_github_length_limit() -> None:
     for explanation in load_explanations().values():
         assert max(len(explanation.summary), len(explanation.description), len(explanation.fix)) <= 1024
+
+
+def test_advice_to_commit_the_output_also_covers_an_output_branch() -> None:
+    for reason, explanation in load_explanations().items():
+        if "`kagent-render render` and commit" in explanation.fix:
+            assert "`kagent-render commit`" in explanation.fix, reason
