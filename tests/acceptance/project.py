@@ -54,6 +54,10 @@ class Project:
         assert tree(self.root) == before
         return result.errors[0]
 
+    def severities(self, field: str) -> list[str]:
+        """Render, and return the severity of each diagnostic at a field."""
+        return [found["severity"] for found in self.render()["diagnostics"] if found["field"] == field]
+
     def read(self, pattern: str) -> Any:
         """Parse the only rendered file that matches a pattern."""
         (path,) = (self.root / "rendered").rglob(pattern)

@@ -106,6 +106,13 @@ def test_image_volumes(project: Project, version: str, annotation: str | None, r
     assert [error["reason"] for error in project.run("render").errors] == reasons
 
 
+def test_prediction_admits_an_unknown_version(project: Project) -> None:
+    for version in ("1.35", None):
+        project.edit(CONFIG, "spec.kubeVersion", version)
+        result = run("render", "--offline", cwd=project.root)
+        assert ("assuming Kubernetes 1.35" in result.out + result.err) == (version is None)
+
+
 def test_agent_needs_no_plugins(project: Project) -> None:
     (project.root / f"agents/{PLUGIN}.yaml").unlink()
     assert project.render()["agentPlugins"] == []

@@ -33,8 +33,11 @@ def test_model_key_goes_only_to_sandboxes_that_call_its_provider(
     project: Project, provider: str, variable: str, host: str, header: str
 ) -> None:
     refer(project, variable)
+    field = "spec.env[0].credentialRef"
+    assert project.severities(field) == ["info"]
     project.add(PROPOSAL_API, "ModelConfig", "second", spec={"provider": provider, "model": "m"})
     project.edit(REVIEWER, "spec.modelConfig.name", "second")
+    assert project.severities(field) == []
     project.render("--strict")
     assert reaches(project, "/reviewer")[f"https://{host}:443"][header]["secret"] == "platform/token"
     assert variable in project.variables("reviewer")

@@ -231,6 +231,12 @@ def test_configuration_may_be_256_kib(project: Project) -> None:
     assert (error["reason"], error["field"]) == ("RevisionTooLarge", "spec.systemPrompt")
 
 
+def test_hint_says_that_a_long_prompt_takes_variables(project: Project) -> None:
+    project.edit("assistant", "spec.systemPrompt", "x" * 250_000)
+    project.edit(HARNESS, "spec.env", [{"name": f"A{number}", "value": "a"} for number in range(12)])
+    assert "takes 7 of the variables" in project.refuse()["hint"]
+
+
 def test_harness_cannot_extend_the_configuration(project: Project) -> None:
     project.edit(HARNESS, "spec.env", [{"name": "KAGENT_CONFIG_JSON_2", "value": "}"}])
     assert project.refuse()["reason"] == "ReservedEnvName"
@@ -283,3 +289,32 @@ def test_request_for_our_image_says_that_it_has_no_shell(project: Project) -> No
     assert "no shell" in project.refuse()["hint"]
     (project.root / "kagent-render.yaml").unlink()
     assert "no shell" in run("init", cwd=project.root).err
+
+
+def test_kind_that_the_proposal_lacks_gets_a_warning(project: Project) -> None:
+    project.add(PROPOSAL_API, "BaseContext", "extra", spec={})
+    assert project.severities("kind") == ["warning"]
+
+
+@pytest.mark.parametrize(("name", "severities"), [("kagent-api", ["warning"]), ("tickets", [])])
+def test_binding_of_kagents_own_server(project: Project, name: str, severities: list[str]) -> None:
+    server = {"description": "Tools.", "url": "http://kagent-controller.kagent.svc.cluster.local:8083/mcp"}
+    project.add(PROPOSAL_API, "RemoteMCPServer", name, spec=server)
+    project.edit(REVIEWER, "spec.tools", [{"mcp": {"server": SERVER | {"name": name}, "tools": ["find"]}}])
+    assert project.severities("spec.tools[0].mcp.server.name") == severities
+
+
+def test_template_without_a_harness_gets_a_note(project: Project) -> None:
+    project.edit(COORDINATOR, "spec.harnesses", None)
+    assert project.severities("metadata.name") == ["info"]
+
+
+def test_hint_names_the_namespace_that_has_the_template(project: Project) -> None:
+    project.edit(RESEARCHER, "spec.harnesses", None)
+    project.edit(RESEARCHER, "metadata.namespace", "other")
+    assert "namespace `other`" in project.refuse()["hint"]
+
+
+def test_isolation_is_not_suggested_for_an_agent_with_its_own_sandbox(project: Project) -> None:
+    project.edit(REVIEWER, "spec.systemPrompt", "x" * 270_000)
+    assert "Dedicated" not in project.refuse()["hint"]

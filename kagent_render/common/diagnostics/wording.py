@@ -89,8 +89,11 @@ def unknown_field_hint(key: str, known: Collection[str]) -> str:
     """Return a hint for fixing an unknown field."""
     if key in ("true", "false"):
         return "quote the key: YAML 1.1 reads a bare `y`, `n`, `yes`, `no`, `on` or `off` as a boolean"
-    name = suggest_field(key, known)
-    return f"did you mean `{name}`?" if name else "remove the field"
+    if name := suggest(key, known, ignore_case=True):
+        return f"did you mean `{name}`?"
+    if len(known) == 1:
+        return f"only `{next(iter(known))}` is supported here"
+    return "remove the field"
 
 
 def find_first_differing_line(expected: bytes, actual: bytes) -> int:

@@ -63,7 +63,7 @@ def test_reports_misspelled_agent(team: Path, version: str, kind: str) -> None:
 
 
 @pytest.mark.parametrize("kind", ["Agent", "ModelProviderConfig", "SandboxTemplate", "Memory", "x" * 100])
-def test_ignores_unrelated_kinds_in_same_group(team: Path, kind: str) -> None:
+def test_unrelated_kinds_in_same_group_are_not_errors(team: Path, kind: str) -> None:
     (team / "other.yaml").write_text(
         f"apiVersion: kagent.dev/v1alpha2\nkind: {kind}\nmetadata: {{namespace: team, name: other}}\n"
     )

@@ -1,4 +1,4 @@
-"""Test the container's command line on both Substrate targets."""
+"""Test the container's command line."""
 
 from __future__ import annotations
 
