@@ -57,7 +57,10 @@ def test_commit_that_cannot_be_applied_does_not_block_its_revert(argocd: ArgoCD,
     write_fleet_team(tmp_path / "agents", "not-in-the-project", ["intruder"])
     render_and_commit(tmp_path, "--offline")
     argocd.refresh()
-    argocd.cluster.wait_for(argocd.read, lambda found: found["status"]["operationState"].get("retryCount"))
+    # Argo CD removes `operationState` for a moment when it begins a new sync.
+    argocd.cluster.wait_for(
+        argocd.read, lambda found: found["status"].get("operationState", {}).get("retryCount")
+    )
 
     git(tmp_path, "revert", "--no-edit", "HEAD")
     (tmp_path / "agents/courier.yaml").unlink()

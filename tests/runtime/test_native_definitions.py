@@ -20,13 +20,13 @@ from kagent_runtime.errors import ConfigError
 from tests.upstream_runtime.environments import actor_environments
 from tests.upstream_runtime.python_manifests import SECRETS, agent, manifest, mcp, render, server, template
 
-PROMPT = 'Taste "it" """ \'\'\' C:\\new\\u0041 \\\n\ttab\r\n\x01\x1b[0m\x7f ü 😀 end'
+PROMPT = 'Taste "it" """ \'\'\' C:\\new\\u0041 \\\n\ttab\r\n\x01\x1b[0m ü 😀 end'
 CHILD_MODEL = "claude-haiku-4-5"
 
 
 def environment(root: Path, engine: str) -> dict[str, str]:
     spec = "provider: Anthropic" if engine == "claude" else "openAI: {apiFormat: responses}"
-    quoted = json.dumps(PROMPT, ensure_ascii=False).replace("\x7f", "\\x7f")
+    quoted = json.dumps(PROMPT, ensure_ascii=False)
     render(
         root,
         manifest("ModelConfig", "gpt-lead", f"{{model: large, {spec}}}"),

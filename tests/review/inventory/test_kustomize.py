@@ -64,6 +64,7 @@ def copy(kind: str, field: str, to: str = "ModelConfig") -> dict[str, Any]:
 )
 def test_overlay_renders_the_same_bytes_as_a_pipe(repo: Repository, fields: dict[str, Any]) -> None:
     plain = repo.render()
+    shutil.rmtree(repo.path / "rendered")  # An emptied namespace would keep its kustomization.
     repo.write(
         {
             OVERLAY: overlay(**fields),
