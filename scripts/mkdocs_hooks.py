@@ -2,7 +2,7 @@
 
 import re
 
-_LABELLED_FENCE = re.compile(r"^( *```)([a-z-]+) +(\S+)$", re.MULTILINE)
+_LABELLED_FENCE = re.compile(r"^( *```)([a-z-]+) +(\S+)(?: shown)?$", re.MULTILINE)
 
 
 def on_page_markdown(markdown: str, **_: object) -> str:

@@ -1,6 +1,6 @@
 """Convert a task to one turn of a transcript, including every tool call and sub-agent call.
 
-See docs/guides/conversations.md for the keys.
+See docs/guides/running-locally.md for the keys.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""An in-process replacement for Substrate, for development. See docs/guides/local-backend.md."""
+"""An in-process replacement for Substrate, for development. See docs/guides/running-locally.md."""

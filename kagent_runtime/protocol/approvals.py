@@ -1,6 +1,6 @@
 """Build and read the A2A messages that ask for approval of tool calls, and the messages that answer them.
 
-The payloads are those of kagent's human-in-the-loop extension. See docs/guides/approvals.md.
+The payloads are those of kagent's human-in-the-loop extension. See docs/guides/tools.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Test the snippet and the table in docs/guides/frameworks.md, with the URL that `serve` prints."""
+"""Test the snippet and the table in docs/guides/clients.md, with the URL that `serve` prints."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def assert_separate_conversations(replies: list[str]) -> None:
 
 
 def test_google_adk(environment: dict[str, str]) -> None:
-    (snippet,) = code_blocks(read_page("docs/guides/frameworks.md"), "python")
+    (snippet,) = code_blocks(read_page("docs/guides/clients.md"), "python")
     as_agent, as_tool, as_sub_agent = run_client("google-adk", environment, snippet.text)
     assert_one_conversation(as_agent)
     assert_separate_conversations(as_tool)

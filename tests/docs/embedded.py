@@ -8,14 +8,14 @@ from tests.docs.markdown import Block, code_blocks, read_page
 from tests.support import REPOSITORY
 
 PAGES = sorted(path.relative_to(REPOSITORY).as_posix() for path in (REPOSITORY / "docs").rglob("*.md"))
-_EXAMPLES = "examples/"
+EXAMPLES = "examples/"
 
 
 def embedded() -> Iterator[tuple[str, Block]]:
     """Yield (page, block) for each code block that names a file under `examples/`."""
     for name in PAGES:
         yield from (
-            (name, block) for block in code_blocks(read_page(name)) if block.path.startswith(_EXAMPLES)
+            (name, block) for block in code_blocks(read_page(name)) if block.path.startswith(EXAMPLES)
         )
 
 

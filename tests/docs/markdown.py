@@ -5,11 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
 from tests.support import REPOSITORY
 
 _HEADING = re.compile(r"(#{1,6}) (.+)\n")
-_FENCE = re.compile(r"^```([a-z-]*)(?: +(\S+))?\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+_FENCE = re.compile(r"^```([a-z-]*)(?: +(\S+))?(?: shown)?\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 @dataclass(frozen=True)
@@ -60,3 +61,18 @@ def format_table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Format a Markdown table."""
     head, *body = (f"| {' | '.join(row)} |\n" for row in (header, *rows))
     return "".join([head, "|---" * len(header), "|\n", *body])
+
+
+def apply_diff(path: Path, diff: str) -> str:
+    """Return a file's text after the edit in a `diff` block, whose old lines must occur exactly once."""
+    text = path.read_text()
+    old = new = ""
+    for line in diff.splitlines(keepends=True):
+        # Editors strip the space that marks an empty line as unchanged.
+        marker, content = (" ", line) if line == "\n" else (line[0], line[1:])
+        if marker in " -":
+            old += content
+        if marker in " +":
+            new += content
+    assert text.count(old) == 1, f"`{path.name}` contains this {text.count(old)} times:\n{old}"
+    return text.replace(old, new)

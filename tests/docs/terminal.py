@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import codecs
 import os
 import pty
+import select
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
+
+_MAX_SILENCE_SECONDS = 180
 
 
 @dataclass
@@ -18,11 +22,18 @@ class TerminalProcess:
     process: subprocess.Popen[bytes]
     terminal: int
     shown: str = ""
+    decoder: codecs.IncrementalDecoder = field(
+        default_factory=lambda: codecs.getincrementaldecoder("utf-8")(errors="replace")
+    )
 
-    def until_line(self, text: str) -> None:
-        """Read until a complete line contains `text`. Fail if the program exits first."""
-        while "\n" not in self.shown.partition(text)[2]:
+    def until_line(self, text: str, start: int = 0) -> int:
+        """Read until a complete line after the offset `start` contains `text`, and return where it ends.
+
+        Fail if the program exits first.
+        """
+        while "\n" not in self.shown[start:].partition(text)[2]:
             assert self._read(), self.shown
+        return self.shown.index("\n", self.shown.index(text, start)) + 1
 
     def until(self, text: str) -> None:
         """Read until the output contains `text`. Fail if the program exits first."""
@@ -36,11 +47,14 @@ class TerminalProcess:
         return self.shown
 
     def _read(self) -> bool:
+        readable, _, _ = select.select([self.terminal], [], [], _MAX_SILENCE_SECONDS)
+        assert readable, f"the program has printed nothing more after this:\n{self.shown}"
         try:
             data = os.read(self.terminal, 1 << 16)
         except OSError:  # Linux returns EIO after the program closes the terminal
             return False
-        self.shown += data.decode(errors="replace").replace("\r\n", "\n")
+        # A read can end in the middle of a character, or between a carriage return and its line feed.
+        self.shown = (self.shown + self.decoder.decode(data)).replace("\r\n", "\n")
         return bool(data)
 
 

@@ -8,7 +8,7 @@ from kagent_render.manifests.json_schema import SPEC_MODELS, schema_path
 from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
 
-_PAGE = read_page("docs/guides/schemas.md")
+_PAGE = read_page("docs/guides/harnesses.md")
 
 
 def test_commands_create_the_schema_that_the_editor_uses(tmp_path: Path) -> None:

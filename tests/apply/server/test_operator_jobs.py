@@ -45,7 +45,7 @@ class Team:
     def start_recipe(self, title: str, **variables: str) -> subprocess.Popen[str]:
         """Start a recipe whose `sleep` prints "asleep", and lasts until it can read a line."""
         find_program("jq")
-        (block,) = code_blocks(sections(read_page("docs/guides/retiring.md"), 2)[title], "sh")
+        (block,) = code_blocks(sections(read_page("docs/guides/operating.md"), 2)[title], "sh")
         variables |= {
             "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
             "KAGENT_APPLY_SERVER": self.pool.replicas[0].server.address,
