@@ -1,4 +1,16 @@
-"""Run an agent and its Shared sub-agents: call the model, run its tool calls and save each step."""
+"""The agent loop: call the model, run the tools that it asks for, and repeat until it has an answer.
+
+`tasks.py` calls `AgentEngine.run` for each message. All engines (`python`, `claude` and `codex`) use this
+loop, and differ only in the `Caller` that sends a request to the model. Each request goes through the
+`Ladder` in `recovery.py`, which deals with a provider that rejects the conversation.
+
+A Shared sub-agent runs the same loop in the same process, with a conversation of its own. Its parent sees it
+as a tool.
+
+The conversation is saved after every response and every tool result, so a crash loses little. If a tool call
+needs the user's approval, the loop saves its place and raises ApprovalRequiredError. The user's answer
+arrives as a new `Turn`, which continues with the waiting calls.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +75,8 @@ class AgentEngine:
 class _Agent:
     """An agent with its own conversation.
 
-    If this agent is a Shared sub-agent, `binding` is its name. For the sandbox's top agent, it is empty.
+    `binding` is a Shared sub-agent's name, and is empty for the sandbox's main agent. `top` is the main
+    agent's configuration, which sets the engine and the compaction for every agent in the sandbox.
     """
 
     def __init__(self, config: AgentConfig, binding: str, toolbox: Toolbox, top: AgentConfig) -> None:
@@ -71,18 +84,22 @@ class _Agent:
         self.binding = binding
         self.compaction = top.compaction
         self.create_caller = _load_caller(config, top)
-        self.read_history = cache(History.read)  # Only this object writes the file.
+        # Only this object writes the agent's history file, so the file has to be read only once.
+        self.read_history = cache(History.read)
         self._toolbox = toolbox
         self._children = [_Agent(child, child.name, toolbox, top) for child in config.sub_agents]
         self._busy = asyncio.Lock()  # a model can call one Shared agent twice in parallel
-        # A CLI process needs up to 250 MB, so Shared agents take turns on those engines.
+        # Claude Code and Codex need a process of up to 250 MB for each agent that is working. On those
+        # engines, an agent's Shared sub-agents therefore run one at a time.
         self._child_slot = nullcontext() if top.engine == "python" else asyncio.Lock()
         if config.output:
+            # Import it now, so that it is in the snapshot from which sandboxes start.
             import_module("kagent_runtime.output")
 
     async def answer(self, prompt: str, progress: Progress) -> str:
         """Answer `prompt`, or resume after the user approved or denied tool calls. Return the reply."""
         async with self._busy:
+            # An earlier call to this sub-agent is paused for approval. A new prompt would abandon it.
             if self.binding and any(self.includes(call.agent) for call in progress.waiting):
                 raise ToolError("The agent is busy with another call. Call it again afterwards.")
             children = [self._child_tool(child, progress) for child in self._children]
@@ -121,7 +138,7 @@ class _Conversation:
         self._caller = agent.create_caller(progress.turn, self._show)
         config = agent.config
         instructions = f"{config.instruction}\n\n{notes}" if notes else config.instruction
-        # In strict mode, a provider would allow no keys in a free-form object.
+        # `strict=False`, because in strict mode a provider would allow no keys in a free-form object.
         definitions = [
             ToolDefinition(
                 name=name, description=tool.description, parameters_json_schema=tool.schema, strict=False
@@ -131,6 +148,7 @@ class _Conversation:
         contexts = [
             Context(model, instructions, definitions, config.output) for model in list_variants(config.model)
         ]
+        # The user must not see the responses to test requests and summaries, so they get their own caller.
         silent = agent.create_caller(progress.turn, None)
         self._ladder = Ladder(
             self._history, self._caller, silent, Compactor(agent.compaction, silent), contexts, agent.binding
@@ -143,7 +161,10 @@ class _Conversation:
             await self._caller.close()  # No CLI process runs between messages, or during an approval.
 
     async def _converse(self, prompt: str) -> str:
+        """Alternate between the model and its tool calls until it stops calling tools. Return its reply."""
         history, progress = self._history, self._progress
+        # If the user has just approved or denied calls of this agent or its sub-agents, the turn continues
+        # with those calls, and the prompt is already in the history.
         has_worked = any(self._agent.includes(decision.call.agent) for decision in progress.decisions)
         if has_worked:
             await self._run_calls()
@@ -162,7 +183,8 @@ class _Conversation:
             elif has_worked or reply.strip():
                 return reply
             else:
-                # Some refusals look like this. Codex, for one, drops a response's `refusal` part.
+                # The model has neither said nor done anything. Some refusals look like this, for example
+                # because Codex drops the `refusal` part of a response.
                 raise self._error("MODEL_RESPONSE_INVALID", "it has no text or tool calls")
 
     async def _respond(self) -> ModelResponse:
@@ -173,14 +195,17 @@ class _Conversation:
             if response.finish_reason == "length":
                 raise self._error("MODEL_OUTPUT_LIMIT")
         except (TurnError, asyncio.CancelledError):
-            if self._caller.text.strip():  # The next message often refers to it: "Shorter, please."
+            # Keep the text that the user has already seen, because the next message often refers to it, as in
+            # "Shorter, please."
+            if self._caller.text.strip():
                 turn.has_response = True
                 history.add_response(ModelResponse([TextPart(self._caller.text)]))
             raise
         else:
-            # A model that is stuck can repeat a call until it fills the window. One extra call is kept, so
-            # that its result can tell the model about the limit.
-            if extra := response.tool_calls[MAX_CALLS_PER_RESPONSE:]:
+            # A model that is stuck can repeat a call until it fills its context window. Drop the calls beyond
+            # the limit, except for the first of them, whose result tells the model about the limit.
+            extra = response.tool_calls[MAX_CALLS_PER_RESPONSE:]
+            if extra:
                 dropped = set(map(id, extra[1:]))
                 response.parts = [part for part in response.parts if id(part) not in dropped]
                 turn.notify(
@@ -213,12 +238,15 @@ class _Conversation:
         decisions = {
             decision.call.call_id: decision for decision in progress.take_decisions(self._agent.binding)
         }
-        if history.paused:  # If we crash after this write, the calls may or may not have run.
+        # `paused` lists calls that have certainly not started. Clear it on disk before running them, because
+        # after a crash they may or may not have run.
+        if history.paused:
             history.paused = []
             history.write(self._path)
         async with asyncio.TaskGroup() as group:
             for call in history.open_calls():
                 group.create_task(self._run_call(call, decisions.get(call.tool_call_id)))
+        # Every call that still has no result is waiting for approval.
         if waiting := history.open_calls():
             history.paused = [call.tool_call_id for call in waiting]
             history.write(self._path)
@@ -257,7 +285,10 @@ class _Conversation:
 def _load_caller(
     config: AgentConfig, top: AgentConfig
 ) -> Callable[[Turn, Callable[[str], None] | None], Caller]:
-    """Import the engine of the sandbox's `top` agent, and return what creates a Caller for `config`."""
+    """Import the sandbox's engine, and return a function that creates a `Caller` for the agent `config`.
+
+    The engine is that of `top`, the sandbox's main agent. The other engines are not imported.
+    """
     if top.engine == "claude":
         from kagent_runtime.sdk.claude import ClaudeSession
 

@@ -1,4 +1,17 @@
-"""Call MCP servers, including those through which kagent-apply exposes Dedicated sub-agents."""
+"""Call the tools of MCP servers, and call Dedicated sub-agents, which kagent-apply exposes as MCP servers.
+
+`toolbox.py` asks `Servers` for an agent's tools. Each configured server has a `_Server`, which selects the
+tools that the agent may use, and a `_Session`, which is the connection to it.
+
+Much of this module protects against two dangers:
+
+- A tool may have side effects, so a call that may have reached the server is never sent again. The model is
+  told that the outcome is unknown.
+- A server may keep state in its MCP session. Suppose that the model calls `use_cluster("staging")`, the
+  session is lost, and the model then calls `delete_pod`. In a new session, that call could reach the wrong
+  cluster. So sessions are saved and resumed where possible. If one is lost anyway, calls are refused until
+  the model has been told.
+"""
 
 from __future__ import annotations
 
@@ -51,6 +64,7 @@ MAX_RESPONSE_BYTES: Final = 16 << 20
 _DEDICATED_PREFIX: Final = "http://127.0.0.1:8082/mcp/"
 """An MCP URL with this prefix stands for a Dedicated sub-agent. The rest is its path, such as `reviewer`."""
 _PLACEHOLDER: Final = re.compile(r"__KAGENT_ENV\[(KAGENT_CREDENTIAL_\w+)\]__")
+"""Matches a header value such as `__KAGENT_ENV[KAGENT_CREDENTIAL_X]__`, and captures the variable's name."""
 _RETRY_SECONDS: Final = 1
 _CONNECT_SECONDS: Final = 30.0
 _CALL_SECONDS: Final = 300.0
@@ -62,6 +76,7 @@ This leaves time for another replica to take over the task and send the actor a 
 _STATE_LOST: Final = "restarted its session, so any state from earlier calls, such as a selection, is gone"
 
 _RAW_TOOLS: Final = "kagent.dev/tools"
+"""The `_meta` key under which `_LenientStream` passes the original tool definitions through the MCP SDK."""
 
 _STATUSES: Final = contextvars.ContextVar[list[int]]("statuses")
 """The HTTP statuses of the current tool call. The MCP SDK preserves the caller's context variables."""
@@ -78,7 +93,11 @@ class _ExpiredError(_UnavailableError):
 
 
 class Servers:
-    """The MCP servers of one sandbox. Each server has one session, which outlives the process if it can."""
+    """The MCP servers of one sandbox.
+
+    Each server has one session, which all agents in the sandbox share. The session lasts across turns and, if
+    the server allows it, across restarts of this process.
+    """
 
     def __init__(self) -> None:
         self._servers: dict[str, _Server] = {}
@@ -90,13 +109,16 @@ class Servers:
         The tools of an unreachable server are marked as unavailable, and the user is notified.
         """
         turn = progress.turn
-        if turn.conversation != self._conversation:  # A fork inherits the original's open sessions.
+        # A fork starts from the original's memory snapshot, and so has its open sessions. The original still
+        # uses them, so the fork must open its own.
+        if turn.conversation != self._conversation:
             for server in self._servers.values():
                 server.abandon()
             self._servers, self._conversation = {}, turn.conversation
         bindings: dict[_Server, list[ServerConfig]] = {}
         for configs, sse in ((agent.http_tools, False), (agent.sse_tools, True)):
             for config in configs:
+                # Bindings with the same protocol and connection parameters share a server, and so a session.
                 key = hashlib.sha256(f"{sse} {config.params.model_dump_json()}".encode()).hexdigest()
                 if key not in self._servers:
                     self._servers[key] = _Server(config, turn.directory / "sessions" / key, sse=sse)
@@ -107,15 +129,22 @@ class Servers:
         )
         for problem in problems:
             turn.notify(problem)
-        problems += [
-            f"the MCP server `{each.name}` {_STATE_LOST}" for each in bindings if each.has_lost_state
-        ]
+        # Lost sessions are added after the notices, because only the model needs to know about them.
+        for server in bindings:
+            if server.has_lost_state:
+                problems.append(f"the MCP server `{server.name}` {_STATE_LOST}")
         return [tool for tools in found for tool in tools], sorted(map(redact, problems))
 
 
 @dataclass(slots=True)
 class _KnownSession:
-    """The MCP session that the model assumes is open. Calls made before `since_request` are refused."""
+    """The MCP session that the model assumes is open.
+
+    Attributes:
+        identity: The session's `_Session.identity`.
+        since_request: The number of the first model request in this turn that can know about the session.
+            Tool calls from earlier responses were meant for a previous session, and are refused.
+    """
 
     identity: str
     since_request: int = 0
@@ -133,9 +162,9 @@ class _SavedSession(BaseModel):
 class _Server:
     """An MCP server with its current session. A call that may have reached the server is never retried.
 
-    The file `last_used` names the session of the latest call. If that session is gone, the model may be
-    relying on server state that no longer exists. The file makes this detectable even after a restart or in a
-    fork.
+    The file `last_used` holds the identity of the session in which the latest call ran. If the current
+    session is another one, the model may be relying on server state that no longer exists. This is kept in a
+    file so that it can be detected after a restart, and in a fork.
     """
 
     def __init__(self, config: ServerConfig, last_used: Path, *, sse: bool) -> None:
@@ -167,7 +196,9 @@ class _Server:
             problems.append(f"{error}; its tools are unavailable for this turn")
             is_available = False
         marker = lost_session_marker(progress.turn.directory, self.name)
-        if self._identity() and marker.exists():  # The model remembers calls from a session that we do not.
+        # A restored turn used this server, so the model remembers calls in a session that we no longer have.
+        # The marker is empty, so as `last_used` it matches no session and makes `has_lost_state` true.
+        if self._identity() and marker.exists():
             marker.replace(self._last_used)
         known = _KnownSession(self._identity())
         tools = {}
@@ -183,13 +214,7 @@ class _Server:
                     progress.turn.notify(describe_invalid(self.name, name))
             for name in binding.tools or definitions:
                 if is_available and name not in self._offered:
-                    near = "".join(
-                        f"; did you mean `{near}`?" for near in get_close_matches(name, definitions, 1)
-                    )
-                    problems.append(
-                        f"the MCP server `{self.name}` has no valid tool `{name}`"
-                        + ("" if binding.pin else near)
-                    )
+                    problems.append(self._describe_missing(name, definitions, binding))
                 tool = definitions.get(name, {"inputSchema": {"type": "object"}})
                 call = partial(self._call, name, progress, known)
                 tools[name] = AgentTool(
@@ -205,6 +230,16 @@ class _Server:
                 )
         return list(tools.values())
 
+    def _describe_missing(
+        self, name: str, definitions: Mapping[str, Definition], binding: ServerConfig
+    ) -> str:
+        """Say that the server lacks a tool. Unless the tool is pinned, suggest one with a similar name."""
+        problem = f"the MCP server `{self.name}` has no valid tool `{name}`"
+        similar = get_close_matches(name, definitions, 1)
+        if similar and not binding.pin:
+            problem += f"; did you mean `{similar[0]}`?"
+        return problem
+
     def _report_drift(self, pinned: Mapping[str, Definition], binding: ServerConfig, turn: Turn) -> None:
         """Tell the user, but not the model, how the server's tool definitions differ from those in Git."""
         if drift := describe_drift(pinned, self._offered, report_new=binding.pin_is_complete):
@@ -217,7 +252,8 @@ class _Server:
     async def _refresh(self, turn: Turn) -> None:
         """List the server's tools. If the open or saved session fails to answer, try a new one."""
         saved = self._read_saved_session(turn)
-        # A session with state is worth a second try, since one 503 does not mean that it is gone.
+        # An existing session may hold state, so try it twice. A single HTTP 503 does not mean that it is
+        # gone.
         for delay in (0, _RETRY_SECONDS):
             if not (saved or (self._session is not None and self._session.is_open)):
                 break
@@ -232,12 +268,14 @@ class _Server:
         self._offered = await (await self._connect()).list_tools()
 
     def _read_saved_session(self, turn: Turn) -> _SavedSession | None:
+        """Return the saved session of the latest call, or None if this conversation cannot resume it."""
         try:
             path = used_session_file(turn.directory, self._last_used.read_text())
             saved = _SavedSession.model_validate_json(path.read_bytes())
         except (FileNotFoundError, ValidationError):
             return None
-        return saved if saved.conversation == turn.conversation else None  # A fork has the original's files.
+        # A fork has a copy of the original's files, but must not use the original's session.
+        return saved if saved.conversation == turn.conversation else None
 
     async def _connect(self, saved: _SavedSession | None = None) -> _Session:
         async with self._connecting:
@@ -251,9 +289,17 @@ class _Server:
     async def _call(
         self, name: str, progress: Progress, known: _KnownSession, arguments: dict[str, Any]
     ) -> str:
-        """Call a tool, unless it was requested in a lost MCP session and may rely on earlier calls."""
+        """Call a tool, unless the model requested the call for an MCP session that has since been lost.
+
+        Such a call may rely on state from earlier calls. It is refused with a ToolError that asks the model
+        to restore that state first.
+        """
+        # The second pass happens only if the session had expired, in which case the server did not run the
+        # call.
         for _ in range(2):
             session = await self._connect()
+            # The session has changed, and an earlier one was used. Refuse every call of the current response,
+            # because the model can react to the loss only in its next one.
             if session.identity != known.identity and self._last_used.exists():
                 known.since_request = progress.requests + 1
             known.identity = session.identity
@@ -264,6 +310,7 @@ class _Server:
             except _ExpiredError:
                 continue
             finally:
+                # Record the session even if the call failed, because it may still have changed the state.
                 if session.identity and not session.has_expired:
                     session.save(progress.turn)
                     write_durably(self._last_used, session.identity.encode())
@@ -275,9 +322,12 @@ class _Server:
         Such placeholders stand for values from Secrets. Any other value is returned unchanged.
         """
         match = _PLACEHOLDER.fullmatch(header)
-        if match and match[1] not in os.environ:
+        if match is None:
+            return header
+        variable = match[1]
+        if variable not in os.environ:
             raise _UnavailableError(f"the Secret in `headersFrom` of the MCP server `{self.name}` is missing")
-        return os.environ[match[1]].strip() if match else header
+        return os.environ[variable].strip()
 
 
 class _Session:
@@ -333,11 +383,15 @@ class _Session:
             raise self._unavailable(error)
 
     def close(self, *, terminate: bool = True) -> None:
+        """Close the connection. If `terminate` is false, leave the session open on the server."""
         self._terminate &= terminate
         self._closing.set()
 
     def save(self, turn: Turn) -> None:
-        """Record that a call used this session. An SSE session ends with its connection, and has no ID."""
+        """Record that a call used this session, and save what another process needs to resume it.
+
+        An SSE session ends with its connection and cannot be resumed, so its file is empty.
+        """
         path, text = used_session_file(turn.directory, self.identity), ""
         if self._session_id and self._handshake:
             text = _SavedSession(
@@ -353,6 +407,7 @@ class _Session:
         await asyncio.wait([self._owner], timeout=self._connect_seconds)
 
     async def list_tools(self) -> dict[str, Definition]:
+        """Return the server's valid tool definitions by name, and put the other tools' names in `invalid`."""
         offered: dict[str, Definition] = {}
         listed, cursors = set[str](), list[str | None]()
         cursor = None
@@ -363,10 +418,11 @@ class _Session:
                     page = await self._client.list_tools(cursor=cursor, cache_mode="bypass")
                     callable_names = {tool.name for tool in page.tools}
                     for tool in (page.meta or {})[_RAW_TOOLS]:
-                        listed.add(name := str(tool.get("name")))
+                        name = str(tool.get("name"))
+                        listed.add(name)
                         if name in callable_names:
                             with contextlib.suppress(ValueError):
-                                offered[name] = _define(tool)
+                                offered[name] = _parse_definition(tool)
                     cursor = page.next_cursor or None
         except Exception as error:
             raise self._unavailable(error) from None
@@ -374,6 +430,7 @@ class _Session:
         return offered
 
     async def call(self, name: str, arguments: dict[str, Any], meta: Any = None) -> types.CallToolResult:
+        """Call a tool once. Raise ToolError, with a message for the model, if there is no result."""
         try:
             json.dumps(arguments, allow_nan=False)  # The MCP SDK would send NaN and infinity as null.
         except ValueError:
@@ -383,6 +440,7 @@ class _Session:
         try:
             return await self._client.call_tool(name, arguments, self._call_seconds, meta=meta)
         except MCPError as error:
+            # The call is known not to have run only if the server rejected its very first HTTP request.
             if self.has_expired and statuses[:1] in ([400], [404]):
                 raise _ExpiredError("the session has expired") from None
             if error.code == types.REQUEST_TIMEOUT:
@@ -425,7 +483,8 @@ class _Session:
 
     async def _transport(self, stack: contextlib.AsyncExitStack) -> Any:
         network = httpx2.AsyncClient(
-            # Close idle connections early. If the server closed one mid-request, the call might have run.
+            # Close idle connections before the server does. If it closed one just as we sent a call, we could
+            # not tell whether the call had run.
             limits=httpx2.Limits(keepalive_expiry=1.0),
             verify=not self._params.tls_insecure_skip_verify,
         )
@@ -458,11 +517,13 @@ class _Session:
         if "mcp-session-id" in response.headers and response.is_success:
             self.identity = self.identity or uuid4().hex
             self._session_id = response.headers["mcp-session-id"]
-        elif self.identity and response.status_code in (400, 404):  # The TypeScript SDK's examples send 400.
+        elif self.identity and response.status_code in (400, 404):
+            # MCP specifies 404 for an unknown session, but the TypeScript SDK's examples send 400.
             self.has_expired = True
             self._closing.set()
 
     def _unavailable(self, error: BaseException, effect: str = "") -> _UnavailableError:
+        """Build the error for a failed request, with a hint if its status suggests a misconfiguration."""
         error = root_cause(error)
         cause = f"HTTP {self._status}" if self._status >= 300 else str(error) or type(error).__name__
         if denial := explain_gateway_status(self._status):
@@ -481,10 +542,13 @@ class _Session:
 
 @dataclass
 class _LenientStream(ObjectReceiveStream[Any]):
-    """Hides tool definitions from the MCP SDK, which rejects a whole list if it dislikes one of them.
+    """Hides tool definitions from the MCP SDK, which rejects a whole list if one definition is invalid.
 
-    The SDK gets what it needs to call each tool, and the definitions move to the list's `_meta` field.
-    Without output schemas, it also cannot discard the result of a call that has already run.
+    In each list of tools, the SDK sees only a minimal definition that lets it call the tool. The original
+    definitions move to the list's `_meta` field, where `_Session.list_tools` validates them one by one.
+
+    The minimal definitions have no output schemas, so the SDK also cannot discard the result of a call that
+    has already run just because the result does not match its schema.
     """
 
     stream: Any
@@ -494,7 +558,7 @@ class _LenientStream(ObjectReceiveStream[Any]):
         result = getattr(getattr(item, "message", None), "result", None)
         if isinstance(result, dict) and isinstance(result.get("tools"), list):
             tools = [tool if isinstance(tool, dict) else {} for tool in result["tools"]]
-            result.update(tools=[_outline(tool) for tool in tools], _meta={_RAW_TOOLS: tools})
+            result.update(tools=[_minimal_definition(tool) for tool in tools], _meta={_RAW_TOOLS: tools})
         return item
 
     async def aclose(self) -> None:
@@ -507,8 +571,11 @@ async def _read_leniently(transport: Any) -> AsyncIterator[Any]:
         yield _LenientStream(read), write
 
 
-def _outline(tool: Definition) -> Definition:
-    """Return a valid definition with a tool's name and arguments, which the SDK may copy to HTTP headers."""
+def _minimal_definition(tool: Definition) -> Definition:
+    """Return a valid definition that has only a tool's name and arguments.
+
+    The SDK needs the arguments' schemas, because it may have to copy arguments into HTTP headers.
+    """
     properties = {}
     match tool:
         case {"inputSchema": {"properties": dict(declared)}}:
@@ -534,22 +601,24 @@ async def list_definitions(
         await session.wait_closed()
 
 
-def _define(listed: Definition) -> Definition:
+def _parse_definition(listed: Definition) -> Definition:
     """Return the parts of a tool's definition that are pinned in Git. Raise ValueError if one is invalid."""
     fields = {key: listed.get(key) for key in ("name", "description", "annotations")}
     tool = types.Tool.model_validate({**fields, "inputSchema": listed.get("inputSchema") or {}})
     hints = tool.annotations and tool.annotations.model_dump(by_alias=True, exclude_none=True, mode="json")
-    optional = {"description": tool.description, "annotations": hints}
-    return {
-        "name": tool.name,
-        **{key: value for key, value in optional.items() if value},
-        "inputSchema": tool.input_schema,
-    }
+    definition: Definition = {"name": tool.name}
+    if tool.description:
+        definition["description"] = tool.description
+    if hints:
+        definition["annotations"] = hints
+    definition["inputSchema"] = tool.input_schema
+    return definition
 
 
 async def _call_pinned(
     call: Callable[[dict[str, Any]], Awaitable[str]], schema: dict[str, Any], arguments: dict[str, Any]
 ) -> str:
+    """Call a pinned tool, but only if its pinned schema allows the arguments."""
     if undeclared := list(find_undeclared(arguments, schema)):
         raise ToolError(f"The call did not run. The tool has no argument named {', '.join(undeclared)}.")
     if invalid := find_invalid(arguments, schema):
@@ -558,7 +627,9 @@ async def _call_pinned(
 
 
 async def _read_limited(response: httpx2.Response) -> AsyncIterator[bytes]:
-    size, lasts_whole_session = 0, response.request.method == "GET" and response.is_success
+    # A successful GET is the event stream that stays open for the whole session, so its total is not limited.
+    lasts_whole_session = response.request.method == "GET" and response.is_success
+    size = 0
     async for chunk in response.aiter_bytes():
         size += len(chunk)
         if size > MAX_RESPONSE_BYTES and not lasts_whole_session:
@@ -574,10 +645,13 @@ def _result_text(result: types.CallToolResult, turn: Turn) -> str:
     texts = []
     for content in result.content:
         file, name = _read_file(content)
-        kind, text = ("", _content_text(content)) if file is None else classify(file)
+        if file is None:
+            kind, text = "", _content_text(content)
+        else:
+            kind, text = classify(file)
         if text is not None:
             texts.append(text)
-        # Anthropic allows only text in errors.
+        # A failed call cannot return files, because Anthropic allows only text in an error result.
         elif file and kind and len(file) <= MAX_FILE_BYTES and not result.is_error:
             texts.append(label(file, name))
             turn.files[texts[-1]] = file
@@ -585,7 +659,8 @@ def _result_text(result: types.CallToolResult, turn: Turn) -> str:
             limit = f"it can hold text, and images or PDFs of {MAX_FILE_BYTES >> 20} MiB unless a call fails"
             texts.append(f"[{content.type} content omitted: {limit}]")
             turn.notify(f"{content.type} content was left out of a tool's result: {limit}")
-    if (data := _unrepeated_data(result, texts)) is not None:
+    data = _unrepeated_data(result, texts)
+    if data is not None:
         texts.append(json.dumps(data, ensure_ascii=False))
     if result.is_error:
         raise ToolError("\n".join(texts))
@@ -593,12 +668,17 @@ def _result_text(result: types.CallToolResult, turn: Turn) -> str:
 
 
 def _unrepeated_data(result: types.CallToolResult, texts: list[str]) -> object:
-    """Return what a result's structured content adds to its other content, or None."""
+    """Return what a result's structured content adds to its other content, or None if it adds nothing.
+
+    Many servers send the same data twice, such as the text `42` and the structured content `{"result": 42}`.
+    The model should read it only once.
+    """
     data = result.structured_content
     parsed = [_parse_json(text) for text in texts]
     blocks = [content.model_dump(by_alias=True, exclude_none=True, mode="json") for content in result.content]
+    # These are the forms in which the structured content could repeat the other content.
     copies = [*texts, *parsed, texts, parsed, blocks, "\n".join(texts)] if texts else []
-    # Servers repeat the content as the structured result, or as a field of it, such as `result` or `content`.
+    # The repetition may also be in a single field, such as `result` or `content`.
     if isinstance(data, dict) and data not in copies:
         repeated = {key: "(see above)" for key, value in data.items() if value in copies}
         data = None if repeated.keys() == data.keys() else data | repeated

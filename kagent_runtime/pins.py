@@ -1,4 +1,14 @@
-"""Enforce pins, which are the reviewed tool definitions of MCP servers. See docs/guides/tools.md."""
+"""Enforce pins, which are the tool definitions of an MCP server as they were reviewed and committed to Git.
+
+An MCP server can change its tools at any time, for example by adding a `force` argument or by putting
+instructions in a description. If a server is pinned, `mcp.py` shows the model the pinned definitions instead,
+and uses this module in two ways:
+
+- `describe_drift` tells the user how the server's current definitions differ from the pin.
+- `find_undeclared` and `find_invalid` check each call's arguments against the pinned schema.
+
+See docs/guides/tools.md.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +31,11 @@ _ENFORCED: Final = (
     *("type", "enum", "const"),
     *("properties", "additionalProperties", "items", "prefixItems", "allOf", "anyOf", "$ref"),
 )
-"""The keywords that a pin enforces, and those that lead to them. The server checks the rest."""
+"""The JSON Schema keywords that `find_invalid` checks.
+
+The first three restrict a value, and the others lead to nested schemas. Any other keyword, such as `maximum`,
+is left for the server to check.
+"""
 
 
 def read_pin(directory: Path, digest: str) -> dict[str, Definition]:
@@ -30,24 +44,30 @@ def read_pin(directory: Path, digest: str) -> dict[str, Definition]:
     if files is None:
         hint = "send the message again, so that kagent-apply uploads the definitions again"
         raise TurnError("SKILL_INVALID", "the pinned tool definitions are missing or corrupt", hint)
-    tools = map(json.loads, files["tools.jsonl"].splitlines())
-    return {
-        tool["name"]: {key: tool[key] for key in tool if key not in ("readOnly", "abilities")}
-        for tool in tools
-    }
+    definitions = {}
+    for line in files["tools.jsonl"].splitlines():
+        tool = json.loads(line)
+        # These two keys are our own additions to the pin, and not part of MCP's definition of a tool.
+        definitions[tool["name"]] = {key: tool[key] for key in tool if key not in ("readOnly", "abilities")}
+    return definitions
 
 
 def describe_drift(
     pinned: Mapping[str, Definition], offered: Mapping[str, Definition], *, report_new: bool
 ) -> str:
-    """Summarize how a server's tools differ from the pinned ones. The result is empty if they do not."""
-    groups = {
-        "changed": [
-            name for name in pinned if name in offered and not is_equivalent(pinned[name], offered[name])
-        ],
-        "removed": [name for name in pinned if name not in offered],
-        "new": [name for name in offered if name not in pinned] if report_new else [],
-    }
+    """Summarize how the tools that a server offers differ from the pinned ones.
+
+    The result looks like `changed: get_pod; removed: list_pods`, and is empty if nothing differs. Tools that
+    are not in the pin are listed only if `report_new` is true.
+    """
+    groups: dict[str, list[str]] = {"changed": [], "removed": [], "new": []}
+    for name, definition in pinned.items():
+        if name not in offered:
+            groups["removed"].append(name)
+        elif not is_equivalent(definition, offered[name]):
+            groups["changed"].append(name)
+    if report_new:
+        groups["new"] = [name for name in offered if name not in pinned]
     return "; ".join(f"{change}: {', '.join(sorted(names))}" for change, names in groups.items() if names)
 
 
@@ -71,7 +91,8 @@ def _normalize(definition: Definition) -> str:
 def find_invalid(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> list[str]:
     """Describe each argument whose type or value the pinned schema does not allow.
 
-    A server may have added a value such as `delete` to an enum since the review.
+    For example, a server may have added `delete` to the enum of an `action` argument since the review. The
+    server would accept that value, so the runtime has to refuse it.
     """
     from jsonschema import Draft202012Validator, validators  # Slow to import.
     from referencing import Registry
@@ -87,17 +108,21 @@ def find_invalid(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> lis
         return node
 
     keywords = {name: Draft202012Validator.VALIDATORS[name] for name in _ENFORCED}
-    keywords["oneOf"] = keywords["anyOf"]  # Its branches may differ only in keywords that are not enforced.
+    # Treat `oneOf` as `anyOf`. Its branches may differ only in keywords that are not checked here, and a
+    # valid value would then match several of them and be refused.
+    keywords["oneOf"] = keywords["anyOf"]
     create = validators.create({}, keywords, type_checker=Draft202012Validator.TYPE_CHECKER)
     # With an empty registry, a `$ref` to a URL is never downloaded.
     validator = create(json.loads(json.dumps(schema), object_hook=translate), registry=Registry())
     problems: list[str] = []
-    # A malformed schema raises. That must neither block the tool nor exempt other arguments.
-    for part in (*({name: value} for name, value in arguments.items()), arguments):
+    # The validator raises an exception when it reaches a malformed part of the schema. That must not block
+    # the tool, nor let the other arguments go unchecked. So check each argument alone, and then all together.
+    subsets: list[Mapping[str, Any]] = [{name: value} for name, value in arguments.items()]
+    subsets.append(arguments)
+    for subset in subsets:
         with suppress(Exception):
-            problems += (
-                f"{error.json_path}: {error.message[-300:]}" for error in validator.iter_errors(part)
-            )
+            for error in validator.iter_errors(subset):
+                problems.append(f"{error.json_path}: {error.message[-300:]}")
     return list(dict.fromkeys(problems))
 
 
@@ -119,11 +144,15 @@ def find_undeclared(value: object, schema: Any, root: Any = None, path: str = ""
             branch.get("additionalProperties", False) is not False or "patternProperties" in branch
             for branch in branches
         )
+        # A nested object without properties is a map, such as a set of labels. At the top level, a schema
+        # without properties means that the tool takes no arguments.
+        is_free_form = bool(path) and not any(declared)
         for name, item in value.items():
             inner = f"{path}.{name}".removeprefix(".")
-            if found := [properties[name] for properties in declared if name in properties]:
+            found = [properties[name] for properties in declared if name in properties]
+            if found:
                 yield from find_undeclared(item, {"anyOf": found}, root, inner)
-            elif not is_open and (any(declared) or not path):
+            elif not is_open and not is_free_form:
                 yield inner
 
 
@@ -135,7 +164,8 @@ def _flatten(schema: Any, root: Any, seen: set[int]) -> Iterator[dict[str, Any]]
     yield schema
     included = [schema.get("then"), schema.get("else")]
     for key in ("allOf", "anyOf", "oneOf"):
-        included += schema[key] if isinstance(schema.get(key), list) else ()
+        if isinstance(schema.get(key), list):
+            included += schema[key]
     if "$ref" in schema:
         # The part before `#` may be the schema's own `$id`.
         included.append(resolve_reference("#" + str(schema["$ref"]).partition("#")[2], root))

@@ -1,15 +1,23 @@
-"""Get a response from a model that rejects the conversation as it is.
+"""Get a response from a model even if its provider rejects the conversation.
 
-Providers and gateways report the same problem with any status and in any words. This module therefore
-finds the cause by experiment:
+A conversation may have outgrown the model's context window, or contain an image that the provider cannot
+read. Each request repeats the whole conversation, so every later message would then fail too.
 
-1. Send a trivial conversation. If that fails too, try the model's other APIs, and otherwise give up.
-2. Send only the newer images and PDFs, then only the older ones, and then none.
-3. Send the history as plain text: first the earlier turns, then the current one too.
+The error does not reliably say what is wrong, because providers and gateways report the same problem with
+different statuses and words. `Ladder` therefore finds the cause by experiment:
+
+1. Send a trivial conversation, called a *probe*. If that fails too, the conversation is not the cause. Try
+   the other ways to call the model, such as OpenAI's Responses API, and give up if none works.
+2. Leave out images and PDFs: send only the newer ones, then only the older ones, and then none.
+3. Send the history as plain text, without reasoning or structured tool calls: first only the earlier turns,
+   and then the current one too.
 4. Halve the conversation, and repeat from step 3.
 
-A smaller conversation replaces the saved one only if size is shown to be the cause. No step runs a tool.
-A rate limit ends the search: it lets small requests through, so every experiment would point to size.
+Shortening loses information, so a shorter conversation replaces the saved one only if size is shown to be the
+cause. If the latest input is the cause, it is *withdrawn*: removed from the saved conversation, so that later
+messages can succeed. No step runs a tool.
+
+A rate limit ends the search. It lets small requests through, so every experiment would wrongly point to size.
 """
 
 from __future__ import annotations
@@ -40,9 +48,12 @@ class Ladder:
     """Sends one agent's conversation, in ever simpler forms until the model accepts one.
 
     Attributes:
+        history: The saved conversation, which is updated if it has to be simplified.
+        caller: Sends the requests whose response becomes the agent's next step.
         prober: Sends the experiments, whose responses are discarded.
+        compactor: Shortens the conversation.
         contexts: The ways to call the model. The first is the one in use.
-        agent: The name of a Shared agent, or empty for the main agent.
+        agent: The name of a Shared sub-agent, or empty for the main agent.
     """
 
     history: History
@@ -65,22 +76,27 @@ class Ladder:
         try:
             response = await self._search()
         except BaseException:
-            self.history.files = files  # A message that is not kept must not displace older files.
+            # Undo the trimming. The failed message will be dropped, so its files must not push out old ones.
+            self.history.files = files
             raise
         self._report_missing(trimmed, "the conversation has too many images and PDFs")
         return response
 
     async def _search(self) -> ModelResponse:
+        """Send the conversation as it is. If that fails, decide which experiments could help."""
         outcome = await self._attempt(self.history, retry=True)
         if isinstance(outcome, ModelResponse):
             return outcome
+        # The error names a content filter. The filter could be misconfigured or object to an earlier turn, so
+        # blame the latest input only if the conversation is accepted without it.
         if isinstance(outcome, ModelError) and outcome.as_refusal and await self._accepts_earlier_input():
             self.history.withdraw_unanswered()
             self._report_withdrawal()
             raise outcome.as_refusal
+        # If the conversation is too large, or a trivial one is accepted, the conversation is the cause.
         if outcome.failure.reason == TOO_LARGE or await self._accepts_probe(self.contexts[0]):
             return await self._send_reduced(outcome)
-        # A busy provider is no reason to change the API.
+        # Even the probe failed. Another API may help if the request was rejected, but not during an outage.
         if outcome.failure.reason == REJECTED and await self._change_api():
             return await self._search()
         raise outcome
@@ -99,13 +115,14 @@ class Ladder:
             if await self._accepts_probe(other, retry=True):
                 # If the current API works now too, the cause was an outage.
                 self.contexts = [current if await self._accepts_probe(current) else other]
-                if self.contexts[0].model.reasoning_effort == "none" != current.model.reasoning_effort:
+                chosen = self.contexts[0]
+                if chosen.model.reasoning_effort == "none" and current.model.reasoning_effort != "none":
                     self.caller.turn.notify("reasoning was turned off, because the endpoint rejects it")
                 return True
         return False
 
     async def _send_reduced(self, error: TurnError) -> ModelResponse:
-        """Give up files first, and then structure and text."""
+        """Send the conversation with fewer and fewer files. If that does not help, simplify its text."""
         candidate = self.history.duplicate()
         for files in self._choose_files(error):
             candidate.files = files
@@ -113,8 +130,10 @@ class Ladder:
             if isinstance(outcome, ModelResponse):
                 self._keep_files(files, error)
                 return outcome
-        is_too_large = error.failure.reason == TOO_LARGE  # Then no other form of the same text would help.
-        first = await self.compactor.shrink(candidate, self.contexts[0].model) if is_too_large else candidate
+        first: History | None = candidate
+        # If the text is too large, no other form of it would fit either, so start with a shorter one.
+        if error.failure.reason == TOO_LARGE:
+            first = await self.compactor.shrink(candidate, self.contexts[0].model)
         response = await self._send_simplified(first, error)
         self._keep_files({}, error)
         return response
@@ -125,22 +144,29 @@ class Ladder:
         if not files:
             return []
         oldest_first = list(files.items())
-        # The provider may limit their number or size. Halving leaves room for the files of later turns.
+
+        # The provider may limit the number or size of files, so try only the newest ones: half of them, a
+        # quarter, and so on. Halving leaves room for the files of later turns. Also try exactly the files of
+        # the current turn, and those of the latest message.
         counts = {len(files) >> halvings for halvings in range(1, len(files).bit_length())}
         latest = history.files_in(history.messages[-1:])
-        counts |= {len(history.files_in(history.messages[history.turns[-1] :])), len(latest)}
+        current_turn = history.files_in(history.messages[history.turns[-1] :])
+        counts |= {len(current_turn), len(latest)}
         candidates = [dict(oldest_first[-count:]) for count in sorted(counts, reverse=True) if count]
-        # Or it may reject a new one.
+
+        # Or the provider may be unable to read a new file. Leave out the newest, then the latest message's.
         candidates.append(dict(oldest_first[:-1]))
         candidates.append({label: data for label, data in oldest_first if label not in latest})
 
-        choices = [] if error.failure.reason == TOO_LARGE else [files]  # The error may have passed.
+        # Unless size was the problem, the error may have been temporary, so first try all files once more.
+        choices = [] if error.failure.reason == TOO_LARGE else [files]
         for candidate in candidates:
             if 0 < len(candidate) < len(files) and candidate not in choices:
                 choices.append(candidate)
         return [*choices, {}]
 
     def _keep_files(self, accepted: Files, error: TurnError) -> None:
+        """Keep only the `accepted` files in the conversation, and tell the user which ones were dropped."""
         self._report_missing([label for label in self.history.files if label not in accepted], error.message)
         self.history.files = accepted
 
@@ -155,7 +181,11 @@ class Ladder:
             self.caller.turn.notify(f"the model does not see {', '.join(names)}: {cause}")
 
     async def _send_simplified(self, candidate: History | None, first_error: TurnError) -> ModelResponse:
-        """Try `candidate` in each form, and then ever smaller copies of it."""
+        """Try `candidate` in each form, and then ever smaller copies of it, until one is accepted.
+
+        The forms are the conversation as it is, with its earlier turns as plain text, and with all turns as
+        plain text. `candidate` is None if the conversation cannot be made any smaller.
+        """
         cause = reason = first_error.failure.reason
         larger = self.history
         while candidate is not None:
@@ -163,51 +193,60 @@ class Ladder:
             for plain_turns, form in candidate.forms().items():
                 outcome = await self._attempt(form, retry=cause in (TOO_LARGE, REJECTED))
                 if isinstance(outcome, ModelResponse):
-                    if (candidate.messages, candidate.summary) == (
-                        self.history.messages,
-                        self.history.summary,
-                    ):
+                    is_complete = (
+                        candidate.messages == self.history.messages
+                        and candidate.summary == self.history.summary
+                    )
+                    if is_complete:  # Nothing was left out, so the accepted form can be saved without loss.
                         self.history.messages = form.messages
                     else:
                         await self._keep_if_needed(form, larger.as_text(plain_turns), larger_reason)
                     return outcome
                 reason = outcome.failure.reason
                 if reason == TOO_LARGE:
-                    break
+                    break  # Another form of the same text would not fit either.
                 if reason != cause and not await self._accepts_probe(self.contexts[0]):
                     raise outcome  # An outage has begun, so further failures would prove nothing.
             larger, candidate = candidate, await self.compactor.shrink(candidate, self.contexts[0].model)
-        # Only the latest input is left. If it stayed, every later turn would fail too.
+        # Even the smallest conversation failed, which leaves the latest input as the cause. Withdraw it, or
+        # every later turn would fail too.
         if reason == TOO_LARGE:
             self.history.withdraw_input()
             self._report_withdrawal()
-        elif await self._accepts_probe(self.contexts[0]):  # An earlier, failed turn may have a copy of it.
+        elif await self._accepts_probe(self.contexts[0]):
+            # Withdraw all unanswered input, because an earlier turn that failed may contain a copy of it.
             self.history.withdraw_unanswered()
             self._report_withdrawal()
         raise first_error
 
     def _report_withdrawal(self) -> None:
-        """Tell the user. An actor that is rebuilt from the task's events also reads this notice."""
+        """Tell the user that input was withdrawn.
+
+        `replay.py` also reads this notice, so that an actor rebuilt from the task's events omits the input.
+        """
         message = "the input that the provider refused will not be sent to the model again"
         self.caller.turn.report(Activity("", "notice", WITHDRAWN, "completed", message, self.agent))
 
     async def _keep_if_needed(self, accepted: History, larger: History, reason: str) -> None:
-        """Save the `accepted` conversation if `larger`, which failed for `reason`, failed for its size."""
+        """Replace the saved conversation with the shorter `accepted` one, but only if size was the problem.
+
+        `larger` is the last conversation that failed, and `reason` is the reason code of its failure.
+        """
         if reason == TOO_LARGE or await self._fails_for_size(larger, reason):
             self.history.messages, self.history.summary = accepted.messages, accepted.summary
             self.caller.turn.notify("the conversation was shortened to fit the model's context window")
         else:
-            if reason in (
-                REJECTED,
-                UNAUTHORIZED,
-            ):  # A filter may have refused what was cut from a new result.
+            # A content filter may have objected to the part that was cut from the latest tool results. Save
+            # the shortened results, so that this part is not sent again.
+            if reason in (REJECTED, UNAUTHORIZED):
                 self.history.messages[-1] = accepted.messages[-1]
             self.caller.turn.notify(
                 "the provider rejected the full history, so the model saw only part of it this time"
             )
 
     async def _fails_for_size(self, history: History, reason: str) -> bool:
-        # After an outage, or if a filter objected to some words, the same amount of other text is accepted.
+        """Return whether a conversation of the same size, with every letter replaced by `x`, fails too."""
+        # If the cause was a brief outage, or a filter that objected to some words, this request succeeds.
         error = await self._probe(history.masked(), self.contexts[0], retry=True)
         return error is not None and error.failure.reason == reason
 
@@ -224,9 +263,12 @@ class Ladder:
                 self.history.withdraw_unanswered()
                 self._report_withdrawal()
                 self.caller.text = ""
+            # Stop searching if the user has seen text that another attempt would repeat, if the request was
+            # rate limited or refused, or if the error did not come from the model.
             if self.caller.text or reason in (RATE_LIMITED, REFUSED) or not reason.startswith("MODEL_"):
                 raise
             return error
+        # Record what this response answers, so that `build_request` knows when its reasoning is valid.
         prefix = "" if self.caller.has_diverged else request.prefixes[-1]
         response.metadata = {"origin": request.context.origin, "prefix": prefix}
         return response

@@ -1,10 +1,22 @@
-"""Turn a saved conversation into a request that the strictest provider accepts, on any engine."""
+"""Turn a saved conversation into a request that the strictest provider accepts, on any engine.
+
+A saved conversation can be irregular. A crash may have left a tool call without a result, or an update may
+have changed the model, so that earlier responses come from another provider. `build_request` repairs such
+things in a copy, and a `Caller` sends that copy.
+
+Many providers sign or encrypt a model's reasoning, and reject it if it comes back in another setting. To know
+when reasoning can be sent back, each saved response records two digests:
+
+- Its *origin* identifies the model and the endpoint that produced it.
+- Its *prefix* identifies all that came before it: the origin, system prompt, tools and earlier messages.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import hashlib
 import json
+import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -67,8 +79,10 @@ class Request:
     """A request to a model.
 
     Attributes:
+        context: The model, system prompt, tools and output schema.
+        prefixes: One more digest than there are messages. The first covers only the context, and each later
+            one also covers the messages up to that point. The last therefore identifies the whole request.
         messages: Requests and responses in alternation. The first and the last are requests.
-        prefixes: A digest of the context, followed by one of everything up to and including each message.
     """
 
     context: Context
@@ -90,9 +104,10 @@ class Caller(ABC):
     """Sends requests to models during one turn, and counts their tokens. Each engine has a subclass.
 
     Attributes:
-        text: The text of the latest response that has been shown so far.
-        has_diverged: Whether a CLI has put words of its own into the conversation. The reasoning that follows
-            them is not valid after the saved conversation.
+        text: The part of the latest response's text that has been shown so far.
+        has_diverged: Whether Claude Code or Codex has sent the model something that differs from the saved
+            conversation, such as a message of its own. Reasoning that the model produces after that is not
+            valid as a continuation of the saved conversation, so it must not be sent back.
     """
 
     def __init__(self, turn: Turn, show: Callable[[str], None] | None = None) -> None:
@@ -103,7 +118,9 @@ class Caller(ABC):
         self._show = show
 
     async def send(self, request: Request, *, retry: bool = True) -> ModelResponse:
-        """Return the model's response, after waiting out a rate limit. `retry` asks for retries in an outage.
+        """Return the model's response. If the provider reports a rate limit, wait and send the request again.
+
+        If `retry` is true, the request is also retried during a brief outage of the provider.
 
         Raises:
             TurnError: The model failed.
@@ -116,7 +133,8 @@ class Caller(ABC):
                 # Another attempt would repeat the text that the user has seen.
                 if self.text:
                     raise
-                if (delay := quota.next_delay(error)) is None:
+                delay = quota.next_delay(error)
+                if delay is None:
                     raise explain_lasting_limit(error, measure(request.messages)) from None
             self.announce_wait(request.context.model, delay)
             await asyncio.sleep(delay)
@@ -169,6 +187,7 @@ def build_request(history: History, context: Context) -> Request:
             calls = response.tool_calls
             request.append(response)
             continue
+        # `_adapt_response` may have changed the calls' names and IDs, and their results must match.
         parts: list[Any] = list(message.parts)
         for index, call in enumerate(calls):
             parts[index] = replace(parts[index], tool_name=call.tool_name, tool_call_id=call.tool_call_id)
@@ -179,21 +198,38 @@ def build_request(history: History, context: Context) -> Request:
 
 
 def _add_files(messages: Sequence[ModelMessage], files: Files) -> None:
-    """Put each file after the first text that has its label, and mark the labels of all other files."""
+    """Attach images and PDFs to the messages that refer to them.
+
+    The saved text has a *label* in place of each file, such as `[file 0123456789ab: plot.png, image/png, 2048
+    bytes]`. Each file in `files` is attached once, after the first text that has its label. The label of any
+    other file gets a note that the model cannot see it.
+    """
+
+    def mark_if_missing(label: re.Match[str]) -> str:
+        return label[0] if label[0] in files else label[0] + _NOT_VISIBLE
+
+    parts: list[Any] = []
+    for message in messages:
+        if isinstance(message, ModelRequest):
+            parts.extend(message.parts)
+
     unsent = dict(files)
-    requests = (message for message in messages if isinstance(message, ModelRequest))
-    parts: list[Any] = [part for request in requests for part in request.parts]
     for part in parts:
         labels = [label for label in find_labels(part.content) if label in unsent]
-        text = LABEL.sub(
-            lambda found: found[0] if found[0] in files else found[0] + _NOT_VISIBLE, part.content
-        )
-        shown = [BinaryContent(data, media_type=media_type(data)) for data in map(unsent.pop, labels)]
-        part.content = [text, *shown] if shown else text
+        text = LABEL.sub(mark_if_missing, part.content)
+        attachments = []
+        for label in labels:
+            data = unsent.pop(label)
+            attachments.append(BinaryContent(data, media_type=media_type(data)))
+        part.content = [text, *attachments] if attachments else text
 
 
 def _alternate(history: History) -> Iterator[ModelMessage]:
-    """Yield the messages, with a result for every call and a reply before every later user message."""
+    """Yield the conversation as requests and responses in strict alternation, filling any gaps.
+
+    A tool call that has no result gets one that says it was interrupted. A turn that ended without a reply
+    gets a placeholder reply before the next user message.
+    """
     lacks_reply = False
     for index, message in enumerate(history.messages):
         if isinstance(message, ModelResponse):
@@ -218,11 +254,14 @@ def _add_results(response: ModelResponse, following: ModelMessage) -> list[Model
         result = saved.get(call.tool_call_id) or ToolReturnPart(call.tool_name, INTERRUPTED, outcome="failed")
         results.append(replace(result, content=_never_blank(part_text(result))))
     answer = ModelRequest(results)
+    # `recovery.py` marks a response as plain if the provider rejects it in its structured form. Its calls and
+    # their results are then described in ordinary text.
     if (response.metadata or {}).get("plain"):
         pairs = zip(response.tool_calls, results, strict=True)
         records = []
         for call, result in pairs:
-            # A result must not close its own element and go on as if it were the user.
+            # This text is sent as a user message. Escape the closing tag, or a malicious tool result could
+            # end its own element and continue with text that seems to come from the user.
             content = str(result.content).replace("</earlier-", "<\\/earlier-")
             records.append(_PLAIN_RESULT.format(part_text(call), content))
         answer = ModelRequest([UserPromptPart("\n\n".join(records))])
@@ -231,33 +270,38 @@ def _add_results(response: ModelResponse, following: ModelMessage) -> list[Model
 
 
 def _adapt_response(response: ModelResponse, origin: str, prefix: str) -> ModelResponse:
-    """Remove from an earlier response what the model at `origin` would reject after `prefix`."""
+    """Return a copy of an earlier response without the parts that the model would now reject.
+
+    `origin` identifies the model that is about to be called, and `prefix` is the digest of everything that
+    precedes the response in the new request.
+    """
     metadata = response.metadata or {}
-    is_own = metadata.get("origin") == origin
-    is_in_place = metadata.get("prefix") == prefix
+    same_model = metadata.get("origin") == origin
+    same_prefix = metadata.get("prefix") == prefix
     parts: list[ModelResponsePart] = []
     for part in response.parts:
         if isinstance(part, ThinkingPart):
-            # Sealed reasoning is valid only at its endpoint, and after the prefix that led to it.
-            # Open reasoning goes back to its own model in any case, because DeepSeek requires that.
-            if is_in_place or (is_own and part.content and not part.signature):
+            # Signed or encrypted reasoning is valid only after exactly the conversation that led to it.
+            # Plain reasoning always goes back to the model that wrote it, because DeepSeek requires that.
+            is_plain = bool(part.content) and not part.signature
+            if same_prefix or (same_model and is_plain):
                 parts.append(part)
         elif isinstance(part, TextPart) and part.content.strip():
-            parts.append(part if is_in_place else TextPart(part.content))
+            parts.append(part if same_prefix else TextPart(part.content))
         elif isinstance(part, ToolCallPart):
             arguments: Any = part.args if read_arguments(part) else "{}"
             call = ToolCallPart(legal_name(part.tool_name), arguments)
-            # The ID and details of a part refer to the reasoning before it, so they go with it.
-            if is_in_place:
+            # A part's own ID and details refer to the reasoning before it, so they are kept only with it.
+            if same_prefix:
                 call.id, call.provider_name = part.id, part.provider_name
                 call.provider_details = part.provider_details
-            # Nine letters and digits are the only ID that all providers accept. A model gets its own IDs
-            # back, because some encode a signature or the tool's name in them.
-            call.tool_call_id = part.tool_call_id if is_own else _digest(part.tool_call_id)[:9]
+            # A model gets its own call IDs back, because some models encode a signature or the tool's name in
+            # them. Another model gets nine letters and digits, the only format that all providers accept.
+            call.tool_call_id = part.tool_call_id if same_model else _digest(part.tool_call_id)[:9]
             parts.append(call)
     while parts and isinstance(parts[-1], ThinkingPart):
-        parts.pop()  # OpenAI and Anthropic reject reasoning that leads to nothing.
-    return replace(response, parts=parts) if is_own else ModelResponse(parts)
+        parts.pop()  # OpenAI and Anthropic reject reasoning that no text or tool call follows.
+    return replace(response, parts=parts) if same_model else ModelResponse(parts)
 
 
 def _never_blank(text: str) -> str:

@@ -1,4 +1,15 @@
-"""The actor's gRPC server, which kagent-apply calls through `protocol.ActorClient`."""
+"""The gRPC server inside a sandbox, which kagent-apply calls through `protocol.ActorClient`.
+
+This is where a message enters the runtime. The handlers check the request, pass it to the `Actor` in
+`tasks.py`, and convert errors to gRPC statuses. There are three services:
+
+- A2A, the Agent2Agent protocol, sends messages and reads or cancels tasks.
+- Skills lets kagent-apply ask which skills the sandbox lacks, and upload them.
+- History lets kagent-apply ask how much of a task the sandbox knows, and upload a task that the sandbox has
+  lost, for example because it crashed and returned to an older snapshot.
+
+docs/reference/runtimes.md describes the protocol.
+"""
 
 # ruff: noqa: N802 - gRPC method names
 
@@ -59,6 +70,7 @@ async def abort(context: ServicerContext, code: str, message: str) -> NoReturn:
 
 
 async def _read_after(context: ServicerContext) -> int:
+    """Return how many of the task's events the caller already has, according to its request header."""
     after = read_header(context, protocol.AFTER_HEADER) or "0"
     if not after.isdecimal():
         await abort(context, "INVALID_ARGUMENT", f"`{protocol.AFTER_HEADER}` must be an event number")
@@ -80,6 +92,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         self, request: a2a_pb2.SendMessageRequest, context: ServicerContext
     ) -> AsyncIterator[a2a_pb2.StreamResponse]:
         log = await self._start(request.message, context)
+        # If the message answers a paused task, skip the events from before the pause.
         async for event in log.follow(log.position(request.message.message_id) or 0):
             yield event
 
@@ -88,6 +101,8 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
     ) -> AsyncIterator[a2a_pb2.StreamResponse]:
         after = await _read_after(context)
         log = await self._attach(request.id, context)
+        # A caller that resumes after the pause expects the events that follow the user's answer. The answer
+        # never arrived here, so those events will not come.
         if log.waiting and after >= len(log.events):
             await abort(context, "NOT_FOUND", "the task is still waiting for the user's answer")
         async for event in log.follow(after):
@@ -109,11 +124,13 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
             await abort(context, "FAILED_PRECONDITION", f"{CARD_VARIABLE} is not a valid agent card")
 
     async def list_missing_skills(self, _request: bytes, context: ServicerContext) -> bytes:
+        """Return the digests of the skills that the agent needs but does not have, one per line."""
         actor = await self._resolve(context)
         missing = [digest for digest in actor.engine.skills if read_skill(actor.directory, digest) is None]
         return "\n".join(missing).encode()
 
     async def upload_skill(self, chunks: AsyncIterator[bytes], context: ServicerContext) -> bytes:
+        """Save a skill's archive, if the agent uses that skill and the content matches its digest."""
         actor = await self._resolve(context)
         archive = bytearray()
         async for chunk in chunks:
@@ -131,15 +148,21 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         return b""
 
     async def count_events(self, task_id: bytes, context: ServicerContext) -> bytes:
+        """Return how many events of a task this actor has, and a new permit, separated by a space.
+
+        The new permit revokes the previous one. See `tasks.Permit`.
+        """
         actor = await self._resolve(context)
         permit = await actor.issue_permit()
         log = actor.attach(task_id.decode())
         return f"{len(log.events) if log else 0} {permit}".encode()
 
     async def restore(self, stream: AsyncIterator[a2a_pb2.StreamResponse], context: ServicerContext) -> bytes:
+        """Receive all events of a task that this actor has lost, and add the task to its conversation."""
         actor = await self._resolve(context)
         events = [event async for event in stream]
-        # If the caller dies during the upload, the stream just ends.
+        # If the caller dies during the upload, the stream ends without an error. Only the last event shows
+        # whether the upload is complete.
         if not events or not (protocol.is_final(events[-1]) or protocol.is_waiting(events[-1])):
             await abort(context, "INVALID_ARGUMENT", "the task has neither ended nor paused")
         try:
@@ -149,14 +172,19 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         return b""
 
     async def _start(self, message: a2a_pb2.Message, context: ServicerContext) -> EventLog:
+        """Start or continue the message's task, and return its event log. Abort the RPC on failure."""
         if not message.message_id or not message.parts:
             await abort(context, "INVALID_ARGUMENT", "a message needs `message_id` and `parts`")
         message.task_id = message.task_id or str(uuid4())
         message.context_id = message.context_id or str(uuid4())
         actor = await self._resolve(context)
         after = await _read_after(context)
-        if after and after > len((await self._attach(message.task_id, context)).events):
-            await abort(context, "NOT_FOUND", "the actor has no record of the request for this answer")
+        if after:
+            # The message answers a paused task. If this actor has fewer events than the caller, it has lost
+            # the request that the user is answering.
+            paused = await self._attach(message.task_id, context)
+            if after > len(paused.events):
+                await abort(context, "NOT_FOUND", "the actor has no record of the request for this answer")
         # The asyncio task that runs the turn inherits this request's trace context.
         headers = dict(context.invocation_metadata())
         trace_context.attach(propagate.extract(headers))
@@ -173,6 +201,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
             await abort(context, "INVALID_ARGUMENT", error.message)
         except OSError as error:
             await abort(context, "FAILED_PRECONDITION", f"cannot use the data directory: {error.strerror}")
+        # The task did not take this message, so it already existed and was not waiting for an answer.
         if log.position(message.message_id) is None:
             await abort(context, "FAILED_PRECONDITION", "a task with this ID exists; use a new task ID")
         return log

@@ -1,4 +1,12 @@
-"""Collect an agent's tools, with names and schemas that all model providers, Claude Code and Codex accept."""
+"""Collect an agent's tools, with names and schemas that all model providers, Claude Code and Codex accept.
+
+`agent.py` opens the toolbox each time an agent answers a message. The model sees three kinds of things as
+tools: the agent's sub-agents, one tool that loads its skills, and the tools of its MCP servers.
+
+Providers limit the length and the characters of a tool's name, and names must be unique. If two MCP servers
+both offer `search`, for example, each tool gets a suffix, as in `search_3fa1c2`, and its description says
+which server it belongs to.
+"""
 
 from __future__ import annotations
 
@@ -42,13 +50,15 @@ class Toolbox:
         named: dict[str, AgentTool] = {}
         for tool in tools:
             try:
-                name, adapted = _adapt(tool, self._engine, is_unique=counts[legal_name(tool.name)] == 1)
+                is_unique = counts[legal_name(tool.name)] == 1
+                name, adapted = _adapt(tool, self._engine, is_unique=is_unique)
             except (AttributeError, TypeError, RecursionError):
                 progress.turn.notify(
                     f"the tool `{tool.name}` is left out, because its input schema is invalid"
                 )
                 continue
-            while name in named:  # Servers in two namespaces can have the same name.
+            # Even the suffixes can collide, because servers in two namespaces can have the same name.
+            while name in named:
                 name = legal_name(f"{name}_")
             named[name] = adapted
         notes = "\n".join(f"Note: {problem}." for problem in problems)
@@ -58,6 +68,7 @@ class Toolbox:
 def _adapt(tool: AgentTool, engine: str, *, is_unique: bool) -> tuple[str, AgentTool]:
     """Return the name and the definition that the model gets for a tool."""
     name, description = legal_name(tool.name), tool.description
+    # The runtime defines the tools for sub-agents and skills itself. Only MCP tools need adapting.
     if tool.kind != "tool":
         return name, tool
     if not is_unique:

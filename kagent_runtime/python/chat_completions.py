@@ -1,10 +1,15 @@
-"""Adapt the Chat Completions client to the servers that imitate OpenAI's API."""
+"""Adapt pydantic-ai's Chat Completions client to the servers that imitate OpenAI's API.
+
+Gateways and self-hosted model servers offer the same API as OpenAI, but differ from it in details, such as
+how they number streamed tool calls. The classes here override pydantic-ai's hooks to tolerate those
+differences. `models.py` uses them for every provider that is called through Chat Completions.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from openai import omit
 from openai.types.chat import ChatCompletion, ChatCompletionMessage
@@ -18,12 +23,20 @@ from kagent_runtime.python.reasoning import MESSAGE_FIELD, GatewayReasoning, add
 ChatCompletionChunk.model_rebuild()  # The SDK would otherwise build this schema during the first reply.
 
 
+class _StreamedCall(NamedTuple):
+    """A tool call whose pieces are arriving. `number` replaces the server's unreliable `index`."""
+
+    number: int
+    id: str
+    name: str
+
+
 @dataclass
 class _Stream(OpenAIStreamedResponse):
     """Separates streamed tool calls by their IDs, because some servers omit `index` or always send 0."""
 
-    _calls: dict[int, tuple[int, str, str]] = field(default_factory=dict, init=False)
-    """The number, ID and name of the latest tool call, for each `index` value that the server has sent."""
+    _calls: dict[int, _StreamedCall] = field(default_factory=dict, init=False)
+    """The latest tool call for each `index` value that the server has sent."""
     _count: int = field(default=0, init=False)
     _gateway_reasoning: GatewayReasoning = field(default_factory=GatewayReasoning, init=False)
 
@@ -44,14 +57,17 @@ class _Stream(OpenAIStreamedResponse):
         for delta in choice.delta.tool_calls or ():
             name = (delta.function and delta.function.name) or ""
             known = self._calls.get(delta.index)
-            if known is None or (name and delta.id and delta.id != known[1]):
+            # A piece starts a new call if its index is new, or if it has a name and another ID.
+            if known is None or (name and delta.id and delta.id != known.id):
                 self._count += 1
-                known = self._calls[delta.index] = self._count, delta.id or "", name
+                known = _StreamedCall(self._count, delta.id or "", name)
+                self._calls[delta.index] = known
             else:
                 delta.id = None
-                if delta.function and name == known[2]:  # The client would append a repeated name.
+                # Some servers repeat the name in every piece, and pydantic-ai would join the repetitions.
+                if delta.function and name == known.name:
                     delta.function.name = None
-            delta.index = known[0]
+            delta.index = known.number
         return super()._map_tool_call_delta(choice)
 
 
@@ -71,7 +87,10 @@ class ChatModel(OpenAIChatModel):
         return _Stream
 
     def validate_completion(self, response: ChatCompletion) -> Any:
-        """Ignore annotations. OpenRouter adds a kind of its own after it has read a PDF."""
+        """Validate a response without its annotations.
+
+        After reading a PDF, OpenRouter adds a kind of annotation that OpenAI's schema does not have.
+        """
         for choice in response.choices or ():
             choice.message.annotations = None
         return super().validate_completion(response)
@@ -79,7 +98,8 @@ class ChatModel(OpenAIChatModel):
     async def _map_messages(self, *arguments: Any, **options: Any) -> list[Any]:
         messages: list[Any] = []
         for message in await super()._map_messages(*arguments, **options):
-            # A tool's images travel in a user message, and Mistral's templates require a reply before that.
+            # Images that a tool returned are sent in a user message after the tool's result. Mistral's chat
+            # templates require an assistant message between the two.
             if message["role"] == "user" and messages and messages[-1]["role"] == "tool":
                 messages.append({"role": "assistant", "content": "(The rest of the results follows.)"})
             messages.append(message)

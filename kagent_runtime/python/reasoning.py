@@ -1,7 +1,12 @@
 """Keep the signed reasoning that gateways add to a Chat Completions message, so that it can be sent back.
 
-OpenRouter and Vercel use the field `reasoning_details`, for which pydantic-ai has a codec. LiteLLM passes on
-Anthropic's blocks in `thinking_blocks`. Without them, models reject the results of their own tool calls.
+Some models require the reasoning behind a tool call to be sent back with the call's result, and reject the
+request otherwise. The Chat Completions API has no field for that, so each gateway has added its own.
+OpenRouter and Vercel use `reasoning_details`, which pydantic-ai can convert. LiteLLM passes on Anthropic's
+blocks in `thinking_blocks`.
+
+`GatewayReasoning` reads these fields from a response into `ThinkingPart`s, which are saved with the
+conversation. `add_to_message` puts each part back into its original field for the next request.
 """
 
 from __future__ import annotations
@@ -49,7 +54,7 @@ class GatewayReasoning:
             blocks.extend(map(dict, pieces))
 
     def parts(self, provider: str) -> Iterator[ThinkingPart]:
-        """Yield a part for each block. `add_to_message` turns it back."""
+        """Yield a `ThinkingPart` for each block, in a form that `add_to_message` can convert back."""
         for name, value in self._values.items():
             yield ThinkingPart(
                 "", provider_name=provider, provider_details={MESSAGE_FIELD: name, "block": value}
@@ -70,11 +75,17 @@ def add_to_message(message: dict[str, Any], part: ThinkingPart) -> None:
     name, block = details[MESSAGE_FIELD], details.get("block")
     if block is None and (detail := into_reasoning_detail(part)):
         block = detail.model_dump(exclude_none=True)
-    message[name] = block if name in _SINGLE_FIELDS else [*message.get(name, ()), block]
+    if name in _SINGLE_FIELDS:
+        message[name] = block
+    else:
+        message[name] = [*message.get(name, ()), block]
 
 
 def _continues(block: Mapping[str, Any], piece: Mapping[str, Any]) -> bool:
-    """Return whether a piece belongs to a block. Only text comes in pieces, and its signature ends it."""
+    """Return whether a streamed piece continues a block, instead of starting a new one.
+
+    Only blocks of text are streamed in pieces, and such a block is complete once it has a signature.
+    """
     is_open = bool(_TEXT_KEYS & block.keys()) and not block.get("signature")
     return is_open and all(block.get(key) == piece.get(key) for key in ("type", "index"))
 

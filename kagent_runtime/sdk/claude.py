@@ -1,4 +1,12 @@
-"""Answer a message with Claude Code, through claude-agent-sdk."""
+"""Call a model with Claude Code, through claude-agent-sdk. `session.py` explains how a CLI is driven.
+
+Claude Code gets the saved conversation from `_Transcript`, as if it were resuming a session of its own. It
+gets the agent's tools from an MCP server inside this process. That server runs nothing: when Claude Code
+calls a tool, it waits until the agent loop has run the call, and returns that result.
+
+The model's responses are rebuilt from the raw events of Anthropic's streaming API, which Claude Code passes
+on.
+"""
 
 from __future__ import annotations
 
@@ -76,6 +84,7 @@ _SETTINGS: Final = {
     "DISABLE_COMPACT": "1",
     "ENABLE_TOOL_SEARCH": "false",  # list tools directly instead of behind a search tool
 }
+"""Environment variables that turn off what Claude Code would add or decide by itself, such as compaction."""
 
 _logger = logging.getLogger(__name__)
 
@@ -129,6 +138,8 @@ class ClaudeSession(Session):
         # Claude Code may resize a new image, while the saved conversation has the original.
         self.has_diverged = _has_images(latest.parts)
         if not is_prompt(latest):
+            # The request ends with tool results, as after an approval. Claude Code can continue from there
+            # only by adding a user message, which the saved conversation does not have.
             self.has_diverged = True
             options.env |= {
                 "CLAUDE_CODE_RESUME_INTERRUPTED_TURN": "1",
@@ -138,7 +149,10 @@ class ClaudeSession(Session):
             try:
                 if is_prompt(latest):
                     await client.query(_user_input(latest.parts[0]))
-                while isinstance(outcome := await self._read_response(client), ModelResponse):
+                while True:
+                    outcome = await self._read_response(client)
+                    if not isinstance(outcome, ModelResponse):
+                        break
                     results = yield outcome
                     self.has_diverged |= _has_images(results)
                     for result in results:
@@ -151,6 +165,7 @@ class ClaudeSession(Session):
         raise self._explain(outcome, home / _LOG)  # The log is complete only after the process has exited.
 
     def _options(self, home: Path, history: Sequence[ModelMessage]) -> ClaudeAgentOptions:
+        """Return options that give Claude Code only the agent's prompt, tools and `history`."""
         prompt_file = home / "prompt.txt"  # other users of the machine could read a command-line argument
         prompt_file.write_text(system_prompt(self._context), encoding="utf-8")
         server = Server(_SERVER, on_list_tools=self._list_tools, on_call_tool=self._call_tool)
@@ -184,7 +199,7 @@ class ClaudeSession(Session):
         )
 
     async def _read_response(self, client: ClaudeSDKClient) -> ModelResponse | _Failure:
-        """Return the next response that has tool calls, or else the last one, or why there is none."""
+        """Return the next response that calls tools, or else the final response, or the request's failure."""
         reply = _Reply()
         async for message in client.receive_response():
             match message:
@@ -198,12 +213,14 @@ class ClaudeSession(Session):
                 case AssistantMessage(error="invalid_request", content=[TextBlock(text=text)]) if (
                     "was removed" in text
                 ):
-                    # Claude Code would go on without a rejected file, and tell nobody.
+                    # The provider rejected a file, and Claude Code is about to continue without it. Fail
+                    # instead, so that `recovery.py` decides which files to drop and tells the user.
                     return _Failure(REJECTED, 400, text)
                 case ResultMessage():
-                    if message.is_error and (
-                        message.api_error_status or reply.stop_reason not in _INCOMPLETE
-                    ):
+                    # Claude Code also reports a truncated or refused response as an error, but without an
+                    # HTTP status. Return such a response, whose finish reason says what happened.
+                    is_incomplete = not message.api_error_status and reply.stop_reason in _INCOMPLETE
+                    if message.is_error and not is_incomplete:
                         return _Failure.of(message)
                     return reply.response()
         raise EOFError("it exited without a result")
@@ -212,8 +229,9 @@ class ClaudeSession(Session):
         """Add an event of Anthropic's streaming API to the reply."""
         match event:
             case {"type": "message_start", "message": start}:
+                # If an earlier message had begun, Claude Code has sent a request that we did not ask for.
                 self.has_diverged |= bool(reply.usage)
-                # Claude Code continues a reply that ran out of tokens. Anything else is a retry.
+                # It either continues a reply that ran out of tokens, so the text so far is kept, or retries.
                 texts = [block for block in reply.blocks if "text" in block]
                 reply.blocks = texts if reply.stop_reason == "max_tokens" else []
                 reply.usage, reply.stop_reason = start.get("usage") or {}, ""
@@ -247,6 +265,7 @@ class ClaudeSession(Session):
         )
 
     async def _call_tool(self, _context: object, params: types.CallToolRequestParams) -> types.CallToolResult:
+        """Answer Claude Code's call to a tool with the result from the agent loop, once that is available."""
         call_id = cast(dict[str, str], params.meta)["claudecode/toolUseId"]
         result = await self._results[call_id].get()
         content = types.TextContent(text=_escaped_text(result))
@@ -256,12 +275,15 @@ class ClaudeSession(Session):
         return types.CallToolResult(content=[content, *images], is_error=result.outcome != "success")
 
     async def _allow_tool(self, call: Any, *_: object) -> Any:
+        """Let Claude Code call the agent's tools, and deny any other. Approvals happen in the agent loop."""
         decision = "allow" if any(tool.name == call["tool_name"] for tool in self._context.tools) else "deny"
         return {"hookSpecificOutput": {"hookEventName": "PreToolUse", "permissionDecision": decision}}
 
     def _explain(self, failure: _Failure, log_file: Path) -> TurnError:
         status, detail = failure.status, failure.detail
-        # The result has only the outermost message of an error. What a gateway has wrapped is in the log.
+        # Claude Code reports only an error's outermost message. If a gateway has wrapped the provider's
+        # error, the cause is only in the log, in a line such as `[ERROR] API error (attempt 1/3): 400 400
+        # BODY`.
         with contextlib.suppress(OSError, IndexError):
             log = log_file.read_text("utf-8", "replace")
             detail = re.findall(rf"\[ERROR\] API error \(attempt \S+ {status} {status} (.+)", log)[0]
@@ -304,7 +326,11 @@ def _decode(block: dict[str, Any]) -> ModelResponsePart:
 
 
 def _escaped_text(part: object) -> str:
-    """Return the text of a message or result, without the tag that Claude Code uses for its own notes."""
+    """Return the text of a message or result, with any `<system-reminder>` tag escaped.
+
+    Claude Code puts its own instructions to the model in that tag, so a user or tool must not be able to
+    imitate it. Closing tags and variants such as `< System_Reminder` are escaped too.
+    """
     return re.sub(r"(?i)<(?=[\s/]*system[\s_-]*reminder)", "&lt;", part_text(part))
 
 
@@ -340,13 +366,12 @@ def _encode(part: object) -> object:
     text = {"type": "text", "text": part.content if isinstance(part, TextPart) else _escaped_text(part)}
     if not isinstance(part, ToolReturnPart):
         return text
-    # Claude Code writes results in these two forms. Reasoning stays valid only if they do not change.
-    content = (
-        {"content": [text, *_encode_files(part)]}
-        if part.outcome == "success"
-        else {"content": text["text"], "is_error": True}
-    )
-    return {"type": "tool_result", "tool_use_id": part.tool_call_id, **content}
+    # Use exactly the forms in which Claude Code first sent the result. Any difference would invalidate the
+    # signed reasoning that follows it.
+    result = {"type": "tool_result", "tool_use_id": part.tool_call_id}
+    if part.outcome == "success":
+        return {**result, "content": [text, *_encode_files(part)]}
+    return {**result, "content": text["text"], "is_error": True}
 
 
 def _model_variables(model: ModelConfig) -> dict[str, str]:

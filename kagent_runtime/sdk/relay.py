@@ -1,9 +1,12 @@
-"""Pass Codex's requests on to the provider, and keep what Codex discards of the responses.
+"""A small HTTP proxy between Codex and the model's provider, which records what Codex discards.
 
-Codex reports neither the body of an HTTP 429, nor the cause that a gateway wraps, nor a `refusal` part.
-Without them, a request that can never fit a quota looks like a busy minute, and a refusal like success.
+Codex does not report the body of an HTTP 429, the cause inside a gateway's error, or the `refusal` part of a
+response. Without them, a request that is too large ever to fit a quota would look like a temporary rate
+limit, and a refusal would look like success. `codex.py` therefore points Codex at this relay, and reads those
+details from `Relay.latest`.
 
-The relay listens on loopback while Codex runs. It calls only the model's origin, and holds no API key.
+The relay listens on the loopback interface while Codex runs. It contacts only the origin (scheme, host and
+port) of the configured model, and holds no API key of its own.
 """
 
 from __future__ import annotations
@@ -93,7 +96,7 @@ class Relay:
 
 
 async def _send(provider: httpx2.AsyncClient, request: httpx2.Request) -> httpx2.Response:
-    """Send a request, and follow redirects within its origin. No other may get the conversation."""
+    """Send a request, and follow redirects only within its origin, so no other host gets the conversation."""
     response = await provider.send(request, stream=True)
     for _ in range(_MAX_REDIRECTS):
         redirected = response.next_request
@@ -117,7 +120,7 @@ async def _pass_back_failure(response: httpx2.Response, codex: _Connection, outc
     if response.next_request:
         body = f"it redirects to {_origin(response.next_request.url)}, which was not contacted".encode()
     outcome.failure = httpx2.Response(status, headers=_headers_for_codex(response), content=body)
-    # Codex itself would follow a redirect to any host.
+    # Turn a redirect into an error, because Codex would follow it to any host.
     status = max(status, HTTPStatus.BAD_REQUEST)
     await codex.send(h11.Response(status_code=status, headers=_headers_for_codex(response)))
     await codex.send(h11.Data(body))
@@ -131,13 +134,14 @@ def _headers_for_codex(response: httpx2.Response) -> list[tuple[bytes, bytes]]:
 
 
 async def _pass_back(response: httpx2.Response, codex: _Connection, outcome: Outcome) -> None:
-    """Stream a response to Codex. Each fact is in `outcome` before Codex can react to it."""
+    """Stream a response to Codex. A refusal is recorded in `outcome` before Codex receives it."""
     await codex.send(h11.Response(status_code=response.status_code, headers=_headers_for_codex(response)))
     unfinished = b""
     async for chunk in response.aiter_bytes():
         *lines, unfinished = (unfinished + chunk).split(b"\n")
         for line in lines:
-            if (refusal := _read_refusal(line)) is not None:
+            refusal = _read_refusal(line)
+            if refusal is not None:
                 outcome.refusal = refusal
         await codex.send(h11.Data(chunk))
     await codex.send(h11.EndOfMessage())
@@ -150,7 +154,9 @@ def _read_refusal(line: bytes) -> str | None:
     except ValueError:
         return None
     match event:
-        case {"type": "response.refusal.done", "refusal": str(text)} | {
+        case {"type": "response.refusal.done", "refusal": str(text)}:
+            return text
+        case {
             "type": "response.output_item.done",
             "item": {"content": [*_, {"type": "refusal", "refusal": str(text)}]},
         }:
@@ -159,6 +165,7 @@ def _read_refusal(line: bytes) -> str | None:
 
 
 def _end_to_end(headers: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
+    """Return the headers that a proxy may forward, without those that describe one connection."""
     return [(name, value) for name, value in headers if name.lower() not in _PER_CONNECTION]
 
 

@@ -1,8 +1,11 @@
 """Use a Claude Code or Codex process to send requests to a model.
 
-The runtime owns the conversation and runs the tools. While they run, the CLI waits for their results. If
-the next request only adds those results, the same process continues. For any other request, such as a
-shortened conversation, a new process is started and given the whole history.
+The agent loop in `kagent_runtime.agent` sends one request at a time, and runs the tools itself. A CLI,
+however, expects to run a whole turn. `Session` bridges the two by wrapping the CLI in a generator, the
+`Exchange`, which yields each response of the model and keeps the CLI waiting while the tools run.
+
+If the next request only adds the results of those tools, they are passed to the same process. For any other
+request, such as a shortened conversation, a new process is started and given the whole history.
 """
 
 from __future__ import annotations
@@ -31,6 +34,7 @@ _INHERITED: Final = re.compile(
     r"PATH|LANG|TZ|(HTTPS?|ALL|NO)_PROXY|SSL_CERT_(FILE|DIR)|(AWS|GOOGLE)_.*|OPENAI_ORGANIZATION",
     re.IGNORECASE,
 )
+"""Matches the names of the variables that a CLI inherits, such as `HTTPS_PROXY` and `AWS_REGION`."""
 
 
 class Session(Caller):
@@ -56,7 +60,9 @@ class Session(Caller):
         # A running CLI takes only text and images as a tool's result.
         has_pdf = any(not file.is_image for part in request.messages[-1].parts for file in part_files(part))
         try:
-            if request.prefixes[-2] == self._prefix and not has_pdf:
+            # `prefixes[-2]` identifies the request without its last message, which has the tools' results.
+            continues_exchange = request.prefixes[-2] == self._prefix
+            if continues_exchange and not has_pdf:
                 response = await self._exchange.asend(cast(list[ToolReturnPart], request.messages[-1].parts))
             else:
                 await self.close()
@@ -69,6 +75,7 @@ class Session(Caller):
                 response = await anext(self._exchange)
         except Exception as error:
             await self.close()
+            # Other code explains these errors, except for a broken pipe, which means that the CLI has died.
             if isinstance(error, TurnError | OSError) and not isinstance(error, BrokenPipeError):
                 raise
             cause = str(error).partition("\n")[0]
@@ -77,7 +84,7 @@ class Session(Caller):
                 f"{self.program} stopped unexpectedly: {cause}",
                 "check the actor's log and memory limit, then send the message again",
             ) from None
-        # A CLI answers a call to an unknown tool by itself.
+        # If the model calls an unknown tool, the CLI answers with a result of its own instead of ours.
         names = {tool.name for tool in request.context.tools}
         self.has_diverged |= any(call.tool_name not in names for call in response.tool_calls)
         self._prefix = request.prefix_with(response) if response.tool_calls else ""
