@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import os
 import pty
+import re
 import select
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,6 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 _MAX_SILENCE_SECONDS = 180
+_QUESTION_WITH_DEFAULT = re.compile(r" \[\S+\]: \Z")  # as in `target [ateapi/v1]: `
 
 
 @dataclass
@@ -41,9 +43,10 @@ class TerminalProcess:
             assert self._read(), self.shown
 
     def rest(self) -> str:
-        """Read until the program exits and return all output."""
+        """Read until the program exits and return all output. Accept the default answer to any question."""
         while self._read():
-            pass
+            if _QUESTION_WITH_DEFAULT.search(self.shown):
+                os.write(self.terminal, b"\n")
         return self.shown
 
     def _read(self) -> bool:
