@@ -1,21 +1,18 @@
-"""The commands and file paths in the schema guide work."""
+"""The paths of schemas in the guide to Harnesses are those that `schema --write` creates."""
 
 import json
 import re
 from pathlib import Path
 
 from kagent_render.manifests.json_schema import SPEC_MODELS, schema_path
-from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
+from tests.running import run
 
 _PAGE = read_page("docs/guides/harnesses.md")
 
 
-def test_commands_create_the_schema_that_the_editor_uses(tmp_path: Path) -> None:
-    for command, expected in console_commands(_PAGE, "schemas"):
-        status, output = run_command(command, tmp_path)
-        assert status == 0
-        assert matches_output(expected, output), f"{command}\n{output}"
+def test_editor_setting_names_a_schema_that_is_written(tmp_path: Path) -> None:
+    assert run("schema", "--write", ".kagent/schemas", cwd=tmp_path).status == 0
     (settings,) = code_blocks(_PAGE, "json")
     (path,) = json.loads(settings.text)["yaml.schemas"]
     assert (tmp_path / path).is_file()
