@@ -1,4 +1,14 @@
-"""Decide how to convert each 0.x object, and which objects each build must produce after the migration."""
+"""Decide how `migrate` converts each kagent 0.x object to kagent 1.0's API.
+
+One manifest can be deployed several times. For example, an Agent in a kustomize base may be patched
+differently by a staging and a production overlay. The object as it is written in its file is a
+`SourceObject`, and each deployed version of it is a `Build`. We edit the file once, and the result has to be
+right in every build.
+
+So this module edits nothing. For each object it returns a converter for the manifest, the new objects that
+1.0 needs beside it (such as a Harness), and an `Expectation` for each object that each build must produce
+afterwards. `plan.py` makes the edits, builds again, and compares the result with the expectations.
+"""
 
 from __future__ import annotations
 
@@ -65,14 +75,14 @@ class Converted:
 
 
 class Conversion:
-    """Converts all the 0.x objects in a `Catalog`, except those in `skipped`.
+    """Converts all the 0.x objects in a `Catalog`, except those in `skipped`. The constructor does the work.
 
-    A ModelConfig or RemoteMCPServer stays as it is while an unconverted agent uses it. Converted Agents
-    then get a 1.0 copy of it.
+    A ModelConfig or RemoteMCPServer stays as it is while an unconverted agent uses it. Converted Agents then
+    get a 1.0 copy of it.
 
     Attributes:
         converted: The objects to rewrite.
-        findings: Each object's errors and `MigrationLossy` warnings, each with the build that it occurs in.
+        problems: Each object's errors and `MigrationLossy` warnings, each with the build that it occurs in.
     """
 
     def __init__(
@@ -82,26 +92,34 @@ class Conversion:
         self.problems: defaultdict[SourceObject, list[tuple[Build, Diagnostic]]] = defaultdict(list)
         self._catalog = catalog
         self._pinners = pinners
+        # The specs of the objects generated so far, by kind, then name, then `Build.place`.
         self._shared: defaultdict[str, dict[str, dict[object, Any]]] = defaultdict(dict)
+        # The Agent for which each `(kind, namespace, name)` was generated.
         self._owners: dict[tuple[str, str | None, str], SourceObject] = {}
         candidates = [source for source in catalog.objects if source not in skipped]
         agents = [source for source in candidates if source.is_old("Agent")]
         self._agents = set(agents)
         # An Agent that another Agent calls gets a separate AgentTemplate. This applies even if the caller is
         # skipped, so that the template exists when the caller is migrated later.
-        self._children = {
-            used for source in catalog.objects if source.is_old("Agent") for used in self._find_used(source)
-        }
+        self._children: set[SourceObject] = set()
+        for source in catalog.objects:
+            if source.is_old("Agent"):
+                self._children.update(self._find_used(source))
         self._convert_dependencies(candidates)
         for source in sorted(agents, key=self._rank):
-            self.problems[source] += [
-                (build, problem) for build in source.builds for problem in self._check(build)
-            ]
-            try:
-                if not any(problem.is_error for _, problem in self.problems[source]):
-                    self.converted[source] = self._convert_agent(source)
-            except BlockedError as error:
-                self.problems[source] += [(source.builds[0], problem) for problem in error.diagnostics]
+            self._check_and_convert_agent(source)
+
+    def _check_and_convert_agent(self, source: SourceObject) -> None:
+        """Convert an Agent, unless it has an error in any of its builds, which all share one manifest."""
+        problems = self.problems[source]
+        for build in source.builds:
+            problems.extend((build, problem) for problem in self._check(build))
+        if any(problem.is_error for _, problem in problems):
+            return
+        try:
+            self.converted[source] = self._convert_agent(source)
+        except BlockedError as error:
+            problems.extend((source.builds[0], problem) for problem in error.diagnostics)
 
     def _convert_dependencies(self, candidates: list[SourceObject]) -> None:
         # A model or server must stay on 0.x while an unconverted object uses it.
@@ -120,25 +138,27 @@ class Conversion:
         kustomize base come first, and Agents with the same name in different files stay adjacent.
         """
         places = len(self._list_places(agent))
-        return is_external(agent.written), -places, str(agent.ref.name) if places > len(agent.builds) else ""
+        has_copies = places > len(agent.builds)
+        name = str(agent.ref.name) if has_copies else ""
+        return is_external(agent.written), -places, name
 
     def _list_places(self, agent: SourceObject) -> set[object]:
         """Return the `Build.place` of every deployment of an Agent or of a copy of that Agent.
 
         A copy is an Agent with the same name in another file, as in a repository with one file per cluster.
         """
-        found = (self._catalog.find(build, "Agent", build.document.ref.name or "") for build in agent.builds)
-        return {build.place for copies in found for copy, _ in copies for build in copy.builds}
+        places: set[object] = set()
+        for build in agent.builds:
+            for copy, _ in self._catalog.find(build, "Agent", build.document.ref.name or ""):
+                places.update(copy_build.place for copy_build in copy.builds)
+        return places
 
     def _find_used(self, source: SourceObject) -> Iterator[SourceObject]:
+        """Yield the objects that `source` refers to in any of its builds."""
         for build in source.builds:
             for reference in _list_references(build.document):
-                yield from (
-                    used
-                    for used, _ in self._catalog.find(
-                        build, reference.kind, reference.name, reference.namespace
-                    )
-                )
+                for used, _ in self._catalog.find(build, reference.kind, reference.name, reference.namespace):
+                    yield used
 
     def _convert_dependency(self, source: SourceObject) -> None:
         namespaces = self._catalog.namespaces
@@ -154,14 +174,13 @@ class Conversion:
     def _check(self, build: Build) -> Iterator[Diagnostic]:
         """Report the settings that an Agent would lose, its invalid fields and its broken references."""
         agent = build.document
-        found = check_agent(agent, build.unit.config.target)
-        yield from found
-        if any(problem.is_error for problem in found):
+        problems = check_agent(agent, build.unit.config.target)
+        yield from problems
+        if any(problem.is_error for problem in problems):
             return
-        for reference in (
-            ReferenceField(("metadata", "name"), "Agent", agent.ref.name or ""),
-            *_list_references(agent),
-        ):
+        # Look up the Agent's own name too, to find out whether it has conflicting definitions.
+        own_name = ReferenceField(("metadata", "name"), "Agent", agent.ref.name or "")
+        for reference in (own_name, *_list_references(agent)):
             definitions = self._catalog.find(build, reference.kind, reference.name, reference.namespace)
             if reference.kind not in NOT_FOUND:
                 hint = "use `RemoteMCPServer`, `MCPServer` or `Service`"
@@ -183,18 +202,20 @@ class Conversion:
                 )
                 message = f"{reference.kind} `{reference.name}` is defined differently in {places}"
                 yield agent.diagnostic(Reason.DUPLICATE_OBJECT, reference.field, message, hint=hint)
-            elif definitions and (
-                problem := self._check_target(*definitions[0], is_self=reference.field[0] != "spec")
-            ):
-                yield blocked(
-                    agent,
-                    reference.field,
-                    f"it uses {reference.kind} `{reference.name}`, {problem[0]}",
-                    problem[1],
-                )
+            elif definitions:
+                source, used = definitions[0]
+                obstacle = self._check_target(source, used, is_self=reference.field[0] != "spec")
+                if obstacle:
+                    why, hint = obstacle
+                    message = f"it uses {reference.kind} `{reference.name}`, {why}"
+                    yield blocked(agent, reference.field, message, hint)
 
     def _check_target(self, source: SourceObject, used: Document, *, is_self: bool) -> tuple[str, str] | None:
-        """Return a problem and a hint if the Agent `source` cannot refer to `used` in 1.0, or else None."""
+        """Return why a 1.0 Agent could not refer to an object, with a hint, or None if it can.
+
+        `source` is that object as it is written, and `used` is the same object as it is deployed. `is_self`
+        means that the object is the Agent itself, so the rules for sub-agents do not apply.
+        """
         if used.ref.kind in _DEPENDENCIES and used.ref.api_version.endswith("v1alpha1"):
             return "which is `v1alpha1`", "rewrite that object as `kagent.dev/v1alpha2` first"
         if used.ref.kind in _DEPENDENCIES and not isinstance(used.value.get("spec"), dict):
@@ -208,23 +229,30 @@ class Conversion:
         return None
 
     def _find(self, build: Build, reference: ReferenceField) -> Document | None:
+        """Return the deployed object that a reference in `build` points at, or None if there is none."""
         if reference.kind == "Service":
             # kmcp creates a Service with the name of each MCPServer.
             service = self._catalog.find_service(
                 build, reference.name, reference.namespace or build.document.ref.namespace
             )
             return service or self._find(build, replace(reference, kind="MCPServer"))
-        return next(
-            (
-                found
-                for _, found in self._catalog.find(build, reference.kind, reference.name, reference.namespace)
-            ),
-            None,
-        )
+        definitions = self._catalog.find(build, reference.kind, reference.name, reference.namespace)
+        if not definitions:
+            return None
+        _, document = definitions[0]
+        return document
 
     def _convert_agent(self, source: SourceObject) -> Converted:
+        """Convert an Agent, and generate the objects that it needs in 1.0.
+
+        Raises:
+            BlockedError: One of those objects cannot be generated.
+        """
         converter = AgentConverter("AgentTemplate" if source in self._children else "Agent")
-        result, name = Converted(converter), source.ref.name or ""
+        result = Converted(converter)
+        name = source.ref.name or ""
+
+        # Generate the EgressPolicy, models and servers. Each is written once, but its spec may vary by build.
         needs: defaultdict[tuple[str, str, str], dict[Build, Any]] = defaultdict(dict)
         for build in source.builds:
             self._read_tools(build, converter)
@@ -245,22 +273,22 @@ class Conversion:
                 skills=list(self._pinners[build.unit.project.directory].skills(build.document)),
             )
 
-        specs = {
-            build: harness_spec(
-                build.document,
-                build.unit.config,
-                self._pinners[build.unit.project.directory],
-                for_build(build).model_name,
-            )
-            for build in source.builds
-        }
-        is_plain = any(spec.get("kagent") == {} and "env" not in spec for spec in specs.values())
+        # In 0.x an Agent has its own runtime settings. In 1.0 they move to a Harness.
+        harness_specs = {}
+        for build in source.builds:
+            pinner = self._pinners[build.unit.project.directory]
+            model_name = for_build(build).model_name
+            harness_specs[build] = harness_spec(build.document, build.unit.config, pinner, model_name)
+        # A Harness with nothing but the defaults suits many Agents, so it is not named after this one.
+        is_plain = any(spec.get("kagent") == {} and "env" not in spec for spec in harness_specs.values())
         names = ["kagent"] if is_plain else [f"{name}-runtime"]
-        converter.names["Harness", ""] = self._generate(source, result, "Harness", names, specs)
+        converter.names["Harness", ""] = self._generate(source, result, "Harness", names, harness_specs)
+
         for build in source.builds:
             result.expected += [
                 Expectation(build, name, value) for value in for_build(build).convert(build.document.value)
             ]
+        # The file gets the names without a prefix or suffix, because kustomize adds those when it builds.
         base = _least_patched(source, source.builds)
         result.converter = replace(
             for_build(base), names=converter.names, children=base.unit.escape(converter.children)
@@ -273,9 +301,11 @@ class Conversion:
             name, namespace = get_field(tool, "agent", "name"), get_field(tool, "agent", "namespace")
             if namespace and namespace != build.document.ref.namespace:
                 converter.foreign_namespaces.add(namespace)
-            for _, child in self._catalog.find(build, "AgentTemplate", name) or self._catalog.find(
-                build, "Agent", name
-            ):
+            # An Agent that was migrated earlier already has its AgentTemplate.
+            definitions = self._catalog.find(build, "AgentTemplate", name)
+            if not definitions:
+                definitions = self._catalog.find(build, "Agent", name)
+            for _, child in definitions:
                 converter.children[name] = add_styles(get_field(child.value, "spec", "description"))
 
     def _list_needs(self, source: SourceObject, build: Build) -> Iterator[tuple[tuple[str, str, str], Any]]:
@@ -285,7 +315,8 @@ class Conversion:
         that the new object stands in for; see `AgentConverter.names`.
         """
         agent = build.document
-        if domains := get_list(agent.value, "spec", "sandbox", "network", "allowedDomains"):
+        domains = get_list(agent.value, "spec", "sandbox", "network", "allowedDomains")
+        if domains:
             destinations = [
                 {"origin": f"https://{domain}"} for domain in dict.fromkeys(map(str.lower, domains))
             ]
@@ -294,20 +325,26 @@ class Conversion:
             used = self._find(build, reference)
             if used is None or reference.kind in ("Agent", "ConfigMap"):
                 continue
+            # For an MCP server, the first four steps of the field are `spec.declarative.tools[N]`.
             tool = get_field(agent.value, *reference.field[:4])
             headers = get_list(tool, "headersFrom")
             host = f"{reference.name}.{reference.namespace or agent.ref.namespace}{SERVICE_SUFFIX}"
             if reference.kind in _DEPENDENCIES:
                 owner = self._catalog.find(build, reference.kind, reference.name, reference.namespace)[0][0]
                 is_new = owner in self.converted or used.ref.group == NEW_GROUP
+                # The Agent can use the original if that is on 1.0 and in its own namespace. If the tool adds
+                # headers it needs a copy, because they move into the server's spec.
                 if is_new and not headers and used.ref.namespace == agent.ref.namespace:
                     continue
                 spec = self._copy_spec(source, build, reference, used)
-            elif (spec := service_server_spec(used, host)) is None:
-                hint = "set the annotation `kagent.dev/mcp-service-port` on the Service"
-                raise BlockedError(
-                    blocked(agent, reference.field, f"Service `{reference.name}` has no MCP port", hint)
-                )
+            else:
+                # The tool names a Service or an MCPServer, so generate a RemoteMCPServer for its address.
+                spec = service_server_spec(used, host)
+                if spec is None:
+                    hint = "set the annotation `kagent.dev/mcp-service-port` on the Service"
+                    raise BlockedError(
+                        blocked(agent, reference.field, f"Service `{reference.name}` has no MCP port", hint)
+                    )
             if headers:
                 spec["headersFrom"] = merge_headers(spec, tool)
             if reference.kind == "ModelConfig":
@@ -342,22 +379,23 @@ class Conversion:
         the same specs and is deployed everywhere that this Agent is.
         """
         wanted: dict[object, Any] = {build.place: spec for build, spec in specs.items()}
-        copies = self._list_places(source) - {build.place for build in source.builds}
+        places_of_copies = self._list_places(source) - {build.place for build in source.builds}
         for name, provided in self._shared[kind].items():
-            if copies <= provided.keys() and all(
-                provided.get(place) == spec for place, spec in wanted.items()
-            ):
+            # The object must exist for this Agent's copies too, or they would end up with different names.
+            covers_copies = places_of_copies <= provided.keys()
+            if covers_copies and all(provided.get(place) == spec for place, spec in wanted.items()):
                 return name
+
         numbered = (f"{names[-1]}-{number}" for number in itertools.count(2))
-        name = next(
-            candidate
-            for candidate in itertools.chain(names, numbered)
-            if self._claim(source, kind, candidate)
-        )
+        for name in itertools.chain(names, numbered):
+            if self._claim(source, kind, name):
+                break
         self._shared[kind].setdefault(name, {}).update(wanted)
 
         def manifest(name: str, namespace: str | None, spec: Any) -> dict[str, Any]:
-            metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
+            metadata = {"name": name}
+            if namespace:
+                metadata["namespace"] = namespace
             return {"apiVersion": NEW_VERSION, "kind": kind, "metadata": metadata, "spec": spec}
 
         base = _least_patched(source, specs)
@@ -376,6 +414,7 @@ class Conversion:
         owners = [self._owners[key] for key in keys if key in self._owners]
         if any(owner is source or owner.ref != source.ref for owner in owners):
             return False
+        # The repository may already have an object of that name.
         if any(self._catalog.find(build, kind, build.rename(name)) for build in source.builds):
             return False
         self._owners.update(dict.fromkeys(keys, source))
@@ -390,9 +429,7 @@ def _least_patched(source: SourceObject, builds: Collection[Build]) -> Build:
 
 def _list_references(agent: Document) -> Iterator[ReferenceField]:
     """Yield an Agent's references to other objects, except for calls to agents in other namespaces."""
-    local = (None, agent.ref.namespace)
-    return (
-        reference
-        for reference in list_references(agent)
-        if "agent" not in reference.field or reference.namespace in local
-    )
+    for reference in list_references(agent):
+        is_local = reference.namespace in (None, agent.ref.namespace)
+        if is_local or "agent" not in reference.field:
+            yield reference

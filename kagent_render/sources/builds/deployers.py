@@ -1,7 +1,14 @@
 """Translate Flux Kustomizations and Argo CD Applications into the kustomization that each one builds.
 
-Both tools edit the kustomization in their source directory, or read the directory's files if it has none. See
-https://fluxcd.io/flux/components/kustomize/kustomizations/ and
+We call these objects *deployers*. A deployer names a directory in Git, and can change what is deployed from
+it. For example, a Flux Kustomization may set `targetNamespace` or patch an agent's model. To see the agents
+that the cluster really gets, the renderer has to make the same changes.
+
+Both tools work in the same way: they edit the kustomization in the directory before they build it, or use the
+directory's files if it has none. `plan_deployer` imitates that. If a deployer uses an option that we do not
+imitate, we report an error, because the lock might otherwise describe an agent that is never deployed.
+
+See https://fluxcd.io/flux/components/kustomize/kustomizations/ and
 https://argo-cd.readthedocs.io/en/stable/user-guide/kustomize/.
 """
 
@@ -35,8 +42,10 @@ from kagent_render.sources.files.checkout import (
 )
 from kagent_render.sources.files.parsing import mentions_deployer
 
+# An "edit" is an option that the deployer copies into the kustomization's field of the same name.
 _SHARED_EDITS: Final = ("namePrefix", "nameSuffix", "patches", "components", "images")
 _ARGOCD_EDITS: Final = (*_SHARED_EDITS, "namespace", "commonLabels", "commonAnnotations")
+# The options that we either imitate or can safely ignore. `_check_options` reports any other.
 _FLUX_OPTIONS: Final = (
     *(*_SHARED_EDITS, "path", "targetNamespace", "postBuild", "commonMetadata", "ignoreMissingComponents"),
     "buildMetadata",
@@ -58,6 +67,8 @@ _FLUX_IGNORED_BY_DEFAULT: Final = """
 """
 """See https://fluxcd.io/flux/components/source/gitrepositories/#default-exclusions."""
 _FLUX_APPLY_POLICY: Final = "kustomize.toolkit.fluxcd.io/ssa"
+# Matches `[NAME=]NEW_NAME[:TAG][@DIGEST]`, such as `agent=example.com/agent:1.2`. The groups are named after
+# the fields of an entry in a kustomization's `images`.
 _IMAGE: Final = re.compile(
     r"(?:(?P<name>[^=]*)=)?(?P<newName>.*?)(?::(?P<newTag>[^:/@]+))?(?:@(?P<digest>.+))?$"
 )
@@ -118,7 +129,8 @@ class Deployer:
                 built, get_field(self.document.value, "spec", "destination", "namespace")
             )
         for block in ("labels", "annotations"):
-            if added := as_mapping(get_field(self.options, "commonMetadata", block)):
+            added = as_mapping(get_field(self.options, "commonMetadata", block))
+            if added:
                 existing = as_mapping(get_field(built.value, "metadata", block))
                 built = with_metadata(built, {block: {**existing, **added}})
         return built
@@ -131,22 +143,29 @@ class Deployer:
 
 def apply_policy(document: Document) -> str:
     """Return the lower-case value of an object's Flux apply policy label or annotation, such as `ignore`."""
-    values = (
-        get_field(document.value, "metadata", block, _FLUX_APPLY_POLICY)
-        for block in ("annotations", "labels")
-    )
-    return str(next(filter(None, values), "")).lower()
+    for block in ("annotations", "labels"):
+        policy = get_field(document.value, "metadata", block, _FLUX_APPLY_POLICY)
+        if policy:
+            return str(policy).lower()
+    return ""
 
 
 def _parse_image(text: str) -> dict[str, str]:
     """Convert an argument of `kustomize edit set image` to an entry of the `images` field."""
     match = _IMAGE.match(text)
-    parts = {name: value for name, value in match.groupdict().items() if value} if match else {}
+    if match is None:
+        return {"name": text}
+    parts = {name: value for name, value in match.groupdict().items() if value}
+    # Without `NAME=`, the image keeps its name and only its tag or digest changes.
     return {"name": parts.get("newName", text), **parts}
 
 
 def find_deployers(document: Document) -> list[Deployer]:
-    """Return the builds that a Flux or Argo CD object defines, unless they use the kagent-render plugin."""
+    """Return the deployers that an object defines: one for a Flux Kustomization, one per Argo CD source.
+
+    Any other object has none. An Argo CD source is skipped if it has no path, comes from a Helm or OCI
+    registry, or is built by the kagent-render plugin.
+    """
     kind = document.ref.group, document.ref.kind
     if kind == ("kustomize.toolkit.fluxcd.io", "Kustomization"):
         return [Deployer("flux", document, ("spec",))] if "spec" in document.value else []
@@ -170,7 +189,16 @@ def list_source_fields(application: Document) -> list[FieldPath]:
 
 
 def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[str], bool]) -> BuildPlan:
-    """List the files that Flux or Argo CD would build. `is_ignored` returns True for files to leave out."""
+    """Work out the kustomization that Flux or Argo CD would build, and the files that it needs.
+
+    Args:
+        planner: Collects the files of a kustomization.
+        deployer: The Flux Kustomization or Argo CD source.
+        is_ignored: Returns True for the files that Flux's ignore rules hide from the build.
+
+    Returns:
+        The plan of the build. Problems, such as an unsupported option, are in its `errors`.
+    """
     checkout, directory = planner.checkout, deployer.directory
     if directory is None:
         error = deployer.report(("path",), "the path is outside the repository", "remove `..` from it")
@@ -184,23 +212,21 @@ def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[st
             "", errors=[deployer.report(("path",), "this Application deploys a Helm chart", hint)]
         )
     existing = checkout.find_kustomization(directory)
-    entries = () if existing else (*checkout.files(directory), *checkout.links(directory))
-    names = list_resources(
-        checkout, deployer, directory, (entry for entry in entries if not is_ignored(entry))
-    )
+    names: list[str] = []
+    if not existing:
+        # Without a kustomization, Flux and Argo CD deploy the manifests that they find in the directory.
+        entries = (*checkout.files(directory), *checkout.links(directory))
+        visible = [entry for entry in entries if not is_ignored(entry)]
+        names = list_resources(checkout, deployer, directory, visible)
 
     def edit(value: dict[str, Any]) -> dict[str, Any]:
         if existing is None:
             value["resources"] = [f"./{name}" for name in names if not name.endswith(CONFIG_FILE)]
         edits = deployer.edits
-        if as_mapping(deployer.options.get("kustomize") or deployer.options).get("ignoreMissingComponents"):
-            paths = {
-                str(component): resolve_path(directory, str(component))
-                for component in as_list(edits.get("components"))
-            }
-            edits["components"] = [
-                component for component, path in paths.items() if path is None or checkout.files(path)
-            ]
+        # Argo CD has this option under `kustomize`, and Flux directly in its `spec`.
+        kustomize_options = as_mapping(deployer.options.get("kustomize") or deployer.options)
+        if kustomize_options.get("ignoreMissingComponents"):
+            edits["components"] = _drop_missing_components(checkout, directory, edits.get("components"))
         for name, content in edits.items():
             merge = _merge_images if name == "images" else _merge
             value[name.lower()] = merge(value.get(name.lower()), content)
@@ -216,18 +242,31 @@ def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[st
     return plan
 
 
+def _drop_missing_components(checkout: Checkout, directory: str, components: object) -> list[str]:
+    """Return the `components`, which are relative to `directory`, without those that have no files."""
+    kept = []
+    for component in dict.fromkeys(map(str, as_list(components))):
+        path = resolve_path(directory, component)
+        # A path outside the repository stays in the list, because we cannot tell whether it exists.
+        if path is None or checkout.files(path):
+            kept.append(component)
+    return kept
+
+
+def _read_deployers(checkout: Checkout, paths: Iterable[str]) -> Iterator[Deployer]:
+    for path in paths:
+        # Searching the text first avoids parsing the many files that have no deployer.
+        if path.endswith(MANIFEST_SUFFIXES) and mentions_deployer(checkout.peek(path)):
+            for document in checkout.documents(path):
+                yield from find_deployers(document)
+
+
 def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator[Document]:
     """Yield an equivalent kustomization for each Flux or Argo CD object in these files.
 
     Each result takes the path of the file that defines the object. Its resources are relative to that file.
     """
-    files = (
-        path for path in paths if path.endswith(MANIFEST_SUFFIXES) and mentions_deployer(checkout.peek(path))
-    )
-    deployers = (
-        deployer for path in files for found in checkout.documents(path) for deployer in find_deployers(found)
-    )
-    for deployer in deployers:
+    for deployer in _read_deployers(checkout, paths):
         value, directory, document = deployer.edits, deployer.directory, deployer.document
         if directory is None:
             continue
@@ -236,11 +275,10 @@ def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator
         for block, pairs in as_mapping(deployer.options.get("commonMetadata")).items():
             value[f"common{block.title()}"] = pairs
         entries = (*checkout.files(directory), *checkout.links(directory))
-        names = (
-            [""]
-            if checkout.find_kustomization(directory)
-            else list_resources(checkout, deployer, directory, entries)
-        )
+        if checkout.find_kustomization(directory):
+            names = [""]  # The directory itself is the only resource.
+        else:
+            names = list_resources(checkout, deployer, directory, entries)
         value["resources"] = [f"{prefix}/{name}" for name in names]
         value["components"] = [f"{prefix}/{name}" for name in as_list(value.get("components"))]
         value["metadata"] = [document.ref.namespace, document.ref.name, deployer.field, directory]
@@ -248,9 +286,12 @@ def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator
 
 
 def _merge(existing: object, added: object) -> object:
+    """Apply a deployer's edit to a field of a kustomization: extend a list or mapping, or replace a value."""
     if isinstance(added, list):
         return [*as_list(existing), *added]
-    return {**as_mapping(existing), **added} if isinstance(added, dict) else added
+    if isinstance(added, dict):
+        return {**as_mapping(existing), **added}
+    return added
 
 
 def _merge_images(existing: object, added: object) -> list[Any]:
@@ -262,11 +303,12 @@ def _merge_images(existing: object, added: object) -> list[Any]:
             merged.append(entry)
             continue
         index = names.index(entry.get("name"))
-        replaced = ("newTag", "digest") if entry.get("newTag") or entry.get("digest") else ()
-        merged[index] = {
-            key: value for key, value in as_mapping(merged[index]).items() if key not in replaced
-        }
-        merged[index] |= {key: value for key, value in entry.items() if value}
+        image = dict(as_mapping(merged[index]))
+        if entry.get("newTag") or entry.get("digest"):
+            image.pop("newTag", None)
+            image.pop("digest", None)
+        image.update({key: value for key, value in entry.items() if value})
+        merged[index] = image
     return merged
 
 
@@ -275,21 +317,34 @@ def list_resources(checkout: Checkout, deployer: Deployer, directory: str, paths
 
     `paths` has the directory's files. The results are relative to the directory.
     """
+    # The files of a Helm chart are templates, not manifests.
     names = [path[len(directory) :].lstrip("/") for path in paths if checkout.find_chart(path) is None]
     if deployer.kind == "flux":
-        nested = {posixpath.dirname(name) for name in names if is_kustomization(name)}
-        candidates = {*nested, *(name for name in names if name.endswith((".yaml", ".yml")))}
-        return sorted(name for name in candidates if nested.isdisjoint(parent_paths(name)))
+        return _list_flux_resources(names)
+
     options = as_mapping(deployer.options.get("directory"))
-    return [
-        name
-        for name in names
-        if name.endswith(MANIFEST_SUFFIXES)
-        and (options.get("recurse") or "/" not in name)
-        and _matches(name, str(options.get("include") or "*"))
-        and not _matches(name, str(options.get("exclude") or ""))
-        and b"+argocd:skip-file-rendering" not in checkout.peek(posixpath.join(directory, name))
-    ]
+    include, exclude = str(options.get("include") or "*"), str(options.get("exclude") or "")
+    resources = []
+    for name in names:
+        if not name.endswith(MANIFEST_SUFFIXES):
+            continue
+        # Unlike Flux, Argo CD looks into subdirectories only if it is told to.
+        if "/" in name and not options.get("recurse"):
+            continue
+        if not _matches(name, include) or _matches(name, exclude):
+            continue
+        # A file can opt out with this comment.
+        if b"+argocd:skip-file-rendering" in checkout.peek(posixpath.join(directory, name)):
+            continue
+        resources.append(name)
+    return resources
+
+
+def _list_flux_resources(names: Sequence[str]) -> list[str]:
+    """Select YAML files at any depth, but let a subdirectory with a kustomization replace all its files."""
+    kustomized = {posixpath.dirname(name) for name in names if is_kustomization(name)}
+    yaml_files = {name for name in names if name.endswith((".yaml", ".yml"))}
+    return sorted(name for name in kustomized | yaml_files if kustomized.isdisjoint(parent_paths(name)))
 
 
 def _matches(name: str, pattern: str) -> bool:
@@ -300,9 +355,11 @@ def _matches(name: str, pattern: str) -> bool:
 
 
 def _check_options(deployer: Deployer) -> Iterator[Diagnostic]:
+    """Report each option of a deployer that we neither imitate nor know to be harmless."""
     known: dict[FieldPath, tuple[str, ...]]
     if deployer.kind == "flux":
         known = {(): _FLUX_OPTIONS, ("postBuild",): ("substitute", "substituteFrom", "substituteStrategy")}
+        # `ignore` tells Flux not to correct drift in some fields. That is harmless for unrelated objects.
         if not any(map(_may_target_agents, as_list(deployer.options.get("ignore")))):
             known[()] += ("ignore",)
     else:
@@ -322,11 +379,9 @@ def _check_options(deployer: Deployer) -> Iterator[Diagnostic]:
 def _may_target_agents(rule: object) -> bool:
     """Return whether a rule in Flux's drift detection may ignore changes to objects that agents use."""
     kind = str(get_field(rule, "target", "kind") or "")
-    return (
-        not kind.isalnum()
-        or "Agent" in kind
-        or any(kind == known for _, known in PRIMARY_KINDS | SUPPORTING_KINDS)
-    )
+    if not kind.isalnum():  # The kind is missing or is a pattern, so it may match anything.
+        return True
+    return "Agent" in kind or any(kind == known for _, known in PRIMARY_KINDS | SUPPORTING_KINDS)
 
 
 def _check_overridden_files(
@@ -336,13 +391,14 @@ def _check_overridden_files(
     names = (".argocd-source.yaml", f".argocd-source-{deployer.document.ref.name}.yaml")
     if deployer.kind == "argocd":
         for name in names:
-            if (path := resolve_path(posixpath.dirname(plan.path), name)) and checkout.exists(path):
+            path = resolve_path(posixpath.dirname(plan.path), name)
+            if path and checkout.exists(path):
                 plan.inputs.add(path)
                 message = f"`{checkout.to_project(path)}` affects the deployment, but the renderer ignores it"
                 yield deployer.report(("path",), message, "make the same change in a kustomization instead")
-    if hidden := min(
-        (path for path in plan.inputs if is_ignored(path) and checkout.exists(path)), default=None
-    ):
+    hidden_files = [path for path in plan.inputs if is_ignored(path) and checkout.exists(path)]
+    hidden = min(hidden_files, default=None)
+    if hidden:
         message = (
             f"the build needs `{sanitize_text(checkout.to_project(hidden))}`, but Flux ignores that file"
         )
@@ -370,16 +426,22 @@ def load_ignore_rules(checkout: Checkout, paths: Sequence[str], ignore: str) -> 
 
     `paths` lists the repository's files, and `ignore` is the GitRepository's `spec.ignore`.
     """
-    files = sorted(
-        (path for path in paths if posixpath.basename(path) == ".sourceignore"), key=len, reverse=True
-    )
-    texts = [("", ignore.encode()), *((posixpath.dirname(path), checkout.peek(path)) for path in files)]
-    rules = [
-        (at, tuple(line for line in map(bytes.strip, text.splitlines()) if line and line[:1] != b"#"))
-        for at, text in texts
-    ]
-    defaults = (("", tuple(_FLUX_IGNORED_BY_DEFAULT.encode().split())),)
-    return _compile_ignore_rules(tuple(rule for rule in rules if rule[1]) or defaults)
+    # Order the rules by precedence: `spec.ignore` first, then each file before those in outer directories.
+    files = [path for path in paths if posixpath.basename(path) == ".sourceignore"]
+    texts = [("", ignore.encode())]
+    for path in sorted(files, key=len, reverse=True):
+        texts.append((posixpath.dirname(path), checkout.peek(path)))
+
+    rules = []
+    for directory, text in texts:
+        lines = [line.strip() for line in text.splitlines()]
+        patterns = tuple(line for line in lines if line and not line.startswith(b"#"))
+        if patterns:
+            rules.append((directory, patterns))
+    # The default exclusions apply only if the user has no rules at all.
+    if not rules:
+        rules.append(("", tuple(_FLUX_IGNORED_BY_DEFAULT.encode().split())))
+    return _compile_ignore_rules(tuple(rules))
 
 
 @lru_cache(maxsize=8)  # Matching is slow, and a review reads the same rules several times.
@@ -389,7 +451,8 @@ def _compile_ignore_rules(rules: tuple[tuple[str, tuple[bytes, ...]], ...]) -> C
     filters = [(directory, cache(IgnoreFilter(patterns).is_ignored)) for directory, patterns in rules]
 
     def is_ignored(path: str) -> bool:
-        # The first rule set with a verdict decides, on the file or else on one of its directories.
+        # The first set of rules that matches the file, or else one of its directories, decides. A match is
+        # True if it excludes the path, and False if a `!` pattern includes it again.
         for directory, match in filters:
             parents = [f"{parent}/" for parent in parent_paths(path) if parent != directory]
             for prefix in (path, *parents):
