@@ -116,7 +116,11 @@ class Blob:
 
 
 class Blobs:
-    """The texts and objects of one command. Equal ones are the same object, and so share their facts."""
+    """A cache of the files and objects that one command reads.
+
+    Files with identical content share one cached `Blob`, so each command analyzes that content only once.
+    Likewise, moving an object to the same namespace twice returns the same `Document`.
+    """
 
     def __init__(self) -> None:
         self._blobs: dict[bytes, Blob] = {}
