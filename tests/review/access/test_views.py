@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 
+from tests.browser import browser, open_html
 from tests.review.access.objects import (
     ADMIN,
     SKILL,
@@ -166,6 +167,12 @@ def test_html_has_the_picture_or_says_why_not(team: Repository, monkeypatch: pyt
     which = shutil.which
     monkeypatch.setattr(shutil, "which", lambda name: None if name == "dot" else which(name))
     assert "Install Graphviz" in output(team, "show", "-o", "html")
+
+
+@pytest.mark.server
+def test_html_follows_the_readers_color_scheme(team: Repository) -> None:
+    with browser() as opened, open_html(opened, output(team, "show", "-o", "html"), dark=True) as visit:
+        assert visit.page.evaluate("getComputedStyle(document.body).color") == "rgb(255, 255, 255)"
 
 
 def test_truncation_leaves_no_half_picture(team: Repository) -> None:
