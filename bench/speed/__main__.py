@@ -16,7 +16,7 @@ from pathlib import Path
 
 from bench.installation import CURRENT, Installation, install_revision
 from bench.measure import Cost, take_rounds, temporary_directory
-from bench.speed import renderer, service
+from bench.speed import load, renderer, service
 from bench.speed.first_reply import first_reply
 from bench.speed.flux import flux_review
 from bench.speed.wake import first_token
@@ -55,7 +55,7 @@ ROWS = (
 
 def main(arguments: list[str] | None = None) -> int:
     """Run the selected rows, and return 1 if any needs too much more CPU time than at the base commit."""
-    names = list(dict.fromkeys(row.name for row in ROWS))
+    names = [*dict.fromkeys(row.name for row in ROWS), "load"]
     parser = argparse.ArgumentParser(prog="python -m bench.speed", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(names)} (default: all)")
     parser.add_argument("--base", metavar="REVISION", help="also run this commit")
@@ -77,6 +77,9 @@ def main(arguments: list[str] | None = None) -> int:
         print(f"Python {platform.python_version()}, {os.cpu_count()} CPUs, medians in seconds\n")
         print(f"{'':40}{'time':>10}{'CPU':>10}{'ours / peer':>14}{'in CPU':>8}")
         passed = [_run_row(row, base, options.rounds) for row in rows]
+    # This measurement has no peer, and is not compared with the base.
+    if "load" in (options.names or names):
+        load.print_load(options.size or load.CALLS)
     print(f"\nFinished in {(time.monotonic() - started) / 60:.1f} minutes")
     return 0 if all(passed) else 1
 

@@ -41,13 +41,15 @@ def turn(installation: Installation, directory: Path, calls: int) -> Iterator[Wo
     namespace, harness, template = FIRST_AGENT
     with _serve_on_postgresql(installation, directory, calls) as (server, client, peers):
         instance = client.create(namespace, harness=harness, template=template)
-
-        def send() -> None:
-            task = client.send(namespace, instance.id, "Hello")
-            if task.status.state != a2a_pb2.TASK_STATE_COMPLETED:
-                raise RuntimeError(f"the task did not complete: {task}")
-
+        send = partial(send_short_message, client, namespace, instance.id)
         yield Workload(partial(_time_calls, server, send, calls), peers)
+
+
+def send_short_message(client: Client, namespace: str, instance_id: str) -> None:
+    """Send a message and wait for the reply. Raise `RuntimeError` unless its task completes."""
+    task = client.send(namespace, instance_id, "Hello")
+    if task.status.state != a2a_pb2.TASK_STATE_COMPLETED:
+        raise RuntimeError(f"the task did not complete: {task}")
 
 
 @contextmanager

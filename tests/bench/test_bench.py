@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from bench.growth import __main__ as growth
 from bench.installation import CURRENT, Installation
 from bench.measure import Cost
 from bench.speed import __main__ as speed
+from bench.speed import load
 from bench.speed.workload import Workload
 from tests.support import find_program
 
@@ -30,6 +32,14 @@ def test_growth_prints_a_verdict(capsys: pytest.CaptureFixture[str]) -> None:
     lines = capsys.readouterr().out.splitlines()[1:-1]
     assert lines
     assert all(line.split("(")[0].rstrip().endswith(("ok", "MISSED")) for line in lines)
+
+
+def test_load_reports_the_slowest_calls_and_not_the_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    durations = iter([500.0] + [1.0] * 197 + [101.0] * 3)
+    elapsed = [0.0]
+    monkeypatch.setattr(time, "perf_counter", lambda: sum(elapsed))
+    measured = load.measure_load([lambda: elapsed.append(next(durations))], calls=200)
+    assert measured == load.Load(calls_per_second=200 / 500, median_seconds=1, p99_seconds=101)
 
 
 def test_unknown_benchmark_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:
@@ -55,5 +65,5 @@ def test_only_more_cpu_time_than_the_base_commit_fails(
 
     monkeypatch.setattr(speed, "ROWS", [speed.Row("work", "work", prepare, 1)])
     monkeypatch.setattr(speed, "install_revision", lambda _, directory: Installation(directory, directory))
-    assert speed.main([]) == 0
-    assert speed.main(["--base=main"]) == status
+    assert speed.main(["work"]) == 0
+    assert speed.main(["work", "--base=main"]) == status
