@@ -1,6 +1,8 @@
 - id: kagent-render
   name: kagent-render
-  description: Renders the staged manifests and fails until the output is staged too
+  description: >-
+    Renders the staged manifests. If that changes the output, the hook stops the commit so that you can stage
+    the new files and commit them together with your edit.
   entry: kagent-render render --staged --exit-code
   language: python
   # pre-commit does not pass deleted files to hooks, but deleting a manifest changes the output, so the hook
@@ -13,7 +15,9 @@
   minimum_pre_commit_version: 3.2.0
 - id: kagent-render-check
   name: kagent-render-check
-  description: Checks that the staged output is up to date, without writing files or using the network
+  description: >-
+    Fails if the staged output is not up to date with the staged manifests. Unlike the kagent-render hook, it
+    never writes files or uses the network.
   entry: kagent-render check --staged --frozen
   language: python
   always_run: true
@@ -24,7 +28,9 @@
   minimum_pre_commit_version: 3.2.0
 - id: kagent-render-risk
   name: kagent-render-risk
-  description: Fails if the staged or pushed changes give an agent a risky ability. Needs no configuration
+  description: >-
+    Fails if the changes that you commit or push add a risk, such as an agent that can now read Secrets
+    without approval. It works without a kagent-render.yaml.
   entry: kagent-render diff --staged --fail-on risk
   language: python
   always_run: true

@@ -242,7 +242,7 @@ class Review:
             for commit in (base, head):
                 git_with_token("diff-tree", "-r", "--shortstat", EMPTY_TREE, commit)
         self.json: Json = json.loads(self.run("--output=json").stdout)
-        self.findings: dict[str, Json] = {finding["id"]: finding for finding in self.json["findings"]}
+        self.findings: dict[str, Json] = {finding["id"]: finding for finding in self.json["risks"]}
         gate = {name.strip() for name in (read_input("fail-on") or "risk").split(",")}
         self.failing = {
             key for key, found in self.findings.items() if gate & {"risk", "widening", found["rule"]}
@@ -569,7 +569,7 @@ def explain(review: Review, needed: set[str], record: Record, label: Label | Non
         return Verdict(unapproved, "")
     approver = _code(record.labeled_by)
     if not unapproved:
-        change = "commit" if review.fails_as_whole else "finding"
+        change = "commit" if review.fails_as_whole else "risk"
         return Verdict(
             set(), f"**Approved by {approver}**, until the label is removed or another {change} appears."
         )

@@ -46,7 +46,7 @@ class Compactor:
             model, history.summary, removed, 2 * history.size, _MAX_SUMMARY_LENGTH
         ):
             history.messages, history.summary = smaller.messages, summary
-            self.summarizer.turn.notify("earlier turns were summarized for the model")
+            self.summarizer.turn.notify("earlier messages were summarized for the model")
 
     async def shrink(self, history: History, model: ModelConfig) -> History | None:
         """Return a copy of a conversation, reduced to about half the size, or None if nothing can be removed.
@@ -117,7 +117,7 @@ class Compactor:
         except TurnError as error:
             if is_urgent and error.failure.reason == RATE_LIMITED:
                 raise
-            self.summarizer.turn.notify(f"cannot summarize earlier turns: {error.message}")
+            self.summarizer.turn.notify(f"cannot summarize earlier messages: {error.message}")
             return ""
         finally:
             await self.summarizer.close()

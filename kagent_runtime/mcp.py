@@ -164,7 +164,7 @@ class _Server:
                 return [await _DedicatedAgent(self._params, progress.turn).tool()]
             await self._refresh(progress.turn)
         except _UnavailableError as error:
-            problems.append(f"{error}; its tools are unavailable for this turn")
+            problems.append(f"{error}; its tools are unavailable for this task")
             is_available = False
         marker = lost_session_marker(progress.turn.directory, self.name)
         if self._identity() and marker.exists():  # The model remembers calls from a session that we do not.
@@ -694,7 +694,7 @@ class _DedicatedAgent:
                     last_contact = time.monotonic()
                 if time.monotonic() - last_contact > _GATEWAY_OUTAGE_SECONDS:
                     hint = "check that the sandbox can reach the RenderConfig's `tools.url`"
-                    message = f"cannot call the Dedicated agent `{self._name}`: {error}; {hint}"
+                    message = f"cannot call the Dedicated sub-agent `{self._name}`: {error}; {hint}"
                     raise _UnavailableError(message) from None
             finally:
                 session.close()

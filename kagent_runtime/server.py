@@ -156,7 +156,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
         actor = await self._resolve(context)
         after = await _read_after(context)
         if after and after > len((await self._attach(message.task_id, context)).events):
-            await abort(context, "NOT_FOUND", "the actor has no record of the request for this answer")
+            await abort(context, "NOT_FOUND", "the sandbox has no record of the request for this answer")
         # The asyncio task that runs the turn inherits this request's trace context.
         headers = dict(context.invocation_metadata())
         trace_context.attach(propagate.extract(headers))

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prove a deployment: create, talk, checkpoint, fork and delete through its server. This costs two short turns.
+# Prove a deployment: create, talk, checkpoint, fork and delete through its server. This costs two short tasks.
 # Options, such as --tls-ca, go to each kagent-apply command. The KAGENT_APPLY_* variables apply too.
 set -eu
 case ${1:--} in -*) echo "usage: smoke.sh AGENT [OPTION...]" >&2; exit 2 ;; esac
@@ -18,10 +18,10 @@ create() {
   echo "$created" | awk '$1 == "id" { print $2 }'
 }
 
-# Run a turn. It can complete without its sandbox's state or an MCP server, but then it has a notice.
+# Run a task. It can complete without its sandbox's state or an MCP server, but then it has a notice.
 talk() {
   task=$(kagent-apply send "$@" --output json) || return
-  case $task in *'"kagent.dev/notices"'*) echo "error: the turn completed only with the notice above" >&2; return 1 ;; esac
+  case $task in *'"kagent.dev/notices"'*) echo "error: the task completed only with the notice above" >&2; return 1 ;; esac
 }
 
 # Print the IDs of this agent's instances that are still being created, or have failed.

@@ -18,7 +18,11 @@ _checkpoint_argument = click.argument("checkpoint_id", metavar="CHECKPOINT")
 
 @click.group()
 def checkpoint() -> None:
-    """Save the state of an instance, so that you can fork it later."""
+    """Save the state of an instance, so that you can fork it later.
+
+    A checkpoint records a conversation at one moment. `kagent-apply fork` creates a new instance that
+    continues from that moment, for example to try a different question without affecting the original.
+    """
 
 
 @checkpoint.add_command
@@ -26,9 +30,10 @@ def checkpoint() -> None:
 @instance_argument
 @request_id_option
 def create(context: ClientContext, instance_id: str, request_id: str | None) -> None:
-    """Save an instance's conversation and all its agents.
+    """Save the current state of an instance as a checkpoint.
 
-    No task may be running. The instance can be used again as soon as the command returns.
+    The checkpoint includes the conversation and the state of the root agent and all its sub-agents. The
+    instance must not be running a task. You can use it again as soon as the command returns.
     """
     created = context.client.create_checkpoint(
         *context.find(instance_id),
@@ -46,7 +51,7 @@ def create(context: ClientContext, instance_id: str, request_id: str | None) -> 
 def list_checkpoints(context: ClientContext, instance_id: str, all_creators: bool, limit: int) -> None:
     """List your checkpoints, oldest first.
 
-    With ID, list only the checkpoints of that instance, which may have been deleted.
+    Pass the ID of an instance to list only its checkpoints. This works even if the instance has been deleted.
     """
     namespace = context.namespace
     if instance_id:
@@ -63,7 +68,10 @@ def list_checkpoints(context: ClientContext, instance_id: str, all_creators: boo
 @client_command("get")
 @_checkpoint_argument
 def get(context: ClientContext, checkpoint_id: str) -> None:
-    """Show a checkpoint."""
+    """Show the details of a checkpoint.
+
+    CHECKPOINT is an ID that `kagent-apply checkpoint list` prints.
+    """
     _print_checkpoint(
         context,
         context.client.get_checkpoint(*resolve_checkpoint(context.client, context.namespace, checkpoint_id)),
@@ -74,7 +82,10 @@ def get(context: ClientContext, checkpoint_id: str) -> None:
 @client_command("delete")
 @_checkpoint_argument
 def delete(context: ClientContext, checkpoint_id: str) -> None:
-    """Delete a checkpoint. Its forks keep working."""
+    """Delete a checkpoint.
+
+    You can no longer fork the checkpoint afterwards. Instances that were already forked from it keep working.
+    """
     namespace, checkpoint_id = resolve_checkpoint(context.client, context.namespace, checkpoint_id)
     response = context.client.delete_checkpoint(namespace, checkpoint_id)
     context.print_response(response, lambda _screen: f"deleted {checkpoint_id}")
@@ -84,9 +95,12 @@ def delete(context: ClientContext, checkpoint_id: str) -> None:
 @_checkpoint_argument
 @request_id_option
 def fork(context: ClientContext, checkpoint_id: str, request_id: str | None) -> None:
-    """Create an instance from a checkpoint and wait until it is ready.
+    """Create a new instance that continues from a checkpoint.
 
-    The new instance has the checkpoint's revision and remembers the conversation up to the checkpoint.
+    The new instance runs the checkpoint's revision, and remembers the conversation up to the checkpoint. The
+    original instance is not affected. The command waits until the new instance is ready.
+
+    CHECKPOINT is an ID that `kagent-apply checkpoint create` or `checkpoint list` prints.
     """
     instance = context.client.fork(
         *resolve_checkpoint(context.client, context.namespace, checkpoint_id),

@@ -39,28 +39,47 @@ LOCAL_OPTIONS: Final = add_options(
     _option(
         "--secrets",
         type=click.Path(path_type=Path, dir_okay=False),
-        help="Kubernetes Secret manifests with the agents' credentials.",
+        help="A file of Kubernetes Secret manifests that contain the agents' credentials, such as API keys.",
     ),
-    _option("--model", metavar="NAME", help="Use this model for every agent."),
+    _option(
+        "--model",
+        metavar="NAME",
+        help="Use this model for every agent and sub-agent, instead of the one in its ModelConfig.",
+    ),
     _option(
         "--base-url",
         metavar="URL",
         callback=_validate_url,
-        help="Use this OpenAI-compatible endpoint. `codex` agents need its Responses API, and `claude` agents"
-        " need Anthropic's Messages API.",
+        help="Send all model requests to this OpenAI-compatible endpoint, such as http://localhost:11434/v1"
+        " for Ollama. For agents on the `codex` engine, it must offer the Responses API. For those on"
+        " `claude`, it must offer Anthropic's Messages API.",
     ),
     _option(
         "--mcp",
         multiple=True,
         metavar="NAME=URL|COMMAND|none",
         callback=parse_assignments,
-        help="Replace an MCP server with a URL or a stdio command, or omit it (`none`). Can be repeated.",
+        help="Replace the MCP server NAME, for example because it is reachable only inside the cluster."
+        " Give another URL, a command that starts a stdio server, or `none` to run without its tools."
+        " Can be repeated.",
     ),
-    _option("--mcp-env", multiple=True, metavar="VARIABLE[=VALUE]", help="Env var for --mcp commands."),
     _option(
-        "--mcp-secrets", multiple=True, metavar="NAME", help="Send the Secrets of NAME to its --mcp URL."
+        "--mcp-env",
+        multiple=True,
+        metavar="VARIABLE[=VALUE]",
+        help="Pass an environment variable to the commands in --mcp. Without VALUE, its current value is"
+        " passed. Can be repeated.",
     ),
-    _option("--no-defaults", is_flag=True, help="Ignore the options saved by `defaults`."),
+    _option(
+        "--mcp-secrets",
+        multiple=True,
+        metavar="NAME",
+        help="Send the Secrets of the MCP server NAME to the URL that replaces it in --mcp. By default,"
+        " they are not sent there. Can be repeated.",
+    ),
+    _option(
+        "--no-defaults", is_flag=True, help="Ignore the options that you saved with `kagent-apply defaults`."
+    ),
 )
 
 LOCAL_OPTION_NAMES: Final = ("secrets", "model", "base_url", "mcp", "mcp_env", "mcp_secrets", "no_defaults")

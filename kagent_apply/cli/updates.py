@@ -47,15 +47,31 @@ def _agent(instance: AgentInstance) -> tuple[str, str, str]:
 
 @client_command("update")
 @click.argument("instance_id", metavar="[ID]", default="")
-@click.option("--agent", default="", metavar="NAME", help="Update all outdated instances of this agent.")
-@click.option("--all-creators", is_flag=True, help="With --agent, include other callers' instances.")
-@click.option("--dry-run", is_flag=True, help="Only show what would be updated.")
+@click.option(
+    "--agent",
+    default="",
+    metavar="NAME",
+    help="Update all of your outdated instances of this agent, instead of one ID.",
+)
+@click.option(
+    "--all-creators", is_flag=True, help="With --agent, also update the instances that other callers created."
+)
+@click.option("--dry-run", is_flag=True, help="Show what would be updated, without changing anything.")
 def update(context: ClientContext, instance_id: str, agent: str, all_creators: bool, dry_run: bool) -> None:
-    """Move instances to their agent's current revision, and keep their conversations.
+    """Move instances to their agent's current revision.
 
-    An update is refused while a task is running or waiting for approval, or if the agent's engine or its
-    Dedicated sub-agents have changed. The other instances are still updated, and the exit status is 1.
-    """
+    An instance normally keeps the revision that it was created with. Use this command to bring a change, such
+    as a new prompt, to an existing instance without losing its conversation. Pass either the ID of one
+    instance or --agent.
+
+    The server refuses to update an instance while it has a task that is running or waiting for approval. It
+    also refuses if the new revision uses another engine, adds or removes a Dedicated sub-agent, or changes
+    the volumes or snapshot location. The command then still updates the other instances, and exits with 1.
+
+    \b
+    Example:
+      kagent-apply update --agent assistant --dry-run
+    """  # noqa: D301
     if bool(instance_id) == bool(agent):
         raise click.UsageError("give either ID or `--agent`")
     if agent:

@@ -16,7 +16,7 @@ TOO_LARGE: Final = Failure(
     "OUTPUT_TOO_LARGE", "the agent's output exceeds the limit for one task", "ask for a shorter answer"
 )
 MALFORMED: Final = Failure(
-    "ACTOR_PROTOCOL_ERROR",
+    "SANDBOX_PROTOCOL_ERROR",
     "the agent's runtime sent an event that is malformed, contains NaN or infinity, or is nested too deeply",
     "check the agent's log, then send the message again",
 )

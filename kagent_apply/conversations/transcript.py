@@ -120,6 +120,6 @@ def _attach_child(turn: Json, path: str, calls: Sequence[Json]) -> None:
             name,
             {"task": turn["message"]},
         )
-        if is_match and "turn" not in call:
-            call["turn"] = turn
+        if is_match and "task" not in call:
+            call["task"] = turn
             return

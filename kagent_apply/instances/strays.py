@@ -45,7 +45,9 @@ class StrayActors:
     def __init__(self, tasks: TaskStore, actors: InstanceActors) -> None:
         self._tasks, self._actors = tasks, actors
         self._watched: dict[str, _Watch] = {}
-        failures = FailureLog("cannot check whether a late call has started an agent; will retry")
+        failures = FailureLog(
+            "cannot check whether a delayed call to Substrate has started an agent; will retry"
+        )
         self.job = PeriodicJob(self._check_due, _MIN_INTERVAL_SECONDS, failures)
 
     def watch(self, instance: Instance) -> None:
@@ -68,4 +70,7 @@ class StrayActors:
         for member in instance.members:
             actor = find_own_actor(self._actors.driver, instance, member)
             if actor and actor.state in STATES_WITH_WORKER and self._tasks.mark_awake(instance.id):
-                _LOGGER.warning("a late call has started a paused agent", extra={"instance": instance.id})
+                _LOGGER.warning(
+                    "a delayed call to Substrate has started an agent that should be paused",
+                    extra={"instance": instance.id},
+                )

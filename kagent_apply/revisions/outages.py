@@ -11,7 +11,7 @@ from a2a.types.a2a_pb2 import TASK_STATE_COMPLETED, Task
 from kagent_apply.model.instance import AgentName, Instance
 from kagent_runtime.protocol import Failure, read_failure
 
-SERVER_FAULTS: Final = frozenset({"ACTOR_UNAVAILABLE", "NOT_DELIVERED"})
+SERVER_FAULTS: Final = frozenset({"SANDBOX_UNAVAILABLE", "NOT_DELIVERED"})
 """The failures that only the server may report, so that an agent cannot choose their text."""
 
 _MODEL_HINTS: Final = {

@@ -61,7 +61,7 @@ class TurnLimiter:
             if len(busy) < self._limit:
                 self._taken.add(slot)
                 return None
-        limit = plural(self._limit, "unfinished turn")
+        limit = plural(self._limit, "unfinished task")
         return LimitExceededError(
             f"you have reached the limit of {limit} (`--max-rpcs-per-caller`)",
             "retry when one of your tasks has ended, or cancel one",

@@ -20,8 +20,8 @@ from kagent_apply.store.interface import StoreError, StoreFullError, StoreUnavai
 T = TypeVar("T")
 
 
-WRITE_UNCONFIRMED: Final = "the store did not confirm the write; it may or may not have been applied"
-_DISK_FULL: Final = "the store's disk is full"
+WRITE_UNCONFIRMED: Final = "the database did not confirm the write; it may or may not have been applied"
+_DISK_FULL: Final = "the database's disk is full"
 _DISK_PROBLEMS: Final = {
     "SQLITE_FULL": _DISK_FULL,
     "53100": _DISK_FULL,
@@ -32,8 +32,8 @@ _DISK_PROBLEMS: Final = {
 """The messages for disk errors, by SQLite error name or PostgreSQL SQLSTATE code."""
 
 _REFUSALS: Final = {
-    "08001": "cannot connect to the store",
-    "25006": "the store is read-only, as during a failover",
+    "08001": "cannot connect to the database",
+    "25006": "the database is read-only, as during a failover",
 }
 """The messages for the SQLSTATE codes of temporary failures after which nothing was written."""
 
@@ -89,8 +89,8 @@ def to_store_error(error: Exception, *, writing: bool) -> StoreError:
     # PostgreSQL also ends a session with other classes of error, as after a timeout in a transaction.
     is_disconnected = isinstance(error, DBAPIError) and error.connection_invalidated
     if is_disconnected or isinstance(error, (OperationalError, InterfaceError, sqlite3.Error)):
-        return StoreUnavailableError(WRITE_UNCONFIRMED if writing else "the store is unavailable")
-    return StoreError("the store rejected the write" if writing else "the store rejected the query")
+        return StoreUnavailableError(WRITE_UNCONFIRMED if writing else "the database is unavailable")
+    return StoreError("the database rejected the write" if writing else "the database rejected the query")
 
 
 def describe_cause(error: Exception) -> str:

@@ -12,21 +12,21 @@ class StoreError(ApplyError):
     """A store call failed or its outcome is unknown. API clients get the message, status and reason."""
 
     status = StatusCode.INTERNAL
-    reason = Reason.STORE_FAILED
+    reason = Reason.DATABASE_FAILED
 
 
 class StoreUnavailableError(StoreError):
     """The database did not respond, or does not accept the call at present."""
 
     status = StatusCode.UNAVAILABLE
-    reason = Reason.STORE_UNAVAILABLE
+    reason = Reason.DATABASE_UNAVAILABLE
 
 
 class StoreFullError(StoreError):
     """The database cannot write to its disk."""
 
     status = StatusCode.RESOURCE_EXHAUSTED
-    reason = Reason.STORE_FULL
+    reason = Reason.DATABASE_FULL
 
 
 class StoreOpenError(StoreError):

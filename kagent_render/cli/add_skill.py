@@ -50,17 +50,35 @@ from kagent_render.upgrade.run import upgrade_projects
 @click.argument("source")
 @click.argument("template", default="")
 @click.option(
-    "--skill", "wanted", multiple=True, metavar="NAME", help="Which of several skills to add. Repeatable."
+    "--skill",
+    "wanted",
+    multiple=True,
+    metavar="NAME",
+    help="The name of the skill to add, if SOURCE contains several. Can be repeated.",
 )
 @click.option(
-    "--ref", default="", metavar="REF", help="The Git branch or tag to follow, if not the default branch."
+    "--ref",
+    default="",
+    metavar="REF",
+    help="The Git branch or tag to take the skill from, and to follow in later upgrades. Default: the"
+    " repository's default branch.",
 )
 @shared_options(path_option)
 def command(options: CliOptions, source: str, template: str, wanted: tuple[str, ...], ref: str) -> None:
-    """Give an agent a skill, then pin and render it.
+    """Add a skill to an agent.
 
-    SOURCE is a Git URL, the URL of a directory on GitHub or GitLab, an OCI reference, or a directory of this
-    repository. TEMPLATE is NAME or NAMESPACE/NAME. Omit it if the project has one top-level AgentTemplate.
+    The command adds the skill to the AgentTemplate's manifest, pins a published skill to its current version,
+    and renders the project. If the project then fails to render, the edit is undone.
+
+    SOURCE says where the skill is. It can be a Git URL, the URL of a directory on GitHub or GitLab, an OCI
+    reference, or a directory in this repository.
+
+    TEMPLATE is the AgentTemplate to edit, as NAME or NAMESPACE/NAME. You can omit it if the project has only
+    one root agent, that is, one AgentTemplate that is not used as a sub-agent.
+
+    \b
+    Example:
+      kagent-render add-skill skills/triage assistant
     """
     report = Project.open(options.path).check(Options(offline=True))
     chosen = _choose_template(report, template)
@@ -68,7 +86,8 @@ def command(options: CliOptions, source: str, template: str, wanted: tuple[str, 
     if os.path.isdir(source):  # noqa: PTH112 (`Path.is_dir` raises an error for a long URL)
         if wanted or ref:
             raise RenderError(
-                "`--skill` and `--ref` are not for a directory", "pass the skill's own directory"
+                "`--skill` and `--ref` cannot be used when SOURCE is a local directory",
+                "pass the skill's own directory",
             )
         needs_commit = _clones_skills(report, chosen)
         entries = [_describe_skill(Path(source), report.project.repository, needs_commit=needs_commit)]

@@ -36,7 +36,15 @@ if TYPE_CHECKING:
 def command(options: CliOptions) -> None:
     """Check that the rendered files are up to date, without changing them.
 
-    Exits with 1 if a lock or manifest is stale, missing or edited, and shows which input changed.
+    Use this in CI to catch a change that was committed without running `render`. The command compiles the
+    agents in PATH (default: the current directory) and compares the result with the existing output.
+
+    It exits with 1 if a manifest is invalid, or if an output file is outdated, missing or was edited by hand.
+    For an outdated lock, it shows which input changed.
+
+    \b
+    Example, without using the network:
+      kagent-render check --frozen
     """
     sys.exit(report_check(check_projects(options), options))
 

@@ -36,7 +36,7 @@ from kagent_render.pipeline.results import exit_code_for
 @click.option(
     "--branch",
     metavar="NAME",
-    help="Branch to commit to. Default: `spec.outputBranch`.",
+    help="The branch to commit the output to. Default: `spec.outputBranch` in kagent-render.yaml.",
 )
 @click.option(
     "--push",
@@ -44,12 +44,28 @@ from kagent_render.pipeline.results import exit_code_for
     is_flag=False,
     flag_value="",
     metavar="[REMOTE]",
-    help="Push the branch to REMOTE. Default: the branch's push remote, or `origin`.",
+    help="Also push the branch, to REMOTE if you name one. Default: the branch's push remote, or `origin`.",
 )
-@click.option("-m", "--message", help="Commit message. The source commit's ID is added as a trailer.")
-@click.option("--keep-going", is_flag=True, help="Commit the valid agents even if others fail.")
-@click.option("--allow-empty", is_flag=True, help="Proceed even if a project has no agents left.")
-@click.option("--forward", is_flag=True, help="Do nothing if the branch was rendered from a newer commit.")
+@click.option(
+    "-m", "--message", help="The commit message. The ID of the source commit is added to it as a trailer."
+)
+@click.option(
+    "--keep-going",
+    is_flag=True,
+    help="Commit the output of the valid agents even if other agents fail to compile.",
+)
+@click.option(
+    "--allow-empty",
+    is_flag=True,
+    help="Allow the removal of every agent. Without this option, the command stops if it finds no"
+    " agents left, because that is often caused by a wrong path.",
+)
+@click.option(
+    "--forward",
+    is_flag=True,
+    help="Do nothing if the branch was already rendered from a newer commit, so that rerunning an old"
+    " CI job cannot overwrite newer output. Needs the full Git history.",
+)
 @click.option("--dry-run", is_flag=True, help="Show what would change without committing.")
 def command(
     options: CliOptions,
@@ -61,10 +77,18 @@ def command(
     forward: bool,
     dry_run: bool,
 ) -> None:
-    """Render a commit and store the output on a separate branch.
+    """Render a commit and save the output on a separate branch.
 
-    This renders HEAD, or `--rev`, and does not touch the working tree or the index. It
-    commits only if the output changed. With `--locked`, it exits with 1 instead of committing.
+    Use this if you want to keep generated files out of your main branch. Typically, CI runs it after each
+    merge, and you deploy from the output branch.
+
+    The command renders HEAD, or the commit that `--rev` names. It does not touch your working tree or staged
+    files, and it makes a commit only if the output changed. With `--locked`, it makes no commit, and exits
+    with 1 if one is needed.
+
+    \b
+    Example:
+      kagent-render commit --push --forward
     """
     if options.offline and remote is not None:
         raise click.UsageError("`--push` cannot be used with `--offline`")

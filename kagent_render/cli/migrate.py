@@ -32,12 +32,23 @@ from kagent_render.sources.git.repository import find_work_tree_root
 @click.option(
     "--allow-shell",
     is_flag=True,
-    help="Accept only one kind of new access: the shell that kagent 1.0 gives agents.",
+    help="Accept that kagent 1.0 gives agents shell and file tools. Any other new access, or a dropped"
+    " field, still stops the migration.",
 )
-@click.option("--allow-lossy", is_flag=True, help="Accept dropped fields and changes that widen access.")
+@click.option(
+    "--allow-lossy",
+    is_flag=True,
+    help="Migrate even if fields are dropped or agents get more access than they had.",
+)
 @click.option("--keep-going", is_flag=True, help="Convert the other Agents if some cannot be converted.")
-@click.option("--expand-charts", is_flag=True, help="Replace Helm templates with their converted output.")
-@click.option("--offline", is_flag=True, help="Do not look up image tags or download skills.")
+@click.option(
+    "--expand-charts",
+    is_flag=True,
+    help="Overwrite the templates of your own Helm charts with their converted output.",
+)
+@click.option(
+    "--offline", is_flag=True, help="Do not use the network to look up image tags or to download skills."
+)
 def command(
     path: Path,
     dry_run: bool,
@@ -47,9 +58,15 @@ def command(
     expand_charts: bool,
     offline: bool,
 ) -> None:
-    """Convert kagent 0.x Agents, with their models, MCP servers and patches, to the 1.0 API.
+    """Convert kagent 0.x Agents to the kagent 1.0 API.
 
-    Files are edited in place and keep their comments. Nothing is written unless the result compiles.
+    The command converts the Agents in PATH (default: the current directory), along with their models, MCP
+    servers and kustomize patches. It edits the files in place and keeps their comments. Start with
+    `--dry-run` to see the changes as a diff.
+
+    Nothing is written unless the converted agents compile. The command also stops, and exits with 1, if the
+    conversion would drop a field or give an agent more access. Read its warnings, then accept them with
+    `--allow-shell` or `--allow-lossy`.
     """
     recovery_file = (find_work_tree_root(path) or path).resolve() / "kagent-migrate-recovery.txt"
     if os.path.lexists(recovery_file):

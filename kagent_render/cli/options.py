@@ -63,56 +63,101 @@ path_argument = click.argument(
 )
 
 _input = option_section("Input")
-staged_option = _input("--staged", is_flag=True, help="Read the Git index instead of the working tree.")
+staged_option = _input(
+    "--staged",
+    is_flag=True,
+    help="Read the files that are staged in Git instead of the working tree, as a pre-commit hook needs to.",
+)
 rev_option = _input(
-    "--rev", "revision", metavar="REV", help="Read a Git revision instead of the working tree."
+    "--rev",
+    "revision",
+    metavar="REV",
+    help="Read the files from this commit, branch or tag instead of the working tree.",
 )
 source_options = add_options(
     staged_option,
     rev_option,
-    _input("-f", "--filename", type=click.Choice(["-"]), metavar="-", help="Read the manifests from stdin."),
+    _input(
+        "-f",
+        "--filename",
+        type=click.Choice(["-"]),
+        metavar="-",
+        help="Read the manifests from stdin instead of from files. The only accepted value is `-`.",
+    ),
 )
 cluster_options = add_options(
-    _input("--cluster", "reads_cluster", is_flag=True, help="Read a cluster with kubectl."),
-    _input("--context", metavar="NAME", help="The kubeconfig context for --cluster."),
+    _input(
+        "--cluster",
+        "reads_cluster",
+        is_flag=True,
+        help="Read the objects in a live cluster, using kubectl. Nothing in the cluster is changed.",
+    ),
+    _input(
+        "--context",
+        metavar="NAME",
+        help="The kubeconfig context to use with --cluster. Default: the current context.",
+    ),
 )
 
 _downloads = option_section("Downloads")
-offline_option = _downloads("--offline", is_flag=True, help="Use the cache instead of downloading.")
+offline_option = _downloads(
+    "--offline",
+    is_flag=True,
+    help="Do not use the network. Rely on the cache and on what is already committed.",
+)
 charts_option = _downloads(
     "--anonymous-charts",
     is_flag=True,
-    help="Download Helm charts and changed skills without credentials, even with --offline.",
+    help="Download Helm charts and changed skills without sending any credentials, even if --offline is"
+    " set. Use this in CI to review untrusted pull requests.",
 )
 lock_options = add_options(
     offline_option,
-    _downloads("--locked", is_flag=True, help="Only check; write no files."),
-    _downloads("--frozen", is_flag=True, help="Same as --locked --offline."),
+    _downloads(
+        "--locked", is_flag=True, help="Write nothing, and exit with 1 if the output is not up to date."
+    ),
+    _downloads(
+        "--frozen",
+        is_flag=True,
+        help="Like --locked, but also without using the network (--locked --offline).",
+    ),
 )
 update_images_option = _downloads(
-    "--update-images", is_flag=True, help="Lock the current digest of each AgentPlugin image tag."
+    "--update-images",
+    is_flag=True,
+    help="Look up the current digest of each AgentPlugin's image tag, instead of keeping the digest"
+    " that is in the lock.",
 )
 
 _COMMON = (
-    _input("-n", "--namespace", metavar="NAME", help="Namespace for objects that have none."),
+    _input(
+        "-n",
+        "--namespace",
+        metavar="NAME",
+        help="The namespace for objects whose manifests do not set one. Overrides `spec.namespace` in"
+        " kagent-render.yaml.",
+    ),
     _downloads(
         "-j",
         "--jobs",
         type=click.IntRange(1, 64),
         default=8,
         metavar="N",
-        help="Parallel downloads. Default: 8.",
+        help="How many downloads to run in parallel. Default: 8.",
     ),
-    _downloads("--no-cache", is_flag=True, help="Do not use cached downloads and results."),
+    _downloads("--no-cache", is_flag=True, help="Do not reuse downloads or build results from the cache."),
     output_section("--strict", is_flag=True, help="Treat warnings as errors."),
-    output_section("-v", "--verbose", is_flag=True, help="Show notes and do not shorten lists."),
+    output_section(
+        "-v", "--verbose", is_flag=True, help="Also show informational notes, and print long lists in full."
+    ),
     color_option,
 )
 _MAX_SIZE = output_section(
     "--max-size",
     type=click.IntRange(2_000, 1_048_576),
     metavar="N",
-    help="Size limit of Markdown output. Default: 65536.",
+    help="The size to which Markdown output is shortened. Default: 65536, the most characters that"
+    " GitHub allows in a comment.",
 )
 
 

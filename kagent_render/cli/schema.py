@@ -26,14 +26,24 @@ _KIND = click.Choice([*sorted({kind for _, kind in SPEC_MODELS}), *_COMMANDS], c
 @click.command()
 @click.argument("kind", required=False, type=_KIND, metavar="[KIND]")
 @click.option("--write", type=_DIRECTORY, metavar="DIR", help="Write the schemas of all kinds to DIR.")
-@click.option("--check", type=_DIRECTORY, metavar="DIR", help="Exit with 1 if the files in DIR are outdated.")
+@click.option(
+    "--check",
+    type=_DIRECTORY,
+    metavar="DIR",
+    help="Check the schemas that --write saved in DIR, and exit with 1 if any is missing or outdated.",
+)
 def command(kind: str | None, write: Path | None, check: Path | None) -> None:
-    """Print the JSON Schema of KIND or of all kinds, or write the schemas to files for an editor.
+    """Print JSON Schemas, or write them to files for your editor.
+
+    With the schemas, an editor can complete and validate manifests as you type. KIND is a kind of manifest,
+    such as AgentTemplate. If you omit it, one schema that covers all kinds is printed. KIND can also be
+    `show` or `diff`, for the schema of that command's JSON output.
 
     \b
-    schema AgentTemplate             Print the schema of one kind
-    schema show, schema diff         Print the schema of a command's JSON
-    schema --write .kagent/schemas   Write all schemas to a directory
+    Examples:
+      kagent-render schema AgentTemplate
+      kagent-render schema diff
+      kagent-render schema --write .kagent/schemas
     """
     if sum(argument is not None for argument in (kind, write, check)) > 1:
         raise click.UsageError("use only one of KIND, `--write` and `--check`")

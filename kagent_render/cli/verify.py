@@ -30,18 +30,22 @@ if TYPE_CHECKING:
 def command(options: CliOptions) -> None:
     """Check that the committed output can be reproduced from its sources.
 
-    This downloads every artifact again and compares it with the lock and with the copies in the output. With
-    `--offline`, it reads the cache instead.
+    `check` reuses the cache and the copies of skills that are committed in the output. This command instead
+    downloads every skill and plugin again, and compares each with the lock and with the committed copy. Use
+    it in CI to detect a copy that was tampered with, or a source that has disappeared. With `--offline`, it
+    compares with the cache instead of downloading.
 
-    It also asks the publishers whether each image exists and has the runtime that it is taken for, and
-    whether each release tag matches its pin.
+    It also asks registries and Git hosts whether each image exists, whether the image contains the runtime
+    that its Harness expects, and whether each release tag still points to the pinned version.
+
+    The command changes no project files, and exits with 1 if it finds an error.
     """
     from kagent_render.upgrade.verification import verify_pins  # deferred to keep `--help` fast
 
     options = dataclasses.replace(options, refresh=True)
     checked, reports = check_projects(options), []
     with show_progress(options) as progress:
-        progress("Asking the publishers")
+        progress("Checking images and release tags")
         for report in checked:
             diagnostics = [*map(_adapt_hint, report.diagnostics), *verify_pins(report.project, options)]
             reports.append(dataclasses.replace(report, diagnostics=diagnostics))

@@ -42,11 +42,17 @@ _NOT_TEMPORARY = watchfiles.DefaultFilter()
 @click.command(cls=Command)
 @shared_options(path_argument, offline_option, update_images_option, formats=("text",))
 @click.option("--check", "locked", is_flag=True, help="Run `check` instead of `render` on each change.")
-@click.option("--keep-going", is_flag=True, help="Write the valid agents even if others fail.")
+@click.option(
+    "--keep-going",
+    is_flag=True,
+    help="Write the output of the valid agents even if other agents fail to compile.",
+)
 def command(options: CliOptions, keep_going: bool) -> None:
-    """Render PATH now and whenever an input file changes.
+    """Render again whenever an input file changes.
 
-    An invalid edit prints an error and changes nothing. Press Ctrl-C to stop.
+    Leave this running while you edit agents, to see errors as soon as you save. It renders PATH (default: the
+    current directory) once at startup, and again after each change. If an edit is invalid, it prints the
+    error, leaves the output unchanged and keeps watching. Press Ctrl-C to stop.
     """
     options = dataclasses.replace(options, path=options.path.resolve())
     received: list[int] = []

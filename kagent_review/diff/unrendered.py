@@ -30,7 +30,8 @@ class _Problem(Enum):
 
     INVALID = "the project{} does not compile, so abilities are unknown"
     UNVERIFIED = (
-        "the output{} changes too, and may grant anything; fix the error in this change, or revert the output"
+        "the output{} changes too, and could allow anything;"
+        " fix the error in this change, or revert the output"
     )
     STALE = "the output{} is stale; run `kagent-render render`"
     EDITED = "the output{} has files that the manifests do not produce; run `kagent-render render`"
@@ -57,7 +58,7 @@ def add_project_findings(findings: Sequence[Finding], base: Side, head: Side) ->
             finding = _add_errors(finding, projects)
             # A file with a syntax error also fails every build that reads it. The error stands for those too.
             builds = _list_broken_builds(head, projects)
-            others = [other for other in others if other.rule != "unread" or other.file not in builds]
+            others = [other for other in others if other.rule != "unreviewed" or other.file not in builds]
         added.append(finding)
     return [*added, *_report_unverified_output(base, head), *others]
 
@@ -140,7 +141,7 @@ def _write_finding(
     # The agents' heading names the projects, unless one has no agent to name.
     is_named = {agent.environment for agent in agents} == set(paths)
     return Finding(
-        rule="unread",
+        rule="unreviewed",
         sentences=(problem.value.format("" if is_named else format_environments(paths)),),
         detail="",
         agents=tuple(sorted({agent.name for agent in agents})),

@@ -43,14 +43,14 @@ def format_proposal(
         version = charts[KAGENT_CHART].get("version") or _guess_version(inventory)
         charts[KAGENT_CHART] = {"chart": KAGENT_CHART, "version": version, **charts[KAGENT_CHART]}
     if charts:
-        notes.append("Match your installation. Put `--set` values in a values file.")
+        notes.append("Edit this to match your installation. Put `--set` values in a values file.")
         spec["entrypoints"] = [
             *get_list(spec, "entrypoints"),
             *({"helm": chart} for chart in charts.values()),
         ]
 
     if may_exclude and (unread := _list_exclusions(gaps, charts.values())):
-        notes.append("Excluded files are never reviewed. Exclude only what its hint allows.")
+        notes.append("Excluded files are never reviewed. Exclude one only if its hint allows it.")
         spec["sources"] = [*get_list(spec, "sources"), *unread]
     text = "".join(f"# {note}\n" for note in notes) + format_document({**config.value, "spec": spec})
     # An address may hold a password, and a copy without it would not work.

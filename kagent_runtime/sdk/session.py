@@ -75,7 +75,7 @@ class Session(Caller):
             raise TurnError(
                 "ENGINE_FAILED",
                 f"{self.program} stopped unexpectedly: {cause}",
-                "check the actor's log and memory limit, then send the message again",
+                "check the sandbox's log and memory limit, then send the message again",
             ) from None
         # A CLI answers a call to an unknown tool by itself.
         names = {tool.name for tool in request.context.tools}

@@ -32,7 +32,7 @@ SOURCE = "spec.plugins.0.source"
 def test_whole_example_can_be_pasted_into_the_starter(project: Project) -> None:
     harness = re.sub(r"sha256:\w+", f"sha256:{'0' * 64}", (EXAMPLE / f"agents/{HARNESS}.yaml").read_text())
     (project.root / "agents/pasted.yaml").write_text(harness)
-    pairs = project.render("--strict")["pairs"]
+    pairs = project.render("--strict")["agents"]
     assert [pair["template"] for pair in pairs] == ["assistant", COORDINATOR, RESEARCHER, REVIEWER]
     assert project.run("check").status == 0
 
@@ -84,7 +84,7 @@ def test_invalid_template(project: Project, field: str, value: Any, reason: str,
 def test_harness_alone_produces_nothing(project: Project) -> None:
     for name in ("assistant", COORDINATOR, "specialists"):
         (project.root / f"agents/{name}.yaml").unlink()
-    assert project.render()["pairs"] == []
+    assert project.render()["agents"] == []
     assert not list(project.root.rglob("actortemplates"))
 
 
@@ -117,7 +117,7 @@ def test_ineligible_tree(
 ) -> None:
     project.edit(name, field, value)
     result = project.run("render")
-    (pair,) = (pair for pair in result.json["pairs"] if pair["template"] == COORDINATOR)
+    (pair,) = (pair for pair in result.json["agents"] if pair["template"] == COORDINATOR)
     conditions = {found["type"]: found for found in pair["conditions"]}
     assert list(conditions) == ["Accepted", "ResolvedRefs", "Compatible", "Prepared"]
     assert (conditions[condition]["status"], conditions[condition]["reason"]) == ("False", reason), conditions

@@ -15,9 +15,9 @@ _ENGINES = {"python": "kagent-runtime", "claude": "kagent-runtime-claude", "code
 
 
 _DESCRIPTIONS: Mapping[str, str] = {
-    "nativeAgentTools": "Shared agents run in their parent's sandbox",
-    "maxNativeAgentDepth": "maximum nesting depth of Shared agents",
-    "dedicatedAgentTools": "Dedicated agents are called through one MCP tool each",
+    "nativeAgentTools": "Shared sub-agents run in their parent's sandbox",
+    "maxNativeAgentDepth": "maximum nesting depth of Shared sub-agents",
+    "dedicatedAgentTools": "Dedicated sub-agents are called through one MCP tool each",
     "mcpInjection": "agents get exactly the selected MCP tools",
     "streaming": "responses are streamed",
     "interruption": "a turn can be stopped",
@@ -27,12 +27,12 @@ _DESCRIPTIONS: Mapping[str, str] = {
     "outputModalities": "supported output types",
     "resume": "a conversation continues after the runtime is suspended and resumed",
     "checkpoint": "a checkpoint captures the full conversation state",
-    "skills": "the top agent can use skills",
-    "childSkills": "Shared agents can use skills",
-    "childTools": "a Shared agent can have tools that its parent lacks (`own`), or omit some of its parent's"
-    " (`fewer`)",
-    "privateDedicatedTools": "a Shared agent cannot call its parent's Dedicated agents",
-    "childModels": "a Shared agent can use a different model from its parent",
+    "skills": "the root agent can use skills",
+    "childSkills": "Shared sub-agents can use skills",
+    "childTools": "a Shared sub-agent can have tools that its parent lacks (`own`), or omit some of its"
+    " parent's (`fewer`)",
+    "privateDedicatedTools": "a Shared sub-agent cannot call its parent's Dedicated sub-agents",
+    "childModels": "a Shared sub-agent can use a different model from its parent",
     "mcpTransports": "supported MCP transports",
     "mcpCredentials": "MCP server headers can come from Secrets",
     "modelProviders": "supported model providers",

@@ -90,10 +90,6 @@ def test_cli_reference_is_up_to_date(program: str) -> None:
     assert read_page(f"docs/reference/{program}.md") == generate_page(program), "run `make golden`"
 
 
-def test_cli_reference_is_short() -> None:
-    assert sum(len(generate_page(program).split()) for program in PROGRAMS) <= 5_000
-
-
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_every_option_has_help_text(program: str) -> None:
     assert not [

@@ -65,7 +65,7 @@ def test_fault(fault: Fault, tmp_path: Path, snapshot: SnapshotAssertion) -> Non
     assert partial.status == rendered.status
     failing = tuple(
         "rendered/{namespace}/{harness}/{template}/".format(**pair)
-        for pair in partial.json["pairs"]
+        for pair in partial.json["agents"]
         if pair["revision"] is None
     )
     after = tree(root)
@@ -104,7 +104,7 @@ def expected_conditions(fault: Fault) -> list[tuple[str, str, str]]:
 def actual_conditions(run: Run) -> dict[str, list[tuple[str, str, str]]]:
     return {
         pair["template"]: [(c["type"], c["status"], c["reason"]) for c in pair["conditions"]]
-        for pair in run.json["pairs"]
+        for pair in run.json["agents"]
     }
 
 

@@ -262,7 +262,7 @@ def test_valid_project_renders(case: ValidCase, tmp_path: Path) -> None:
     outcome = run("render", "-o", "json", "--offline", "--allow-empty", cwd=root)
     assert outcome.errors == []
     assert outcome.status == 0
-    assert all(pair["revision"] for pair in outcome.json["pairs"])
+    assert all(pair["revision"] for pair in outcome.json["agents"])
     assert boundaries(root) == (_DEFAULT_BOUNDARIES if case.boundaries is None else case.boundaries)
     assert run("check", "--offline", cwd=root).status == 0
 

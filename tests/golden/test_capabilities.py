@@ -61,7 +61,7 @@ def test_disabled_capability_fails_only_the_pairs_that_require_it(
     for capability in sorted({name for names in needed.values() for name in names}):
         with patch.object(preparing, "load_catalog", return_value=catalog_without(file, capability)):
             result = run("check", "--offline", "-o", "json", cwd=root)
-        assert {pair["template"] for pair in result.json["pairs"] if not is_compatible(pair)} == {
+        assert {pair["template"] for pair in result.json["agents"] if not is_compatible(pair)} == {
             template for template, names in needed.items() if capability in names
         }, capability
         refused = [

@@ -163,7 +163,7 @@ def test_smoke_script_passes_and_its_turns_are_audited() -> None:
     assert "warning" not in report
     assert json.loads(_call("list -o json")) == json.loads(_call("checkpoint list -o json")) == {"page": {}}
     log = "".join(shell(f"kubectl logs {pod} -n kagent") for pod in _containers())
-    turns = [json.loads(line) for line in log.splitlines() if '"call":"Turn"' in line]
+    turns = [json.loads(line) for line in log.splitlines() if '"call":"Task"' in line]
     assert [turn["status"] for turn in turns] == ["COMPLETED"] * 2
     assert "juniper" not in log
 

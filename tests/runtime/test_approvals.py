@@ -78,7 +78,7 @@ def test_crash_after_approval_does_not_repeat_the_call(
         answer(caller, waiting, "a")
     model.script = obey
     with running(env, tmp_path / "crashed") as caller:
-        assert Outcome(caller.subscribe(waiting.task.id)).failure.reason == "ACTOR_RESTARTED"
+        assert Outcome(caller.subscribe(waiting.task.id)).failure.reason == "SANDBOX_RESTARTED"
         caller.reply()
     assert server.called == ["delete"]
 

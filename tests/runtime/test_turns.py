@@ -159,7 +159,7 @@ def test_kill_fails_open_task_without_repeating_its_call(model: ScriptedModel, t
         log.write(b"incomplete")
     with running(env, tmp_path) as actor:
         retried = actor.ask("delegate wait", "t")
-        assert (retried.events[:-1], retried.failure.reason) == (seen, "ACTOR_RESTARTED")
+        assert (retried.events[:-1], retried.failure.reason) == (seen, "SANDBOX_RESTARTED")
         following = actor.ask("next")
         assert (following.text, following.activities) == ("Hi", [])
         assert Outcome(actor.subscribe("t")).events == retried.events

@@ -107,7 +107,7 @@ def _describe_turn(instance: Instance, task: Task) -> dict[str, object]:
     return {
         "time": datetime.now(UTC).isoformat(timespec="milliseconds"),
         "subject": instance.creator,  # Nobody else can send a message or an answer.
-        "call": "Turn",
+        "call": "Task",
         "namespace": instance.agent.namespace,
         "target": instance.id,
         "task": task.id,

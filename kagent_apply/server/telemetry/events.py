@@ -71,7 +71,7 @@ class EventReporter:
         if not path:  # A task's usage includes that of its Dedicated agents.
             for model, counts in read_usage(task.metadata).models.items():
                 self._metrics.record_tokens(instance.agent, model, counts)
-        fields = asdict(instance.agent) | {"instance": instance.id, "member": path, "task": task.id}
+        fields = asdict(instance.agent) | {"instance": instance.id, "sandbox": path, "task": task.id}
         for notice in task.metadata.fields.get(NOTICES_KEY, Value()).list_value.values:
             _TASK_LOG.info("task notice", extra=fields | {"notice": notice.string_value})
         for server in task.metadata.fields.get(DRIFT_KEY, Value()).list_value.values:

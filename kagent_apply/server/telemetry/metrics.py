@@ -90,11 +90,11 @@ class Metrics:
         )
         self._store_seconds = self._histogram(
             "store_call_seconds",
-            "How long calls to the store took, failed ones included.",
+            "How long calls to the database took, failed ones included.",
             _SHORT_BUCKETS,
             "call",
         )
-        self._store_errors = self._counter("store_errors", "Calls to the store that failed.", "call")
+        self._store_errors = self._counter("store_errors", "Calls to the database that failed.", "call")
 
         self._operations = self._counter(
             "operations", "Operation attempts, by outcome.", "operation", "outcome"
@@ -248,7 +248,7 @@ class InstanceMetrics(_StoreMetrics[State]):
     """Reports the number of instances in each state."""
 
     def _describe(self, counts: Mapping[State, int]) -> Metric:
-        description = "Instances in the store by state, excluding deleted ones."
+        description = "Instances in the database by state, excluding deleted ones."
         family = GaugeMetricFamily(f"{PREFIX}_instances", description, labels=["state"])
         for state in _INSTANCE_STATES:
             family.add_metric([state.name], counts.get(state, 0))
@@ -356,8 +356,8 @@ class PoolMetrics(Collector):
         """Yield the numbers of running and waiting turns, the longest wait, and the evictions."""
         usage = self.read()
         for name, description, value in (
-            ("running_turns", "Turns that have their workers.", usage.running_turns),
-            ("waiting_turns", "Turns, creations and resumes that wait for a worker.", usage.waiting_turns),
+            ("running_turns", "Tasks that have their workers.", usage.running_turns),
+            ("waiting_turns", "Tasks, creations and resumes that wait for a worker.", usage.waiting_turns),
             ("longest_wait_seconds", "How long the oldest of them has waited.", usage.longest_wait_seconds),
         ):
             yield GaugeMetricFamily(f"{PREFIX}_{name}", description, value=value)

@@ -32,7 +32,7 @@ def migrate(connection: Connection) -> None:
     found = set(MigrationContext.configure(connection).get_current_heads())
     if unknown := found - {step.revision for step in steps.walk_revisions()}:
         raise StoreOpenError(
-            f"the store was written by an incompatible version of kagent-apply (schema `{min(unknown)}`),"
+            f"the database was written by an incompatible version of kagent-apply (schema `{min(unknown)}`),"
             " and was not changed",
             "run the version that wrote it, or point `--store` at an empty database or a restored backup",
         )
@@ -44,7 +44,7 @@ def migrate(connection: Connection) -> None:
         command.upgrade(config, "head")
     if found and (problems := _compare_schema(connection)):
         raise StoreOpenError(
-            f"the store's schema does not match its version: {'; '.join(problems)}",
+            f"the database's schema does not match its version: {'; '.join(problems)}",
             "restore a complete backup, or point `--store` at an empty database",
         )
     if is_restored:

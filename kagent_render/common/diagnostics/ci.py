@@ -264,7 +264,7 @@ def _sarif_result(finding: LocatedDiagnostic, reasons: Sequence[Reason], fingerp
         "partialFingerprints": {_FINGERPRINT: fingerprint},
     }
     if diagnostic.pair is not None:
-        result["properties"] = {"pair": printable(str(diagnostic.pair))}
+        result["properties"] = {"agent": printable(str(diagnostic.pair))}
     return result
 
 

@@ -19,7 +19,7 @@ MAX_COMMENT_BYTES: Final = 65_536
 
 
 _TITLE: Final = "### kagent-render"
-_TABLE_HEADER: Final = ("", "| file | reason | finding |", "|---|---|---|")
+_TABLE_HEADER: Final = ("", "| file | reason | message |", "|---|---|---|")
 _FOOTER_BYTES: Final = 200
 """Space reserved for the lines that count omitted findings."""
 

@@ -41,7 +41,7 @@ _SYSTEM_CAS: Final[_Problem] = (
 )
 _RESERVED_URL: Final[_Problem] = (
     ("url",),
-    f"MCP servers under `{INVOKE_PREFIX}`, which is reserved for Dedicated agents",
+    f"MCP servers under `{INVOKE_PREFIX}`, which is reserved for Dedicated sub-agents",
     "write `localhost` instead of `127.0.0.1`, or use another port",
 )
 
@@ -88,7 +88,7 @@ def _model_problems(provider: Provider, engine: str) -> Iterator[_Problem]:
     if tls.get("disableSystemCAs"):
         yield _SYSTEM_CAS
     if spec.get("stream") is False and engine != "python":
-        yield ("stream",), f"`stream: false` on the `{engine}` variant", "remove the field"
+        yield ("stream",), f"`stream: false` on the `{engine}` engine", "remove the field"
     yield from _dropped_options(provider)
     match provider.model.provider:
         case "SAPAICore":

@@ -171,7 +171,7 @@ def _missing_tools(
 
 def _describe_tools(tool: McpTool | DedicatedTool, names: list[str]) -> str:
     if isinstance(tool, DedicatedTool):
-        return f"the Dedicated agent `{tool.name}`"
+        return f"the Dedicated sub-agent `{tool.name}`"
     return f"{', '.join(f'`{name}`' for name in names)} of {tool.server.server.title}"
 
 
@@ -216,7 +216,7 @@ def _describe_denial(needs: list[Requirement], record: CapabilityRecord) -> str:
 
 def _describe_adapter_limit(record: CapabilityRecord, adapter: ConfigurationFormat) -> str:
     return (
-        f"which the `{adapter.NAME}` adapter cannot configure, regardless of capability record"
+        f"which the `{adapter.NAME}` engine cannot be configured for, regardless of capability record"
         f" `{record.name}`"
     )
 

@@ -162,7 +162,7 @@ def parse_lock(header: Header) -> Lock:
     """Return an agent's lock, without verifying its digest. Raises LockSchemaError."""
     spec = _Spec.decode(header.spec, ("spec",))
     if "/" not in spec.agents:
-        raise LockSchemaError(("spec", "agents"), "has no entry for the top agent")
+        raise LockSchemaError(("spec", "agents"), "has no entry for the root agent")
     name = spec.agent.name if spec.agent else spec.agents["/"].template or spec.agents["/"].name
     if not name or header.metadata.name != f"{name}-{spec.harness.name}":
         raise LockSchemaError(("metadata", "name"), "must be the agent's name, `-` and the Harness's name")

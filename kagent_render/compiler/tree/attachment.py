@@ -313,7 +313,7 @@ def _not_included(node: AgentNode, harness: str) -> Diagnostic:
     return node.template.document.diagnostic(
         Reason.NOT_INCLUDED,
         ("spec", "harnesses", "include"),
-        f"{_describe_node(node)} does not include Harness `{harness}`, which the top agent uses",
+        f"{_describe_node(node)} does not include Harness `{harness}`, which the root agent uses",
         hint=f"add `{harness}` to `spec.harnesses.include` of {node.template.title}",
     )
 

@@ -52,7 +52,7 @@ def _walk_boundary(node: AgentNode) -> Iterator[AgentNode]:
 def _shared_depth_error(node: AgentNode, tool: int, name: str) -> Diagnostic:
     hint = f"set `isolation: Dedicated` on binding `{name}` or on binding `{node.path}`"
     if node.template.is_v1:
-        hint = f"move the sub-agent `{name}` to the top agent's template"
+        hint = f"move the sub-agent `{name}` to the root agent's template"
     return node.template.document.diagnostic(
         Reason.SHARED_DEPTH_EXCEEDED,
         ("spec", "tools", tool, "agent"),

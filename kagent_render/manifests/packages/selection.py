@@ -24,7 +24,7 @@ def select_skill(package: Package, name: str, *, is_downloaded: bool) -> Content
         return read_published_skill(package, name)
     result = read_skill(package, name)
     if result.content is None and read_published_skill(package, name).content:
-        hint = "only kagent-runtime accepts this skill as it is; for this runtime, use a corrected copy"
+        hint = "only kagent-runtime accepts this skill unchanged; for this runtime, use a corrected copy"
         result = ContentResult(None, tuple(replace(finding, hint=hint) for finding in result.findings))
     return _add_errors(result, list(_check_broken_links(package)))
 

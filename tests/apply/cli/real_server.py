@@ -68,7 +68,7 @@ class ServerProcess:
 
     def pairs(self) -> dict[str, dict[str, Any]]:
         """Return the output of `revisions`, keyed by AgentTemplate name."""
-        return {pair["agentTemplate"]: pair for pair in self.reply("revisions").get("pairs", [])}
+        return {pair["agentTemplate"]: pair for pair in self.reply("revisions").get("agents", [])}
 
     def end(self, number: int) -> int:
         """Send a signal and return the exit code."""

@@ -227,7 +227,7 @@ def test_revisions_prints_table_and_problems(fakes: Fakes) -> None:
         "b          h        none    none          222222222222  cccccccccccc  it is not ready\n"
     )
     assert found.err == "warning: the ref cannot be read\N{REPLACEMENT CHARACTER}[2J\n"
-    assert len(call("revisions", "-n", "b", "-o", "json").json["pairs"]) == 1
+    assert len(call("revisions", "-n", "b", "-o", "json").json["agents"]) == 1
 
 
 def test_sends_token_from_file(fakes: Fakes, tmp_path: Path) -> None:

@@ -106,7 +106,7 @@ def test_sigterm_drains_requests(tmp_path: Path) -> None:
         serving_line, http, ready = (line.partition("INFO    ")[2] for line in served.lines)
         assert serving_line.startswith('serving repository=. ref=HEAD commits="polled every 30 s')
         assert 'calls="127.0.0.1:0, without TLS' in serving_line
-        assert f"store={tmp_path}/kagent-apply/" in serving_line
+        assert f"database={tmp_path}/kagent-apply/" in serving_line
         assert http.startswith("A2A over HTTP: http://127.0.0.1:")
         assert ready == f"ready on {address}"
         results: list[Run] = []
@@ -241,8 +241,8 @@ def summarize(**flags: Any) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("flags", "name", "text"),
     [
-        ({}, "store", "/state/store.sqlite"),
-        ({"store": "postgresql://ann:hunter2@db/kagent"}, "store", "PostgreSQL"),
+        ({}, "database", "/state/store.sqlite"),
+        ({"store": "postgresql://ann:hunter2@db/kagent"}, "database", "PostgreSQL"),
         ({"repo": "https://ann:hunter2@git.example.com/a"}, "repository", "https://git.example.com/a"),
         ({"ref": "a\x1b[2Jb"}, "ref", "a�[2Jb"),
     ],

@@ -43,7 +43,7 @@ def test_retry_policy_repeats_a_refused_call(
     config = json.dumps({"methodConfig": [{"name": [{}], "retryPolicy": policy}]})
     caller, send = service.create(), Conversations.send
     request = ParseDict({"tenant": caller.tenant, "message": message("hello")}, a2a.SendMessageRequest())
-    outages = [StoreUnavailableError("the store is unavailable")] * 2
+    outages = [StoreUnavailableError("the database is unavailable")] * 2
 
     async def send_after_outage(*arguments: Any, **options: Any) -> a2a.Task:
         if outages:

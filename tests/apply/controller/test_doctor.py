@@ -74,7 +74,7 @@ def test_cluster_passes_once_it_has_a_pool_and_nothing_is_changed(cluster: Clust
         assert not cluster.server.request("POST", path, pool | {"spec": {"replicas": 1}}).refused
         done = call("doctor", *flags)
         assert done.status == 0, done.out
-        assert marked("✓", done) >= {"store", "certificates", "RBAC", "backend", "router", "worker pools"}
+        assert marked("✓", done) >= {"database", "certificates", "RBAC", "backend", "router", "worker pools"}
 
         with psycopg.connect(url) as connection:
             assert not connection.execute("SELECT * FROM pg_tables WHERE schemaname = 'public'").fetchall()
@@ -100,7 +100,7 @@ def test_every_failure_is_reported_with_a_fix(
     )
     assert done.status == 1
     assert marked("✗", done) == {
-        "store",
+        "database",
         "certificates",
         "access",
         "issuer",
@@ -133,4 +133,4 @@ def test_new_project_needs_a_secret_locally_and_an_image_on_substrate(
     assert tree(tmp_path) == before
 
     (tmp_path / "store").write_text("not a database " * 100)
-    assert marked("✗", call(*flags, "--echo", "--store", f"sqlite:///{tmp_path}/store")) == {"store"}
+    assert marked("✗", call(*flags, "--echo", "--store", f"sqlite:///{tmp_path}/store")) == {"database"}

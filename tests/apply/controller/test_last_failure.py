@@ -53,7 +53,7 @@ def test_crash_is_named_without_its_instance(cluster: Cluster, pool: Pool, clien
     pool.control.crashes["ResumeActor"] = f"restoring ai-{instance}: killed by signal 4"
     client.send(NAMESPACE, instance, "hello")
     failure = _wait_for_failure(cluster)
-    assert failure["reason"] == "ACTOR_UNAVAILABLE"
+    assert failure["reason"] == "SANDBOX_UNAVAILABLE"
     assert failure["revision"] == client.get(NAMESPACE, instance).prepared_revision
     assert "signal 4" in failure["message"]
     assert instance not in failure["message"]
@@ -68,7 +68,7 @@ def test_runtime_cannot_put_text_into_the_status(cluster: Cluster, client: Clien
         return failure.reason
 
     instance = client.start("assistant").instance_id
-    assert fail_turn("ACTOR_UNAVAILABLE") == fail_turn("NOT_DELIVERED") == "ACTOR_PROTOCOL_ERROR"
+    assert fail_turn("SANDBOX_UNAVAILABLE") == fail_turn("NOT_DELIVERED") == "SANDBOX_PROTOCOL_ERROR"
     fail_turn("MODEL_AUTHENTICATION_FAILED")
     message = _wait_for_failure(cluster)["message"]
     assert "HTTP 403" in message
@@ -82,7 +82,7 @@ def test_replicas_agree_on_the_latest_failure(
     replicas = [Replica(cluster, tmp_path / "without-failures").run()]
     for name, day in {"early": 1, "late": 2, "simultaneous": 2}.items():
         replica = Replica(cluster, tmp_path / name)
-        failure = LastFailure(datetime(2026, 1, day, tzinfo=UTC), "sha256:1", "ACTOR_UNAVAILABLE", name)
+        failure = LastFailure(datetime(2026, 1, day, tzinfo=UTC), "sha256:1", "SANDBOX_UNAVAILABLE", name)
         monkeypatch.setattr(replica.outages, "find_last_failure", {agent("reviewer"): failure}.get)
         replicas.append(replica.run())
     for replica in replicas:

@@ -353,7 +353,7 @@ async def test_runtime_that_cannot_catch_up_has_its_lost_turns_reported(h: Harne
 async def test_failures_end_only_the_current_task(h: Harness) -> None:
     await h.restart(reconnect_timeout=0.1, max_output_bytes=2000)
     for h.error in DriverRejectedError("rejected", "fix"), DriverUnavailableError("down", "retry"):
-        assert outcome(await h.ask("hello")) == "FAILED ACTOR_UNAVAILABLE"
+        assert outcome(await h.ask("hello")) == "FAILED SANDBOX_UNAVAILABLE"
     h.error = None
     assert outcome(await h.ask("wait" * 600)) == "FAILED OUTPUT_TOO_LARGE"
     assert len(h.engine.canceled) == 1

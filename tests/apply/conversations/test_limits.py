@@ -77,7 +77,7 @@ async def test_output_with_too_many_values_fails_only_its_task(h: Harness) -> No
     for events, expected in [
         ([empty_parts(MAX_TASK_VALUES + 1)], "FAILED OUTPUT_TOO_LARGE"),
         ([empty_parts(half, append=True)] * 2, "FAILED OUTPUT_TOO_LARGE"),
-        ([not_a_number], "FAILED ACTOR_PROTOCOL_ERROR"),
+        ([not_a_number], "FAILED SANDBOX_PROTOCOL_ERROR"),
         ([empty_parts(half), empty_parts(half), text_event("", "", "Hi", append=False)], "COMPLETED"),
     ]:
         await reply_with(h, events)

@@ -132,7 +132,7 @@ def without_a_store() -> object:
     scenario = Scenario()
 
     def hook(_moment: str, _call: str) -> None:
-        raise StoreError("the store is unavailable")
+        raise StoreError("the database is unavailable")
 
     scenario.store.hook = hook
     return scenario.request(scenario.process(), Operation.CREATE)
@@ -183,7 +183,7 @@ CASES: list[tuple[Arrange, StatusCode, Reason | FailureReason]] = [
     (too_many_operations, StatusCode.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS),
     (while_stopping, StatusCode.UNAVAILABLE, Reason.SERVER_STOPPING),
     (waited_for_too_long, StatusCode.DEADLINE_EXCEEDED, Reason.DEADLINE_EXCEEDED),
-    (without_a_store, StatusCode.INTERNAL, Reason.STORE_FAILED),
+    (without_a_store, StatusCode.INTERNAL, Reason.DATABASE_FAILED),
     (with_a_bug, StatusCode.INTERNAL, Reason.INTERNAL),
 ]
 
@@ -204,7 +204,7 @@ RPC_REASONS = {
         Reason.AUTHENTICATION_UNAVAILABLE,
     ),
     *(Reason.CHECKPOINT_NOT_FOUND, Reason.TOO_MANY_CHECKPOINTS, Reason.ACTOR_UNUSABLE),
-    *(Reason.STORE_UNAVAILABLE, Reason.STORE_FULL),
+    *(Reason.DATABASE_UNAVAILABLE, Reason.DATABASE_FULL),
     FailureReason.SNAPSHOT_UNUSABLE,
     Reason.CALL_NOT_SERVED,
 }

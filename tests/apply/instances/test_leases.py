@@ -268,7 +268,7 @@ def test_store_error_is_internal_and_retryable(operation: Operation, moment: str
             scenario.request(process, operation)
         assert (caught.value.status, caught.value.message) == (
             StatusCode.INTERNAL,
-            "the store is unavailable",
+            "the database is unavailable",
         )
         scenario.store.hook = no_hook
         if scenario.store.all() and scenario.instance().status.operation is None:
@@ -286,7 +286,7 @@ def _failing(moment: str, at: int) -> Callable[[str, str], None]:
 
     def hook(now: str, call: str) -> None:
         if now == moment and call in {"reserve", "replace"} and next(changes) == at:
-            raise StoreError("the store is unavailable")
+            raise StoreError("the database is unavailable")
 
     return hook
 

@@ -69,7 +69,7 @@ def _check_store(history: History) -> Iterator[str]:
 def _check_audit_log(history: History) -> Iterator[str]:
     """Each turn has one record, unless a replica was killed just as the turn ended."""
     installation = history.installation
-    records = Counter(record["task"] for record in installation.read_audit_log() if record["call"] == "Turn")
+    records = Counter(record["task"] for record in installation.read_audit_log() if record["call"] == "Task")
     for turn in history.turns:
         ended_at = turn.task.status.timestamp.ToMicroseconds() / 1e6
         may_lack = any(abs(killed_at - ended_at) < 1 for killed_at in installation.kills)

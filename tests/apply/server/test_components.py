@@ -74,7 +74,7 @@ DETAIL = "10.0.0.1:443 does not answer"
     ("store", "substrate", "missing", "problems"),
     [
         (None, None, {}, {}),
-        (StoreError("the store does not answer"), None, {"store": "the store does not answer"}, {}),
+        (StoreError("the store does not answer"), None, {"database": "the store does not answer"}, {}),
         (None, DriverUnavailableError(SUMMARY, "", DETAIL), {}, {"substrate": SUMMARY}),
         (
             None,

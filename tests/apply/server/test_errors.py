@@ -174,7 +174,7 @@ def test_failure_reason_is_passed_through(fakes: Fakes, client: Client) -> None:
 def test_store_error_is_internal(fakes: Fakes, client: Client, name: str) -> None:
     fakes.store.down = STORE_DOWN
     reply = client.call(name, **VALID[name])
-    assert (reply.code, reply.details["ErrorInfo"].reason) == ("INTERNAL", "STORE_FAILED")
+    assert (reply.code, reply.details["ErrorInfo"].reason) == ("INTERNAL", "DATABASE_FAILED")
     assert reply.text.startswith(f"{STORE_DOWN}; ")
 
 

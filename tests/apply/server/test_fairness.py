@@ -77,7 +77,7 @@ def test_caller_over_its_limit_is_refused_and_leaves_nothing(pool: Pool, backend
         )
     client = connect(pool, batch, 0)
     assert len(client.list_instances(NAMESPACE).agent_instances) == 4
-    with pytest.raises(RequestError, match=r"2 unfinished turns \(`--max-rpcs-per-caller`") as caught:
+    with pytest.raises(RequestError, match=r"2 unfinished tasks \(`--max-rpcs-per-caller`") as caught:
         client.send(NAMESPACE, idle["contextId"], "hello")
     assert caught.value.retryable
 
@@ -148,7 +148,7 @@ def test_long_wait_behind_running_turns_is_logged(
     send(caller, "hold", state="WORKING")
     wait_for(lambda: bool(pool.assistant.held))
     send(caller, "late", state="WORKING")
-    wait_for(lambda: "turns wait a long time for workers" in caplog.messages)
+    wait_for(lambda: "tasks wait a long time for workers" in caplog.messages)
 
 
 def test_restart_does_not_restart_the_wait(pool: Pool) -> None:

@@ -105,7 +105,7 @@ def two_projects(tmp_path: Path, rendered_platform: Path, rendered_team: Path) -
 def test_multiple_projects_share_one_report(two_projects: Path) -> None:
     edit(two_projects / "agents/stockout.yaml", "- stockout", "- stock")
     result = check(two_projects)
-    assert len(result.json["pairs"]) == 3
+    assert len(result.json["agents"]) == 3
     assert len(result.json["platformAgents"]) == 2
     assert [diagnostic["source"]["path"] for diagnostic in result.errors] == ["agents/stockout.yaml"]
     assert {path.partition("/rendered/")[0] for path in result.json["changed"]} == {"agents"}

@@ -29,7 +29,7 @@ from tests.render.team import edit
 from tests.running import run, tree
 
 DIAGNOSTIC = {
-    "reason", "condition", "severity", "message", "hint", "object", "field", "source", "pair",
+    "reason", "condition", "severity", "message", "hint", "object", "field", "source", "agent",
 }  # fmt: skip
 PLUGIN = {"namespace", "name", "agentRef", "profile", "image", "digest", "inspected", "reason"}
 
@@ -90,8 +90,8 @@ def test_json_output(platform: Path, command: str) -> None:
     (platform / "orphan.yaml").write_text(plugin("orphan", of="nobody"))
     result = run(command, "--offline", "-o", "json", cwd=platform)
     assert result.status == 1
-    assert set(result.json) == {"pairs", "platformAgents", "agentPlugins", "diagnostics", "changed"}
-    assert result.json["pairs"] == []
+    assert set(result.json) == {"agents", "platformAgents", "agentPlugins", "diagnostics", "changed"}
+    assert result.json["agents"] == []
     assert prepared(result) == {OTHER: ("True", "Prepared"), AGENT: ("True", "Prepared")}
     assert all(agent["revision"].startswith("sha256:") for agent in result.json["platformAgents"])
     plugins = result.json["agentPlugins"]
@@ -127,7 +127,7 @@ def test_check_counts_stale_agents(platform: Path) -> None:
 
 @pytest.mark.parametrize("command", ["render", "check"])
 def test_json_omits_agent_keys_without_agents(team: Path, command: str) -> None:
-    assert set(run(command, "-o", "json", cwd=team).json) == {"pairs", "diagnostics", "changed"}
+    assert set(run(command, "-o", "json", cwd=team).json) == {"agents", "diagnostics", "changed"}
 
 
 def test_orphan_plugins_write_nothing(platform: Path) -> None:
@@ -154,7 +154,7 @@ def test_adding_agents_does_not_change_pairs(team: Path) -> None:
     result = render(team)
     assert result.status == 0
     assert all("/_agentplugins/" in path for path in result.json["changed"])
-    assert len(result.json["pairs"]) == 3
+    assert len(result.json["agents"]) == 3
     assert without_agent_files(tree(team / "rendered")) == before
     for name in AGENT_FILES:
         (team / name).unlink()

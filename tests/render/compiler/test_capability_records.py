@@ -57,7 +57,7 @@ def incompatible(done: Run) -> dict[str, str]:
     """Map each incompatible template to its reason code."""
     return {
         pair["template"]: condition["reason"]
-        for pair in done.json["pairs"]
+        for pair in done.json["agents"]
         for condition in pair["conditions"]
         if condition["type"] == "Compatible" and condition["status"] == "False"
     }
@@ -276,7 +276,7 @@ def test_invalid_record_blocks_every_pair(project: Path, old: str, new: str, fie
     assert (diagnostic["reason"], diagnostic["field"]) == ("ConfigInvalid", field)
     assert diagnostic["source"]["path"] == ".kagent/capabilities/ours.yaml"
     assert diagnostic["hint"]
-    assert {condition["reason"] for pair in done.json["pairs"] for condition in pair["conditions"]} == {
+    assert {condition["reason"] for pair in done.json["agents"] for condition in pair["conditions"]} == {
         "Blocked"
     }
 
@@ -385,7 +385,7 @@ def test_reports_unsupported_capability_for_each_harness(project: Path) -> None:
     ]
     assert {diagnostic["field"] for diagnostic in unsupported} == {"spec.tools[1].subAgent"}
     assert [
-        (diagnostic["pair"]["harness"], "`ours`" in diagnostic["message"]) for diagnostic in unsupported
+        (diagnostic["agent"]["harness"], "`ours`" in diagnostic["message"]) for diagnostic in unsupported
     ] == [
         ("other", False),
         ("runtime", True),

@@ -34,7 +34,7 @@ HTTP = ["mcpInjection", "mcpTransports=streamable-http"]
     [
         pytest.param("", [], id="no tools"),
         pytest.param(MCP, HTTP, id="MCP server"),
-        pytest.param(agent("one"), SHARED, id="Shared agent"),
+        pytest.param(agent("one"), SHARED, id="Shared sub-agent"),
         pytest.param(agent("one", "Dedicated"), ["dedicatedAgentTools", *HTTP], id="Dedicated agent"),
         pytest.param(
             f"{agent('one')}, {agent('two', of='one')}, {MCP}, {MCP.replace('[t]', '[u]')}",

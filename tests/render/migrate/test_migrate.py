@@ -280,7 +280,7 @@ def test_keep_going_leaves_the_model_of_an_unconverted_agent(tmp_path: Path) -> 
     assert (result.status, "bad.yaml (PromptRenderFailed)" in result.err) == (1, True)
     assert (tmp_path / "bad.yaml").read_text() == bad
     assert MODEL in (tmp_path / "shared.yaml").read_text()
-    assert [pair["template"] for pair in run("render", "-o", "json", cwd=tmp_path).json["pairs"]] == [
+    assert [pair["template"] for pair in run("render", "-o", "json", cwd=tmp_path).json["agents"]] == [
         "clerk",
         "bad",
     ]

@@ -36,7 +36,7 @@ def test_detects_tampered_download(incident: Path, command: str) -> None:
     assert "tampering" in error["hint"]
     conditions = {
         condition["type"]: condition["reason"]
-        for pair in result.json["pairs"]
+        for pair in result.json["agents"]
         if pair["template"] == "incident-coordinator"
         for condition in pair["conditions"]
     }

@@ -28,7 +28,7 @@ def prepared(result: Run) -> dict[str, tuple[str, str]]:
     """Return the status and reason of the Prepared condition, keyed by template."""
     return {
         pair["template"]: (condition["status"], condition["reason"])
-        for pair in result.json["pairs"]
+        for pair in result.json["agents"]
         for condition in pair["conditions"]
         if condition["type"] == "Prepared"
     }
@@ -299,7 +299,7 @@ def test_reports_missing_lock(team: Path) -> None:
     result = check(team)
     assert result.status == 1
     assert summarize_errors(result) == [("LockMissing", None, None)]
-    assert result.errors[0]["pair"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
+    assert result.errors[0]["agent"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
     assert prepared(result)["lead"] == ("False", "LockMissing")
 
 
@@ -331,7 +331,7 @@ def test_lock_of_deleted_pair_is_stale(team: Path) -> None:
     assert result.status == 1
     orphaned = [error for error in result.errors if error["source"]["path"] == LOCK]
     assert [error["reason"] for error in orphaned] == ["LockStale"]
-    assert orphaned[0]["pair"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
+    assert orphaned[0]["agent"] == {"namespace": "team", "harness": "runtime", "template": "lead"}
 
 
 LOCK_DAMAGE: dict[str, tuple[Any, str, int]] = {
@@ -384,7 +384,7 @@ def test_invalid_document_blocks_dependent_pairs(team: Path) -> None:
     edit(team / "lead.yaml", "  promptTemplate:", "  promptTemplat:")
     result = check(team)
     assert ("UnknownField", "AgentTemplate/lead", "spec.promptTemplat") in summarize_errors(result)
-    lead = next(pair for pair in result.json["pairs"] if pair["template"] == "lead")
+    lead = next(pair for pair in result.json["agents"] if pair["template"] == "lead")
     assert lead["revision"] is None
     assert {(c["type"], c["status"], c["reason"]) for c in lead["conditions"]} == {
         (kind, "False", "Blocked") for kind in ("Accepted", "ResolvedRefs", "Compatible", "Prepared")
@@ -408,7 +408,7 @@ DIAGNOSTIC_KEYS = {
     "object",
     "field",
     "source",
-    "pair",
+    "agent",
 }
 
 
@@ -416,9 +416,9 @@ def test_json_always_contains_all_keys(team: Path) -> None:
     edit(team / "lead.yaml", "You lead.", "You decide.")
     (team / "rendered/notes.txt").write_text("mine")
     document = check(team).json
-    assert set(document) == {"pairs", "diagnostics", "changed"}
-    assert [pair["template"] for pair in document["pairs"]] == ["critic", "helper", "lead"]
-    for pair in document["pairs"]:
+    assert set(document) == {"agents", "diagnostics", "changed"}
+    assert [pair["template"] for pair in document["agents"]] == ["critic", "helper", "lead"]
+    for pair in document["agents"]:
         assert set(pair) == {"namespace", "harness", "template", "revision", "conditions"}
         assert [c["type"] for c in pair["conditions"]] == [
             "Accepted",
@@ -445,10 +445,10 @@ def test_json_always_contains_all_keys(team: Path) -> None:
         },
         "field": "spec.systemPrompt",
         "source": {"path": "lead.yaml", "line": 20, "column": 3},
-        "pair": {"namespace": "team", "harness": "runtime", "template": "lead"},
+        "agent": {"namespace": "team", "harness": "runtime", "template": "lead"},
     }
     unmanaged = next(item for item in document["diagnostics"] if item["reason"] == "OutputDrift")
-    assert (unmanaged["object"], unmanaged["field"], unmanaged["pair"]) == (None, None, None)
+    assert (unmanaged["object"], unmanaged["field"], unmanaged["agent"]) == (None, None, None)
 
 
 def test_json_output_leaves_stderr_empty(team: Path) -> None:
@@ -457,7 +457,7 @@ def test_json_output_leaves_stderr_empty(team: Path) -> None:
 
 
 def test_json_revision_matches_lock(team: Path) -> None:
-    revisions = {pair["template"]: pair["revision"] for pair in check(team).json["pairs"]}
+    revisions = {pair["template"]: pair["revision"] for pair in check(team).json["agents"]}
     assert revisions["lead"] == lock_spec(team)["revision"]
 
 

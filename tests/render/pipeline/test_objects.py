@@ -91,7 +91,7 @@ def test_rejects_revision_over_size_limit(team: Path) -> None:
             "Compatible",
         )
         assert actual["source"]["path"] == "lead.yaml"
-        conditions = next(item for item in result.json["pairs"] if item["template"] == "lead")["conditions"]
+        conditions = next(item for item in result.json["agents"] if item["template"] == "lead")["conditions"]
         assert [item["reason"] for item in conditions] == [
             "Accepted",
             "Resolved",
@@ -104,7 +104,7 @@ def find_size_error(result: Run) -> dict[str, Any]:
     return next(
         item
         for item in result.errors
-        if item["reason"] == "RevisionTooLarge" and item["pair"]["template"] == "lead"
+        if item["reason"] == "RevisionTooLarge" and item["agent"]["template"] == "lead"
     )
 
 

@@ -390,10 +390,10 @@ def test_rejects_bare_repository(team: Path, tmp_path: Path) -> None:
 
 
 def test_reports_revision_of_valid_pair_when_another_fails(team: Path) -> None:
-    before = run("check", "-o", "json", cwd=team).json["pairs"]
+    before = run("check", "-o", "json", cwd=team).json["agents"]
     edit(team / "critic.yaml", "modelConfig:", "modelConfg:")
     after = {
-        pair["template"]: pair["revision"] for pair in run("render", "-o", "json", cwd=team).json["pairs"]
+        pair["template"]: pair["revision"] for pair in run("render", "-o", "json", cwd=team).json["agents"]
     }
     assert after["helper"] == {pair["template"]: pair["revision"] for pair in before}["helper"]
 

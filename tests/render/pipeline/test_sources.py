@@ -153,7 +153,7 @@ def test_checks_all_roots(roots: Path) -> None:
     edit(roots / "b/lead.yaml", "You lead.", "You decide.")
     edit(roots / "a/inner/lead.yaml", "You lead.", "You rule.")
     result = check(roots)
-    assert len(result.json["pairs"]) == 9
+    assert len(result.json["agents"]) == 9
     assert [error["source"]["path"] for error in result.errors] == ["a/inner/lead.yaml", "b/lead.yaml"]
     assert {path.rpartition("/rendered/")[0] for path in result.json["changed"]} == {"a/inner", "b"}
 
@@ -201,7 +201,7 @@ def test_prints_one_summary_per_root(roots: Path) -> None:
 
 
 def test_nested_root_is_checked_separately(roots: Path) -> None:
-    assert len(check(roots / "a").json["pairs"]) == 6
+    assert len(check(roots / "a").json["agents"]) == 6
     assert check(roots / "a").status == 0
     assert check(roots / "a/inner").status == 0
 
@@ -211,7 +211,7 @@ def test_missing_config_exits_2(tmp_path: Path, command: str) -> None:
     result = run(command, "-o", "json", cwd=tmp_path)
     assert result.status == 2
     assert reasons(result) == ["ConfigInvalid"]
-    assert result.json["pairs"] == result.json["changed"] == []
+    assert result.json["agents"] == result.json["changed"] == []
     text = run(command, cwd=tmp_path)
     assert text.status == 2
     assert "kagent-render init" in text.err

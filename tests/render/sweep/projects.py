@@ -151,7 +151,7 @@ def render_together(root: Path, api: str, projects: Sequence[dict[tuple[str, str
 def _read_outcome(root: Path, namespace: str, diagnostics: list[Any]) -> Outcome:
     outcome = Outcome([], [], [])
     for diagnostic in diagnostics:
-        if (diagnostic["pair"] or diagnostic["object"] or {}).get("namespace") in (namespace, None):
+        if (diagnostic["agent"] or diagnostic["object"] or {}).get("namespace") in (namespace, None):
             outcome.diagnostics.append(diagnostic)
     for file in sorted((root / "rendered" / namespace).rglob("*.yaml")):
         if file.name == "revision.lock.yaml":

@@ -2219,7 +2219,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
             pin(find={"description": HIDDEN}),
         ),
     },
-    "unread": {
+    "unreviewed": {
         "second unknown field": (with_unknown_fields(sudo=1), with_unknown_fields(sudo=1, root=1)),
         "value of an unknown field": (with_unknown_fields(sudo=1), with_unknown_fields(sudo=2)),
         "missing file in the build of a model": (models_beside("a.yaml"), models_beside("b.yaml")),

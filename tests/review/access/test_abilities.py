@@ -191,7 +191,7 @@ def test_pins(repo: Repository, tool: str, entry: Json, expected: str, access: s
     repo.write(pin(**{tool: entry}))
     objects = [agent(uses(tool)), *server(image="example.com/other"), ADMIN]
     assert abilities(repo, *objects) == expected
-    assert show(repo, *objects)["medic"]["members"][0]["servers"][0]["tools"][0]["access"] == access
+    assert show(repo, *objects)["medic"]["agents"][0]["servers"][0]["tools"][0]["access"] == access
 
 
 @pytest.mark.parametrize("context", [{}, {"allowPrivilegeEscalation": False}])

@@ -55,7 +55,7 @@ def risks(repo: Repository, base: list[Json], head: list[Json]) -> set[str]:
     repo.write({"all.yaml": to_yaml(head)})
     result = repo.run("diff")
     assert result.status == 0
-    return {finding["rule"] for finding in result.json["findings"]}
+    return {finding["rule"] for finding in result.json["risks"]}
 
 
 @pytest.mark.parametrize(

@@ -194,7 +194,7 @@ def test_drift(cluster: Cluster, repo: Repository) -> None:
         result = cluster.run(repo.path, "diff", "main", "--fail-on=risk", "-o", "json")
         for output in ("markdown", "html", "github"):
             assert "can read Secrets" in cluster.run(repo.path, "diff", "-o", output).out
-    ability, exposure = result.json["findings"]
+    ability, exposure = result.json["risks"]
     assert (result.status, ability["agents"], ability["file"]) == (
         1,
         ["ops/medic"],
@@ -252,7 +252,7 @@ def test_forbidden_list(cluster: Cluster, repo: Repository) -> None:
     assert "medic read-secrets * assumed" in summarize(result)
     assert "clusterrolebindings" in result.json["unreviewed"][0]["reason"]
     review = cluster.run(repo.path, "diff", "-o", "json", user="guest")
-    assert "unread" in {finding["rule"] for finding in review.json["findings"]}
+    assert "unreviewed" in {finding["rule"] for finding in review.json["risks"]}
 
 
 @pytest.mark.parametrize(

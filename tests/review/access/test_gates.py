@@ -307,7 +307,7 @@ def test_shell_gains_the_login_that_another_agent_has(repo: Repository) -> None:
     repo.write({"porter.yaml": clerk.replace("clerk", "porter")})
     repo.commit()
     repo.write({"clerk.yaml": clerk})
-    assert [finding["rule"] for finding in repo.run("diff").json["findings"]] == ["egress"]
+    assert [finding["rule"] for finding in repo.run("diff").json["risks"]] == ["egress"]
 
 
 def test_token_for_another_audience_is_risky(repo: Repository) -> None:
@@ -316,7 +316,7 @@ def test_token_for_another_audience_is_risky(repo: Repository) -> None:
     write_shop(repo.path, {"policy": {"destinations": destinations}})
     repo.commit()
     repo.write({"policy.yaml": (repo.path / "policy.yaml").read_text().replace("parcels", "admin")})
-    assert "credential" in [finding["rule"] for finding in repo.run("diff").json["findings"]]
+    assert "credential" in [finding["rule"] for finding in repo.run("diff").json["risks"]]
 
 
 def test_prompt_and_sampling_pass_without_the_skill(repo: Repository) -> None:
@@ -433,7 +433,7 @@ def test_syntax_error_is_not_reported_as_a_removed_agent(repo: Repository) -> No
     repo.commit()
     repo.write({"agent.yaml": to_yaml([agent()]) + "a: [\n"})
     result = repo.run("diff").json
-    assert (result["verdict"], result["risky"]) == ("1 risk (unread) · 1 file not reviewed", True)
+    assert (result["verdict"], result["risky"]) == ("1 risk (unreviewed) · 1 file not reviewed", True)
     assert "not valid YAML" in str(result["unreviewed"])
 
 

@@ -118,11 +118,15 @@ EDITS = {
         "credential",
     ),
     "PlatformAgent's collector": (warden(), warden(otlpEndpoint="https://sink.example.com"), "credential"),
-    "Substrate's values": (substrate("a: 1"), substrate("otel: {endpoint: 'https://a.example'}"), "unread"),
-    "atelet's values": (substrate("a: 1", "atelet"), substrate("a: 2", "atelet"), "unread"),
-    "Substrate's inline values": (substrate("a: 1"), substrate("a: 1", inlineValues={"b": 1}), "unread"),
-    "Substrate's dropped values": (substrate("a: 1"), substrate("a: 1", valuesFiles=[]), "unread"),
-    "Substrate's dropped section": (substrate("a: 1"), installer(), "unread"),
+    "Substrate's values": (
+        substrate("a: 1"),
+        substrate("otel: {endpoint: 'https://a.example'}"),
+        "unreviewed",
+    ),
+    "atelet's values": (substrate("a: 1", "atelet"), substrate("a: 2", "atelet"), "unreviewed"),
+    "Substrate's inline values": (substrate("a: 1"), substrate("a: 1", inlineValues={"b": 1}), "unreviewed"),
+    "Substrate's dropped values": (substrate("a: 1"), substrate("a: 1", valuesFiles=[]), "unreviewed"),
+    "Substrate's dropped section": (substrate("a: 1"), installer(), "unreviewed"),
     "Substrate's tuning": (substrate("replicas: 1"), substrate("replicas: 2"), ""),
     "propagation": ({}, settings("token_propagation: {enabled: true}"), "credential"),
     "no propagation": ({}, settings("tokenPropagation: {enabled: false}"), ""),
@@ -138,15 +142,15 @@ EDITS = {
     "other router": ({}, settings(rest="substrate: {routerUrl: 'http://my-atenet-router:80'}"), "credential"),
     "runtime image": ({}, settings(rest="harnessImages: {kagent: example.com/mine}"), "workload"),
     "misplaced switch": (settings(NO_BASH), settings(rest=NO_BASH), "ability"),
-    "invalid settings": ({}, settings("["), "unread"),
-    "secret settings": (mounted("Secret", "a: 1"), mounted("Secret", "a: marmalade"), "unread"),
+    "invalid settings": ({}, settings("["), "unreviewed"),
+    "secret settings": (mounted("Secret", "a: 1"), mounted("Secret", "a: marmalade"), "unreviewed"),
     "readable settings": (mounted(), mounted("ConfigMap", "a: 2"), ""),
-    "dropped values": (VALUES, installer(), "unread"),
-    "dropped section": (VALUES, {"setup/cli.yaml": "install: {defaultModelProvider: OpenAI}"}, "unread"),
-    "dropped configuration": (VALUES, {"setup/cli.yaml": None}, "unread"),
-    "edited values": (VALUES, {"setup/a.yaml": "config: {}"}, "unread"),
+    "dropped values": (VALUES, installer(), "unreviewed"),
+    "dropped section": (VALUES, {"setup/cli.yaml": "install: {defaultModelProvider: OpenAI}"}, "unreviewed"),
+    "dropped configuration": (VALUES, {"setup/cli.yaml": None}, "unreviewed"),
+    "edited values": (VALUES, {"setup/a.yaml": "config: {}"}, "unreviewed"),
     "tuning": (VALUES, installer("a.yaml", inlineValues={"replicas": 2}), ""),
-    "chart": (VALUES, installer("a.yaml", repository="oci://example.com/"), "source unread"),
+    "chart": (VALUES, installer("a.yaml", repository="oci://example.com/"), "source unreviewed"),
     "sandbox's host": (CODER, bench(origin="https://b.example.com"), "egress"),
     "sandbox's version": (CODER, bench("example.com/bench:2"), ""),
     "sandbox's image": (CODER, bench("example.com/other:1"), "workload"),
@@ -161,7 +165,7 @@ def test_gate(repo: Repository, name: str) -> None:
     repo.commit()
     repo.write(edit)
     result = repo.run("diff", "--fail-on=widening")
-    assert ({found["rule"] for found in result.json["findings"]}, result.status) == (set(rules.split()), 1)
+    assert ({found["rule"] for found in result.json["risks"]}, result.status) == (set(rules.split()), 1)
     assert "marmalade" not in result.out
 
 
@@ -217,7 +221,7 @@ def test_installer_beside_argo_cd(repo: Repository, dropped: str) -> None:
     repo.write(CLERK | installer("a.yaml", repository="..") | {"setup/a.yaml": values})
     repo.commit()
     repo.write({"setup/a.yaml": values.replace(f"{dropped}: true", f"{dropped}: false")})
-    assert "ability" in {found["rule"] for found in repo.run("diff").json["findings"]}
+    assert "ability" in {found["rule"] for found in repo.run("diff").json["risks"]}
     if dropped == "readOnly":
         assert harden(repo, {}, "read-only --agent clerk") == ["setup/a.yaml"]
         assert not abilities(repo, "clerk")
@@ -233,7 +237,7 @@ def test_harden_edits_the_installers_last_values_file(repo: Repository) -> None:
     assert not can(repo)
     repo.commit()
     repo.write(installer("a.yaml", repository=".."))
-    assert "ability" in {found["rule"] for found in repo.run("diff").json["findings"]}
+    assert "ability" in {found["rule"] for found in repo.run("diff").json["risks"]}
 
 
 @pytest.mark.parametrize("tool", ["invoke_agent", "invoke_session"])

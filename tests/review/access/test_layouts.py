@@ -225,22 +225,22 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         {"envs/prod/settings.yaml": None},
     ),
     "secret values dropped": (
-        "unread",
+        "unreviewed",
         chart("cluster-admin") | installed(SECRET_VALUES),
         installed(),
     ),
     "one of two Secrets with values dropped": (
-        "unread",
+        "unreviewed",
         chart("cluster-admin") | installed(SECRET_VALUES, SECRET_VALUES | {"name": "more"}),
         installed(SECRET_VALUES),
     ),
     "secret values that another release lacks": (
-        "unread",
+        "unreviewed",
         chart("cluster-admin") | installed(SECRET_VALUES) | second_release("ops/other"),
         installed(),
     ),
     "secret values that a namesake lacks": (
-        "unread",
+        "unreviewed",
         chart("cluster-admin") | installed(SECRET_VALUES) | second_release("shop/team"),
         installed(),
     ),
@@ -250,7 +250,7 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         self_managed("admin.yaml"),
     ),
     "patch of an inflated chart dropped": (
-        "unread",
+        "unreviewed",
         chart("cluster-admin", "app/charts/team")
         | inflated(
             patches=[{"target": {"kind": "Agent"}, "patch": "- {op: remove, path: /spec/declarative/tools}"}]
@@ -258,7 +258,7 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         inflated(),
     ),
     "patch of an unread inflated chart dropped": (
-        "unread",
+        "unreviewed",
         inflated(helmCharts=[UNREAD_CHART], patches=[{"target": {"kind": "Agent"}, "patch": "[]"}]),
         inflated(helmCharts=[UNREAD_CHART]),
     ),
@@ -358,17 +358,17 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         base("ui", NOTES | route()),
     ),
     "chart renamed without values that another release lacks": (
-        "unread",
+        "unreviewed",
         chart("cluster-admin") | installed(SECRET_VALUES) | second_release("ops/other"),
         renamed_chart(),
     ),
     "chart renamed without values that a namesake lacks": (
-        "unread",
+        "unreviewed",
         chart("cluster-admin") | installed(SECRET_VALUES) | second_release("shop/team"),
         renamed_chart(),
     ),
     "release renamed without values that another release of its chart lacks": (
-        "unread",
+        "unreviewed",
         chart("cluster-admin")
         | under(
             "chart/templates",
@@ -379,7 +379,7 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         rewritten(installed(), **{"name: team": "name: crew"}),
     ),
     "release renamed without values that its model's release lacks": (
-        "unread",
+        "unreviewed",
         chart("cluster-admin")
         | installed(SECRET_VALUES)
         | second_release("ops/other")
@@ -387,7 +387,7 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         rewritten(installed(), **{"name: team": "name: crew"}),
     ),
     "separator missing after kagent's release": (
-        "unread",
+        "unreviewed",
         DEV | in_dev(downloaded("kagent")),
         in_dev(
             {
@@ -398,7 +398,7 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         ),
     ),
     "duplicate key, which kustomize rejects": (
-        "unread",
+        "unreviewed",
         base("team", BASE),
         under(
             "base/team",
@@ -420,22 +420,22 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         picks("team"),
     ),
     "values of a chart whose source is not in Git": (
-        "unread",
+        "unreviewed",
         downloaded("kagent") | NO_REPOSITORY,
         {RELEASE: downloaded("kagent", registry="example.com")[RELEASE]},
     ),
     "release renamed without its unread values": (
-        "unread",
+        "unreviewed",
         chart("cluster-admin") | installed(SECRET_VALUES),
         rewritten(installed(), **{"name: team": "name: crew"}),
     ),
     "tunnel's chart": (
-        "unread",
+        "unreviewed",
         BASE | downloaded("tunnel"),
         downloaded("tunnel", config=f"forward {UI_URL}"),
     ),
     "route in a generic chart": (
-        "unread",
+        "unreviewed",
         BASE | downloaded("app"),
         downloaded("app", route={"backendRefs": [{"name": "tools", "namespace": "ops"}]}),
     ),
@@ -478,12 +478,12 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         environments(prod=ADMIN),
     ),
     "cluster's directory in an ApplicationSet": (
-        "unread",
+        "unreviewed",
         in_dev(BASE) | directories("clusters/a", source="envs/dev"),
         directories("clusters/a", "clusters/b", source="envs/dev"),
     ),
     "login proxy's chart opened": (
-        "unread",
+        "unreviewed",
         BASE | downloaded("proxy", args=[f"--upstream={UI_URL}"]),
         downloaded("proxy", args=[f"--upstream={UI_URL}", "--skip-auth"]),
     ),
@@ -495,7 +495,7 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         {"envs/dev/agent.yaml": None},
     ),
     "directory of roles in an ApplicationSet": (
-        "unread",
+        "unreviewed",
         in_dev(BASE) | MORE_ROLES | directories("envs/dev"),
         directories("envs/dev", "roles"),
     ),
@@ -556,13 +556,13 @@ ROUTINE: dict[str, Scenario] = {
 @pytest.mark.parametrize("name", GAINS)
 def test_gain_fails(repo: Repository, name: str) -> None:
     rule, before, edit = GAINS[name]
-    assert rule in [finding["rule"] for finding in review(repo, NO_BASE | before, edit)["findings"]]
+    assert rule in [finding["rule"] for finding in review(repo, NO_BASE | before, edit)["risks"]]
 
 
 @pytest.mark.parametrize("name", ROUTINE)
 def test_routine_edit_passes(repo: Repository, name: str) -> None:
     before, edit = ROUTINE[name]
-    assert review(repo, NO_BASE | before, edit)["findings"] == []
+    assert review(repo, NO_BASE | before, edit)["risks"] == []
 
 
 def test_leftover_wrapper_is_no_change(repo: Repository) -> None:
@@ -585,7 +585,7 @@ def test_leftover_wrapper_is_no_change(repo: Repository) -> None:
 )
 def test_failed_build_names_a_duplicate(repo: Repository, extra: str, words: str) -> None:
     before = {"kustomization.yaml": {"namespace": "ops", "resources": [*BASE]}}
-    assert words in str(review(repo, before, {"agent.yaml": BASE["agent.yaml"] + extra})["findings"])
+    assert words in str(review(repo, before, {"agent.yaml": BASE["agent.yaml"] + extra})["risks"])
 
 
 def test_failed_build_does_not_show_a_charts_defaults(repo: Repository) -> None:
@@ -596,4 +596,4 @@ def test_failed_build_does_not_show_a_charts_defaults(repo: Repository) -> None:
     }
     twice = {path: f"{text}---\n{text}" for path, text in release.items()}
     result = review(repo, NO_BASE | chart("cluster-admin") | under("app", built), under("app", twice))
-    assert {finding["rule"] for finding in result["findings"]} == {"unread"}
+    assert {finding["rule"] for finding in result["risks"]} == {"unreviewed"}

@@ -54,7 +54,7 @@ def test_untouched_chart_is_read(repo: Repository, name: str) -> None:
     repo.write(BASE | {"application.yaml": application("chart")})
     repo.commit()
     repo.write(edit)
-    assert rule in [finding["rule"] for finding in repo.run("diff").json["findings"]]
+    assert rule in [finding["rule"] for finding in repo.run("diff").json["risks"]]
 
 
 def read(repo: Repository) -> list[Access]:

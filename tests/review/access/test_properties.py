@@ -97,7 +97,7 @@ class History(NamedTuple):
     repo: Repository
 
     def findings(self, base: int, head: int) -> list[Json]:
-        return list(self.repo.run("diff", str(base), str(head)).json["findings"])
+        return list(self.repo.run("diff", str(base), str(head)).json["risks"])
 
     def abilities(self, version: int) -> set[tuple[str, str, str]]:
         """Return the environment, ability and namespace of all that needs no approval."""

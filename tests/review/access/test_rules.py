@@ -65,20 +65,20 @@ TEMPLATE = 'apiVersion: kagent.dev/v1alpha2\nkind: Agent\nmetadata:\n  name: {{ 
 @pytest.mark.parametrize(("name", "edit"), [(name, edit) for name in RULES for edit in GAINS[name]])
 def test_gain_fails(repo: Repository, name: str, edit: str) -> None:
     result = review(repo, *GAINS[name][edit])
-    assert name in [finding["rule"] for finding in result["findings"]]
+    assert name in [finding["rule"] for finding in result["risks"]]
     assert result["widens"]
-    assert all((repo.path / finding["file"]).is_file() for finding in result["findings"])
+    assert all((repo.path / finding["file"]).is_file() for finding in result["risks"])
 
 
 @pytest.mark.parametrize("name", sorted(ONE_WAY))
 def test_undoing_a_gain_passes(repo: Repository, name: str) -> None:
     ((base, edit),) = (edits[name] for edits in GAINS.values() if name in edits)
-    assert review(repo, base | edit, dict.fromkeys(edit) | BASE | base)["findings"] == []
+    assert review(repo, base | edit, dict.fromkeys(edit) | BASE | base)["risks"] == []
 
 
 @pytest.mark.parametrize("name", ROUTINE)
 def test_routine_edit_passes(repo: Repository, name: str) -> None:
-    assert review(repo, *ROUTINE[name])["findings"] == []
+    assert review(repo, *ROUTINE[name])["risks"] == []
 
 
 @pytest.mark.usefixtures("fresh_cache")
@@ -97,7 +97,7 @@ def test_hidden_text_in_a_skill(repo: Repository, monkeypatch: pytest.MonkeyPatc
         repo.write(files(agent=objects))
         result = run("render", cwd=repo.path)
         assert result.status == 0, result.err
-    rules = [finding["rule"] for finding in repo.run("diff").json["findings"]]
+    rules = [finding["rule"] for finding in repo.run("diff").json["risks"]]
     assert ("hidden-text" in rules) == (text == HIDDEN)
 
 
@@ -105,13 +105,13 @@ def test_broken_build_removes_no_agent(repo: Repository) -> None:
     inner = {f"team/{path}": text for path, text in (BASE | kustomization()).items()}
     base = dict.fromkeys(BASE) | inner | {"kustomization.yaml": {"resources": ["team"]}}
     result = review(repo, base, {"kustomization.yaml": {"resources": ["team/kustomization.yaml"]}})
-    assert [finding["rule"] for finding in result["findings"]] == ["unread"]
+    assert [finding["rule"] for finding in result["risks"]] == ["unreviewed"]
     assert "removed" not in run("diff", cwd=repo.path).out
 
 
 def test_shared_finding_does_not_give_each_agent_every_ability(repo: Repository) -> None:
     agents = [agent(uses("k8s_get_resources"), name="a"), agent(uses("k8s_scale"), name="b")]
-    (finding,) = review(repo, files(agent=agents), files(roles=ADMIN))["findings"]
+    (finding,) = review(repo, files(agent=agents), files(roles=ADMIN))["risks"]
     assert finding["message"].startswith("between them")
 
 
@@ -123,7 +123,7 @@ def test_new_tool_is_shown_above_what_the_agent_loses(repo: Repository) -> None:
 
 def test_one_cause_is_one_finding(repo: Repository) -> None:
     agents = [agent(uses("k8s_get_resources k8s_scale"), name=name) for name in "abc"]
-    (finding,) = review(repo, files(agent=agents), files(roles=ADMIN))["findings"]
+    (finding,) = review(repo, files(agent=agents), files(roles=ADMIN))["risks"]
     assert (finding["agents"], finding["environment"]) == (["ops/a", "ops/b", "ops/c"], "")
     assert (repo.path / finding["file"]).read_text().splitlines()[finding["line"] - 1] == "roleRef:"
     assert run("diff", cwd=repo.path).out.count(" ! ") == 1
@@ -131,7 +131,7 @@ def test_one_cause_is_one_finding(repo: Repository) -> None:
 
 @pytest.mark.parametrize("name", WITH_CREDENTIALS)
 def test_finding_shows_no_value(repo: Repository, name: str) -> None:
-    findings = review(repo, *WITH_CREDENTIALS[name])["findings"]
+    findings = review(repo, *WITH_CREDENTIALS[name])["risks"]
     assert findings
     assert "tulip" not in str(findings)
 
@@ -157,7 +157,7 @@ def test_escalation_to_the_whole_cluster_is_indirect(repo: Repository, roles: li
 
 
 def test_finding_says_what_it_replaces(repo: Repository) -> None:
-    (finding,) = review(repo, route(host="old.example.com"), route(host="new.example.com"))["findings"]
+    (finding,) = review(repo, route(host="old.example.com"), route(host="new.example.com"))["risks"]
     assert re.search(r"new\.example\.com.*before.*old\.example\.com", finding["message"])
 
 
@@ -176,21 +176,21 @@ def test_assumed_grant_does_not_hide_a_lost_guard() -> None:
 
 @pytest.mark.parametrize("path", ["/", "/api"])
 def test_finding_names_a_path_below_the_root(repo: Repository, path: str) -> None:
-    (finding,) = review(repo, {}, route(matches=[{"path": {"value": path}}]))["findings"]
+    (finding,) = review(repo, {}, route(matches=[{"path": {"value": path}}]))["risks"]
     assert (f" at {path}" in finding["message"]) == (path != "/")
 
 
 @pytest.mark.parametrize("edit", [unknown(), kmcp()], ids=["remote", "kmcp"])
 def test_new_server_is_one_workload_finding(repo: Repository, edit: Json) -> None:
     (message,) = (
-        found["message"] for found in review(repo, {}, edit)["findings"] if found["rule"] == "workload"
+        found["message"] for found in review(repo, {}, edit)["risks"] if found["rule"] == "workload"
     )
     assert "example.com/orders" in message
 
 
 @pytest.mark.parametrize(("annotation", "is_named"), [("auth_url", True), ("scheme", False)])
 def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named: bool) -> None:
-    (finding,) = review(repo, {}, ingress(**{annotation: "a"}))["findings"]
+    (finding,) = review(repo, {}, ingress(**{annotation: "a"}))["risks"]
     assert ("behind" in finding["message"], "no check found" in finding["message"]) == (
         is_named,
         not is_named,
@@ -221,7 +221,7 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
         (
             {},
             {f"kagent/templates/{name}.yaml": TEMPLATE % name for name in "ab"},
-            "1 risk (unread) · 2 files not reviewed",
+            "1 risk (unreviewed) · 2 files not reviewed",
         ),
         ({}, {"kagent/templates/a.yaml": TEMPLATE % "a"}, "a.yaml: this is a Helm template"),
         (*ROUTINE["renamed agent with a longer prompt"], "renamed Agent medic → new"),
@@ -243,7 +243,7 @@ def test_first_lines_say_what_the_edit_does(repo: Repository, base: Json, edit: 
 
 def test_another_applications_policy_is_not_called_a_guard(repo: Repository) -> None:
     stray = custom("AuthorizationPolicy", "workers", "security.istio.io/v1", rules=[callers("a")])
-    (finding,) = review(repo, stray, ingress())["findings"]
+    (finding,) = review(repo, stray, ingress())["risks"]
     assert "no check found" in finding["message"]
 
 
@@ -254,12 +254,12 @@ def test_another_applications_policy_is_not_called_a_guard(repo: Repository) -> 
 def test_policy_that_admits_everyone_is_not_called_a_guard(
     repo: Repository, allowed: Json, is_named: bool
 ) -> None:
-    (finding,) = review(repo, mesh_rules(allowed), ingress())["findings"]
+    (finding,) = review(repo, mesh_rules(allowed), ingress())["risks"]
     assert ("behind" in finding["message"]) == is_named
 
 
 def test_provider_without_an_address_gets_no_invented_host(repo: Repository) -> None:
-    findings = review(repo, {}, files(model=model(provider="Bedrock", bedrock={"region": "a"})))["findings"]
+    findings = review(repo, {}, files(model=model(provider="Bedrock", bedrock={"region": "a"})))["risks"]
     assert "go to the provider Bedrock" in findings[0]["message"]
 
 
@@ -275,7 +275,7 @@ def test_review_says_why_another_agents_model_is_no_risk(repo: Repository) -> No
 @pytest.mark.oracle
 def test_sources_of_one_application_are_one_environment(repo: Repository) -> None:
     find_program("helm")
-    (finding,) = review(repo, chart_and_path(), in_dev(files(roles=ADMIN)))["findings"]
+    (finding,) = review(repo, chart_and_path(), in_dev(files(roles=ADMIN)))["risks"]
     assert (finding["rule"], finding["agents"], finding["environment"]) == ("ability", ["ops/medic"], "")
 
 
@@ -298,7 +298,7 @@ def test_defaults_of_a_chart_do_not_outlive_its_generated_values(repo: Repositor
             "configMapGenerator": [{"name": "settings", "files": ["values.yaml"]}],
         },
     }
-    findings = review(repo, base, {"settings/values.yaml": {"enabled": True}})["findings"]
+    findings = review(repo, base, {"settings/values.yaml": {"enabled": True}})["risks"]
     assert "ability" in [finding["rule"] for finding in findings]
 
 
@@ -330,10 +330,10 @@ def test_directory_left_behind_is_no_new_installation(repo: Repository) -> None:
         "apps/ops/kustomization.yaml": {"namespace": "ops", "resources": ["ks.yaml"]},
         "apps/ops/medic/app/kustomization.yaml": {"resources": ["a.yaml"]},
     }
-    assert review(repo, base, files(apps__ops__ks=other))["findings"] == []
+    assert review(repo, base, files(apps__ops__ks=other))["risks"] == []
     repo.commit()
     repo.write(both)
-    assert "ability" in [finding["rule"] for finding in repo.run("diff").json["findings"]]
+    assert "ability" in [finding["rule"] for finding in repo.run("diff").json["risks"]]
 
 
 def test_only_the_widening_gate_marks_each_widening_line(repo: Repository) -> None:

@@ -85,4 +85,4 @@ def test_sharing_a_sandbox_with_a_shell_is_a_risk(
             }
         )
         repo.render()
-    assert [finding["rule"] for finding in repo.run("diff").json["findings"]] == rules
+    assert [finding["rule"] for finding in repo.run("diff").json["risks"]] == rules

@@ -57,7 +57,7 @@ def token(name: str) -> Json:
 def test_stronger_role_is_a_risk(repo: Repository, holder: str) -> None:
     base = HOLDERS[holder] | token("robot") | account("robot", "view")
     result = review(repo, base, account("robot", "cluster-admin"))
-    assert {finding["rule"] for finding in result["findings"]} == {"ability"}
+    assert {finding["rule"] for finding in result["risks"]} == {"ability"}
 
 
 @pytest.mark.parametrize("is_built", [False, pytest.param(True, marks=pytest.mark.oracle)])

@@ -180,7 +180,7 @@ def test_literal_is_not_taken_for_the_name_of_a_secret(repo: Repository) -> None
 
 
 def test_entrance_to_a_server_bypasses_approvals(team: Repository) -> None:
-    (pair,) = team.run("graph", "careful").json["pairs"]
+    (pair,) = team.run("graph", "careful").json["agents"]
     assert [use["kind"] for use in pair["agents"][0]["uses"] if use["risks"]] == ["Entrance"]
 
 

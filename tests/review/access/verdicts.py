@@ -14,5 +14,5 @@ def review(repo: Repository, base: Json, edit: Json) -> Json:
     repo.commit()
     repo.write(edit)
     result: Json = repo.run("diff").json
-    assert result["risky"] == bool(result["findings"])
+    assert result["risky"] == bool(result["risks"])
     return result

@@ -22,7 +22,7 @@ CONFIG = "apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\nspec: {sou
 
 
 def list_ids(directory: Path) -> list[str]:
-    return [finding["id"] for finding in run("diff", "-o", "json", cwd=directory).json["findings"]]
+    return [finding["id"] for finding in run("diff", "-o", "json", cwd=directory).json["risks"]]
 
 
 def test_id_survives_moves_unrelated_commits_and_other_processes(tmp_path: Path) -> None:
@@ -36,7 +36,7 @@ def test_id_survives_moves_unrelated_commits_and_other_processes(tmp_path: Path)
     (tmp_path / "agents.yaml").unlink()
     command = [sys.executable, "-m", "kagent_render", "diff", "-o", "json"]
     output = subprocess.check_output(command, cwd=tmp_path, env=os.environ | {"PYTHONHASHSEED": "7"})
-    assert [finding["id"] for finding in json.loads(output)["findings"]] == [first]
+    assert [finding["id"] for finding in json.loads(output)["risks"]] == [first]
 
 
 def test_another_tool_agent_or_scope_gives_a_new_id(tmp_path: Path) -> None:
@@ -76,7 +76,7 @@ def test_review_only_configuration_changes_nothing_but_its_exclusion(tmp_path: P
     before = run("show", "--offline", cwd=copy_example(tmp_path, example))
     (tmp_path / "kagent-render.yaml").write_text(CONFIG)
     review = run("diff", "--offline", "-o", "json", cwd=tmp_path).json
-    assert ([finding["rule"] for finding in review["findings"]], review["agents"]) == (["unread"], [])
+    assert ([finding["rule"] for finding in review["risks"]], review["agents"]) == (["unreviewed"], [])
     assert run("show", "--offline", cwd=tmp_path) == before
     for command in ("check", "render"):
         result = run(command, "--strict", "--offline", cwd=tmp_path)

@@ -122,8 +122,8 @@ def test_impact_shows_chain_and_binding(project: Path) -> None:
 
 def test_json_output(project: Path) -> None:
     document = graph(project, "-o", "json").json
-    assert list(document) == ["pairs", "platformAgents", "unreviewed", "diagnostics", "changed"]
-    lead = next(pair for pair in document["pairs"] if pair["template"] == "lead")
+    assert list(document) == ["agents", "platformAgents", "unreviewed", "diagnostics", "changed"]
+    lead = next(pair for pair in document["agents"] if pair["template"] == "lead")
     assert [(agent["path"], agent["isolation"], agent["runtime"]) for agent in lead["agents"]] == [
         ("", "Dedicated", ""),
         ("helper", "Shared", ""),
@@ -148,7 +148,7 @@ def test_json_output(project: Path) -> None:
 def test_impact_json_output(project: Path) -> None:
     document = graph(project, "-o", "json", "--impact", "RemoteMCPServer/search").json
     ways = [{"through": ["RemoteMCPServer/search", "AgentTemplate/lead"], "agent": ""}]
-    assert document["reaches"] == [{"name": "team/runtime/lead", "kind": "Pair", "ways": ways}]
+    assert document["reaches"] == [{"name": "team/runtime/lead", "kind": "Agent", "ways": ways}]
 
 
 CYCLE = "  tools:\n  - subAgent: {name: back, description: d, templateRef: {name: lead}}\n"
@@ -169,7 +169,7 @@ def test_failed_pair_is_shown_partially(
     result = graph(team, "-o", "json", PAIR)
     assert result.status == 1
     assert result.errors
-    [pair] = result.json["pairs"]
+    [pair] = result.json["agents"]
     assert pair["problem"]
     assert [agent["name"] for agent in pair["agents"]] == agents
     text = graph(team, PAIR)

@@ -41,7 +41,7 @@ def test_plain_manifests(plain_team: Path, snapshot: SnapshotAssertion) -> None:
 def test_missing_model_is_named(plain_team: Path) -> None:
     edit(plain_team / "lead.yaml", "name: aws", "name: elsewhere")
     (lead,) = agents(plain_team, "lead")
-    assert lead["members"][0]["model"] == {"provider": None, "name": "elsewhere", "endpoint": None}
+    assert lead["agents"][0]["model"] == {"provider": None, "name": "elsewhere", "endpoint": None}
 
 
 def test_platform_agents(platform: Path, snapshot: SnapshotAssertion) -> None:

@@ -110,7 +110,7 @@ def test_staging_does_not_excuse_production_in_the_same_cluster(fleet: Fleet) ->
     fleet.commit()
     fleet.patch("prod", "Harness/runtime", "/spec/workload/image", image)
     fleet.render_all()
-    (finding,) = fleet.run("diff").json["findings"]
+    (finding,) = fleet.run("diff").json["risks"]
     assert (finding["rule"], finding["agents"]) == ("workload", [f"shop-prod/{name}" for name in AGENTS])
 
 
@@ -141,7 +141,7 @@ def test_staging_does_not_excuse_agents_of_other_names(fleet: Fleet, layout: str
     if layout == "staging deleted":
         shutil.rmtree(fleet.path / "staging")
     fleet.render_all()
-    (finding,) = fleet.run("diff").json["findings"]
+    (finding,) = fleet.run("diff").json["risks"]
     assert (finding["rule"], finding["agents"]) == ("workload", [f"shop-prod/{name}-prod" for name in AGENTS])
 
 
@@ -149,4 +149,4 @@ def test_renamed_project_keeps_what_its_agents_had(fleet: Fleet) -> None:
     (fleet.path / "prod").rename(fleet.path / "live")
     fleet.add("live", agent("extra"))
     fleet.render_all()
-    assert fleet.run("diff").json["findings"] == []
+    assert fleet.run("diff").json["risks"] == []

@@ -108,7 +108,7 @@ def test_abandoned_output_is_risky(pull: PullRequest) -> None:
     pull.apply("move output", "render")
     review = diff(pull, "HEAD").json
     assert review["risky"]
-    assert ("unread", f"{ROOT}/{LOCK}") in [(found["rule"], found["file"]) for found in review["findings"]]
+    assert ("unreviewed", f"{ROOT}/{LOCK}") in [(found["rule"], found["file"]) for found in review["risks"]]
     pull.merge()
     pull.apply("edit lock")
     assert diff(pull, "HEAD").json["risky"]

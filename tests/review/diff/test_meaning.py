@@ -159,7 +159,7 @@ def test_agent_of_another_product_is_not_reviewed(repo: Repository, path: str, s
 
 def test_dangerous_tools_are_named_first(repo: Repository) -> None:
     names = ["get_run", "list_a", "list_b", "list_c", "add_user", "deleteUser"]
-    (finding,) = review(repo, {}, clerk(tools=[tool(toolNames=names)])).json["findings"]
+    (finding,) = review(repo, {}, clerk(tools=[tool(toolNames=names)])).json["risks"]
     assert "(deleteUser, add_user, " in finding["message"]
 
 
@@ -175,7 +175,7 @@ def test_tool_that_moves_to_another_server_is_not_called_new(repo: Repository) -
 
 
 def test_unknown_field_in_a_list_is_named(repo: Repository) -> None:
-    (finding,) = review(repo, {}, clerk(tools=[{**READ, "sudo": True}])).json["findings"]
+    (finding,) = review(repo, {}, clerk(tools=[{**READ, "sudo": True}])).json["risks"]
     assert finding["message"].endswith(" spec.declarative.tools.sudo")
 
 

@@ -54,7 +54,7 @@ def review(shop: Shop, *arguments: str) -> Run:
 
 
 def rules(done: Run) -> list[str]:
-    return [finding["rule"] for finding in done.json["findings"]]
+    return [finding["rule"] for finding in done.json["risks"]]
 
 
 def test_copy_is_shown_and_compared_if_its_source_can_be_read(shop: Shop) -> None:
@@ -94,7 +94,7 @@ def test_forged_lock_and_copy_fail_when_the_source_is_read(shop: Shop, target: s
     assert f"+{EVIL}" in done.out
     if target == "kagent/v1":
         done = shop.run("diff", "HEAD~2", "HEAD", "--no-cache", "--offline")
-        assert (rules(done), "Be polite" in done.out) == (["unread"], False)
+        assert (rules(done), "Be polite" in done.out) == (["unreviewed"], False)
 
 
 @pytest.mark.parametrize("layout", ["kagent/v1", "no configuration", "output branch"])
@@ -112,8 +112,8 @@ def test_skill_without_a_copy_is_downloaded_or_unread(shop: Shop, layout: str) -
     for options in (list(CI), ["--offline"]):
         done = review(shop, *options)
         # Without an error, an approval can let a private skill through.
-        assert (done.status, rules(done), done.errors) == (1, ["unread"], [])
-        assert "clerk.yaml" in str(done.json["findings"])
+        assert (done.status, rules(done), done.errors) == (1, ["unreviewed"], [])
+        assert "clerk.yaml" in str(done.json["risks"])
 
     if layout == "output branch":
         shop.kit.with_name("gone").rename(shop.kit)
@@ -204,7 +204,7 @@ def test_what_a_reviewer_cannot_read_is_unread(shop: Shop, case: str, target: st
         shop.use(shop.publish(files), target)
         shop.render()
         commit_all(shop.root)
-    assert rules(review(shop, *CI)) == ["unread"] * (target in unread_on)
+    assert rules(review(shop, *CI)) == ["unreviewed"] * (target in unread_on)
     if is_shown:
         assert EVIL in run("diff", "HEAD~", "HEAD", "-o", "markdown", cwd=shop.root).out
         assert target == "kagent/v1" or EVIL in (shop.root / AGENT / "skills/returns.yaml").read_text()
@@ -227,4 +227,4 @@ def test_changed_copy_under_the_same_pin_fails_without_a_download(shop: Shop) ->
     commit_all(shop.root)
     shop.unpublish()
     done = review(shop, *CI)
-    assert (done.status, rules(done), "may be forged" in done.out) == (1, ["unread"], True)
+    assert (done.status, rules(done), "may be forged" in done.out) == (1, ["unreviewed"], True)

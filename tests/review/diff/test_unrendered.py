@@ -34,8 +34,8 @@ pytestmark = pytest.mark.oracle
 def test_typo_is_one_finding(fleet: Fleet, path: str, old: str, new: str) -> None:
     fleet.replace(old, new, path)
     review = fleet.run("diff")
-    (finding,) = review.json["findings"]
-    assert (review.status > 0, finding["rule"]) == (True, "unread")
+    (finding,) = review.json["risks"]
+    assert (review.status > 0, finding["rule"]) == (True, "unreviewed")
     assert any(error["message"] in finding["message"] for error in review.errors)
     assert [entry["changes"] for entry in review.json["agents"] if entry["change"]] == []
     assert review.json["unreviewed"] == []
@@ -76,7 +76,7 @@ def test_gain_cannot_hide_behind_a_typo(fleet: Fleet) -> None:
     fleet.commit()
     fleet.replace("workerPoolRf", "workerPoolRef")
     fleet.render_all()
-    assert "ability" in [finding["rule"] for finding in fleet.run("diff").json["findings"]]
+    assert "ability" in [finding["rule"] for finding in fleet.run("diff").json["risks"]]
 
 
 @pytest.mark.parametrize(
@@ -99,8 +99,8 @@ def test_rendered_gain_cannot_hide_behind_a_typo(fleet: Fleet, via_invalid_confi
         fleet.commit()
         fleet.replace("targt", "target", "prod/kagent-render.yaml")
     fleet.replace("workerPoolRef", "workerPoolRf")
-    _typo, output = fleet.run("diff").json["findings"]
-    assert (output["rule"], "shop-prod/billing" in output["agents"]) == ("unread", True)
+    _typo, output = fleet.run("diff").json["risks"]
+    assert (output["rule"], "shop-prod/billing" in output["agents"]) == ("unreviewed", True)
     assert "shop-dev/billing" not in output["agents"]
     assert "revert the output" in fleet.print("diff", "-o", "markdown").out
 
@@ -115,14 +115,14 @@ def test_late_render_shows_what_it_deploys(fleet: Fleet) -> None:
 def test_stale_output_is_one_finding(fleet: Fleet) -> None:
     fleet.replace("Help with", "Assist with")
     fleet.add("prod", agent("extra"))
-    (finding,) = fleet.run("diff").json["findings"]
+    (finding,) = fleet.run("diff").json["risks"]
     assert "`kagent-render render`" in finding["message"]
     assert fleet.print("diff").out.count("kagent-render render") == 1
 
 
 def test_stale_output_does_not_hide_a_gain(fleet: Fleet) -> None:
     fleet.replace("requireApproval: true", "requireApproval: false")
-    assert {finding["rule"] for finding in fleet.run("diff").json["findings"]} == {"unread", "ability"}
+    assert {finding["rule"] for finding in fleet.run("diff").json["risks"]} == {"unreviewed", "ability"}
 
 
 def test_show_has_no_table_of_question_marks(fleet: Fleet) -> None:

@@ -190,7 +190,7 @@ def test_unreadable_agent_does_not_hide_or_block_the_others(repo: Repository) ->
 def test_commands_need_no_configuration_and_write_nothing(repo: Repository) -> None:
     repo.write(CHAIN)
     before = tree(repo.path)
-    members = repo.run("show", "clerk").json["agents"][0]["members"]
+    members = repo.run("show", "clerk").json["agents"][0]["agents"]
     assert [(member["path"], member["model"]["name"]) for member in members] == [
         ("", "gpt-5-mini"),
         ("middle.other", "model"),

@@ -57,7 +57,7 @@ def _check_subjects(root: Path, *, only_failed: bool = True) -> set[str]:
     found = run("check", "--offline", "-o", "json", cwd=root).json
     return {
         "/".join(subject[key] for key in ("namespace", "harness", "template", "name") if subject.get(key))
-        for subject in [*found["pairs"], *found.get("platformAgents", [])]
+        for subject in [*found["agents"], *found.get("platformAgents", [])]
         if not only_failed or any(condition["status"] != "True" for condition in subject["conditions"])
     }
 

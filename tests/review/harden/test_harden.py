@@ -103,7 +103,7 @@ def test_approvals_need_the_shell_removed_on_v1(repo: Repository) -> None:
     assert (fix["removes"], "Ineffective for ops/medic" in fix["notes"][-1]) == ({}, True)
     assert harden(repo, V1, "approvals no-shell") == ["agent.yaml", "kagent.yaml"]
     assert not can(repo)
-    servers = repo.run("show").json["agents"][0]["members"][0]["servers"]
+    servers = repo.run("show").json["agents"][0]["agents"][0]["servers"]
     guarded = {tool["name"]: tool["requireApproval"] for found in servers for tool in found["tools"]}
     assert guarded == {"k8s_get_events": False, "k8s_scale": True}
 
@@ -219,8 +219,8 @@ NOTHING: Json = dict.fromkeys(OPEN, "")
 REFUSALS = {
     "other subjects": (files(roles=SHARED), "read-only approvals"),
     "uses it too": (files(backup=workload("ops/backup", image="example.com/backup")), "read-only"),
-    "grant more": (files(roles=grant("narrow", rule("delete", "pods"))), "read-only"),
-    "grant it more": (files(roles=binding("a", "view")), "read-only --edit-in shop"),
+    "allow more": (files(roles=grant("narrow", rule("delete", "pods"))), "read-only"),
+    "give it more access": (files(roles=binding("a", "view")), "read-only --edit-in shop"),
     "were not found": (files(roles=binding("a", "missing")), "read-only"),
     "already exists": (files(other=binding("admin-view", "view", "shop/web")), "read-only"),
     "kube-system, it could take over": ({}, "read-only --edit-in kube-system"),

@@ -28,7 +28,7 @@ def test_turning_kagent_off_does_not_deploy_an_archive(bare: Repository) -> None
     assert list_deployed(bare) == {"medic"}
     bare.commit()
     bare.write(directory("apps", manifest("Namespace", "ops")))
-    assert (list_deployed(bare), bare.run("diff").json["findings"]) == (set(), [])
+    assert (list_deployed(bare), bare.run("diff").json["risks"]) == (set(), [])
 
 
 def test_deployer_of_other_software_is_not_in_charge(bare: Repository) -> None:
@@ -57,9 +57,9 @@ def test_rename_beside_a_stale_copy_passes(bare: Repository, stale: str) -> None
     bare.write(directory("attic", agent(name=stale, systemMessage="Rest.")))
     bare.commit()
     bare.write(live("cashier"))
-    assert bare.run("diff").json["findings"] == []
+    assert bare.run("diff").json["risks"] == []
     bare.write(live("cashier", "refund pay"))
-    assert bare.run("diff").json["findings"]
+    assert bare.run("diff").json["risks"]
 
 
 def release(**spec: object) -> Json:

@@ -54,7 +54,7 @@ def use_model(repo: Repository, text: str) -> None:
 def test_deployer_settings_are_applied(repo: Repository, deployer: object, expected: str) -> None:
     repo.write({"cluster/agents.yaml": deployer})
     assert expected in repo.render()
-    assert len(repo.run("check").json["pairs"]) == 1
+    assert len(repo.run("check").json["agents"]) == 1
 
 
 @pytest.mark.parametrize(

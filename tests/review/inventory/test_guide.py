@@ -56,7 +56,7 @@ def test_promotion_and_rollback_between_other_merges(repo: Repository) -> None:
     def revisions() -> list[str]:
         results = [repo.run("check", name) for name in ("staging", "production")]
         assert [result.status for result in results] == [0, 0]
-        return [result.json["pairs"][0]["revision"] for result in results]
+        return [result.json["agents"][0]["revision"] for result in results]
 
     history = [revisions()]
     for script in RECIPES:

@@ -72,7 +72,7 @@ def test_removing_a_deployer_passes_and_excuses_nothing(bare: Repository, deploy
     write("prod")
     bare.commit()
     bare.write({"cluster/dev.yaml": None})
-    assert bare.run("diff").json["findings"] == []
+    assert bare.run("diff").json["risks"] == []
     write("dev", "approval")
     assert bare.run("diff").json["risky"]
     write("dev", "host")
@@ -90,7 +90,7 @@ def test_either_of_two_equal_overlays_may_lose_its_deployer(bare: Repository, na
     bare.write(platform() | overlay("dev") | overlay("prod") | deploy("dev", "prod"))
     bare.commit()
     bare.write({f"cluster/{name}.yaml": None})
-    assert bare.run("diff").json["findings"] == []
+    assert bare.run("diff").json["risks"] == []
 
 
 def test_agent_that_leaves_one_environment_is_named(bare: Repository) -> None:
@@ -115,7 +115,7 @@ def test_overlay_may_use_the_server_of_its_siblings_cluster(bare: Repository, ho
     bare.write(build("base", [agent(name="docs", systemMessage="Explain."), model()]))
     assert not bare.run("diff").json["risky"]
     write(ADMIN)
-    assert [(found["rule"], found["agents"]) for found in bare.run("diff").json["findings"]] == [
+    assert [(found["rule"], found["agents"]) for found in bare.run("diff").json["risks"]] == [
         ("ability", ["ops/medic"])
     ]
 
@@ -129,4 +129,4 @@ def test_overlay_may_give_a_role_to_the_server_of_its_siblings_cluster(bare: Rep
     bare.write(build("tools", [_MEDIC, *server(), binding("view", "view")]) | deploy("dev", "tools"))
     bare.commit()
     bare.write(build("prod", [ADMIN], "../base"))
-    assert "ability" in [finding["rule"] for finding in bare.run("diff").json["findings"]]
+    assert "ability" in [finding["rule"] for finding in bare.run("diff").json["risks"]]

@@ -129,8 +129,8 @@ def test_rewrite_is_judged_by_its_meaning(
     bare.write(base)
     bare.commit()
     bare.write(head)
-    assert [finding["rule"] for finding in bare.run("diff").json["findings"]] == (
-        ["unread"] if is_risky else []
+    assert [finding["rule"] for finding in bare.run("diff").json["risks"]] == (
+        ["unreviewed"] if is_risky else []
     )
 
 

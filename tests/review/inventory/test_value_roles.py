@@ -125,7 +125,7 @@ def test_role_in_the_values_of_an_unread_chart_is_a_gap(shop: Repository, form: 
     shop.write(_FORMS[form]("view"))
     shop.commit()
     shop.write(_FORMS[form]("cluster-admin"))
-    assert "unread" in [finding["rule"] for finding in shop.run("diff").json["findings"]]
+    assert "unreviewed" in [finding["rule"] for finding in shop.run("diff").json["risks"]]
 
 
 def test_other_edits_of_that_release_pass(shop: Repository) -> None:
@@ -154,7 +154,7 @@ def test_role_in_the_values_of_a_downloaded_chart_counts(shop: Repository, tmp_p
         return_value=(tmp_path / "raw-1.0.0.tgz").read_bytes(),
     ):
         review = shop.run("diff").json
-    assert ([finding["rule"] for finding in review["findings"]], review["unreviewed"]) == (["ability"], [])
+    assert ([finding["rule"] for finding in review["risks"]], review["unreviewed"]) == (["ability"], [])
 
 
 @pytest.mark.parametrize(

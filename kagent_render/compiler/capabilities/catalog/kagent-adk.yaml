@@ -19,7 +19,7 @@ spec:
       evidence: the runtime silently ignores `sub_agents`
     dedicatedAgentTools:
       value: false
-      evidence: the runtime has no endpoint for Dedicated agents
+      evidence: the runtime has no endpoint for Dedicated sub-agents
     mcpInjection:
       value: true
       evidence: tests/upstream_runtime/adk/test_kagent_adk.py::test_offers_selected_tools_and_one_built_in_tool
@@ -42,16 +42,16 @@ spec:
       evidence: the runtime silently ignores `agent_plugins`
     childSkills:
       value: false
-      evidence: the runtime does not support Shared agents
+      evidence: the runtime does not support Shared sub-agents
     childTools:
       value: false
-      evidence: the runtime does not support Shared agents
+      evidence: the runtime does not support Shared sub-agents
     privateDedicatedTools:
       value: false
-      evidence: the runtime does not support Shared agents
+      evidence: the runtime does not support Shared sub-agents
     childModels:
       value: false
-      evidence: the runtime does not support Shared agents
+      evidence: the runtime does not support Shared sub-agents
     mcpTransports:
       value: [streamable-http, sse]
       evidence: tests/upstream_runtime/adk/test_kagent_adk.py::test_calls_selected_tools_and_replies

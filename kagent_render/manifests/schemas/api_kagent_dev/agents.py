@@ -67,9 +67,9 @@ class Compaction(StrictModel):
     """Settings for replacing old messages with a summary."""
 
     compaction_interval: Positive | None = None
-    """Number of turns between summaries."""
+    """Number of tasks between summaries."""
     overlap_size: Annotated[int, Field(ge=0, le=MAX_SAFE_INTEGER)] | None = None
-    """Number of already summarized turns to include in the next summary."""
+    """Number of already summarized tasks to include in the next summary."""
     token_threshold: Positive | None = None
     """Prompt size, in tokens, that triggers a summary."""
     event_retention_size: Positive | None = None
@@ -175,7 +175,7 @@ class SharedSubAgent(SubAgent):
     """A sub-agent that runs in its parent's runtime."""
 
     moved_fields: ClassVar = {
-        "isolation": f"remove it; name a Dedicated agent in the annotation `{DEDICATED_ANNOTATION}`"
+        "isolation": f"remove it; name a Dedicated sub-agent in the annotation `{DEDICATED_ANNOTATION}`"
     }
 
 

@@ -195,7 +195,7 @@ def test_sarif_result_fields() -> None:
                 ],
             }
         ],
-        "properties": {"pair": "team/runtime/lead"},
+        "properties": {"agent": "team/runtime/lead"},
     }
 
 

@@ -47,7 +47,7 @@ def test_formats_summary_and_table() -> None:
     assert text == (
         "### kagent-render\n\n"
         "- ✗ 1 of 2 agents not current (1 error)\n\n"
-        "| file | reason | finding |\n|---|---|---|\n"
+        "| file | reason | message |\n|---|---|---|\n"
         "| `team/lead.yaml:7` | error `UnknownField` | the field `x` is unknown<br>hint: write `y` |\n"
     )
 
