@@ -184,7 +184,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
             # the request that the user is answering.
             paused = await self._attach(message.task_id, context)
             if after > len(paused.events):
-                await abort(context, "NOT_FOUND", "the actor has no record of the request for this answer")
+                await abort(context, "NOT_FOUND", "the sandbox has no record of the request for this answer")
         # The asyncio task that runs the turn inherits this request's trace context.
         headers = dict(context.invocation_metadata())
         trace_context.attach(propagate.extract(headers))
