@@ -20,7 +20,7 @@ from kagent_review.access.rbac import Permissions, parse_permissions
 
 KAGENT_TOOLS: Final = "kagent-tools"
 _TRUE: Final = ("true", "t", "1")
-_UNREAD_CONFIGURATION: Final = {"list-output": "yaml", "mask-secrets": "false", "toolsets": "${unread}"}
+_UNKNOWN_CONFIGURATION: Final = {"list-output": "yaml", "mask-secrets": "false", "toolsets": "${unread}"}
 """The most permissive options, which stand in for a configuration file that is not in the repository."""
 
 FindConfigMaps = Callable[[str], Sequence[Document]]
@@ -182,7 +182,7 @@ def list_sensitive_tools() -> set[str]:
     """Return the names of the tools that show Secrets, or do more than write, in a program of the catalog."""
     names = set()
     for program in load_catalog():
-        for name, effect in configure(program, _UNREAD_CONFIGURATION).tools.items():
+        for name, effect in configure(program, _UNKNOWN_CONFIGURATION).tools.items():
             if effect and (effect.requests or effect.reaches or set(effect.abilities) - {Ability.WRITE}):
                 names.add(name)
     return names
@@ -228,7 +228,7 @@ def _read_options(
         value = get_field(variable, "value") if get_field(variable, "valueFrom") is None else "unread"
         options[f"${get_field(variable, 'name')}"] = str(value or "")
     if "config-dir" in options:
-        return _UNREAD_CONFIGURATION | options
+        return _UNKNOWN_CONFIGURATION | options
     if "config" in options:
         return _read_configuration(pod, container, options["config"], find_config_maps) | options
     return options
@@ -249,7 +249,7 @@ def _read_configuration(
         (text,) = texts
         settings = tomllib.loads(text)
     except ValueError:  # The file is missing or invalid, or it differs between environments.
-        return _UNREAD_CONFIGURATION
+        return _UNKNOWN_CONFIGURATION
     options = {}
     for name, value in settings.items():
         options[name.replace("_", "-")] = ",".join(map(str, value)) if isinstance(value, list) else str(value)

@@ -72,8 +72,8 @@ def read_changed_skills(
         changed = {source_key(use.source) for use in _list_uses(project) if use not in known_uses}
         changed.update(claim[0] for claim in _list_claims(project) if claim not in known_claims)
         packages = project.preparation.packages if project.preparation else {}
-        unread = [source for source, found in packages.items() if isinstance(found, LockedContent)]
-        wanted = [source for source in unread if source_key(source) in changed]
+        only_locked = [source for source, found in packages.items() if isinstance(found, LockedContent)]
+        wanted = [source for source in only_locked if source_key(source) in changed]
         results.append(_download(project, wanted, options, progress) if wanted else project)
     return results
 
@@ -129,7 +129,7 @@ def _download(
     )
 
 
-def list_unread_skills(base: Sequence[ProjectSnapshot], head: Sequence[ProjectSnapshot]) -> Iterator[Gap]:
+def list_unreviewed_skills(base: Sequence[ProjectSnapshot], head: Sequence[ProjectSnapshot]) -> Iterator[Gap]:
     """Yield a gap for each new or changed skill that a reviewer cannot read in full, or cannot trust."""
     yield from _list_missing_skills(base, head)
     yield from _list_contradictions(base, head)
@@ -147,7 +147,7 @@ def _list_missing_skills(base: Sequence[ProjectSnapshot], head: Sequence[Project
                 continue
             subject = "the plugin" if request.is_plugin else f"the skill `{request.names[0]}`"
             source = abbreviate_hashes(format_source(use.source))
-            message = f"{subject} from {source} was not read: {explain_unread(project, use.source)}"
+            message = f"{subject} from {source} was not read: {explain_unreviewed(project, use.source)}"
             identity = [source_key(use.source), use.server, sorted(request.names)]
             yield _build_gap(project, _locate(project, use.source), found.error.reason, message, identity)
 
@@ -164,7 +164,7 @@ def _list_contradictions(base: Sequence[ProjectSnapshot], head: Sequence[Project
             if names and isinstance(found, LockedContent):
                 message = (
                     f"the skill `{names[0]}` changed although its pin did not, so its lock may be forged;"
-                    f" its source was not read: {explain_unread(project, source)}"
+                    f" its source was not read: {explain_unreviewed(project, source)}"
                 )
                 identity = sorted(map(repr, _list_digests(project)))
                 yield _build_gap(
@@ -231,7 +231,7 @@ def _build_gap(
     return Gap(path, reason, message, _REMEDY, frozenset(), None, grants=grants, line=position.line)
 
 
-def explain_unread(project: ProjectSnapshot, source: ArtifactSource) -> str:
+def explain_unreviewed(project: ProjectSnapshot, source: ArtifactSource) -> str:
     """Say why an artifact was not downloaded."""
     failure = project.failed_downloads.get(source)
     return failure.cause if failure else "network access is disabled"

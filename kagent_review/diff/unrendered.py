@@ -69,7 +69,7 @@ def drop_broken_builds(review: Review, head: Side) -> Review:
     rendered = [head.projects[path] for path in reported if is_rendered(head.projects[path].opened)]
     builds = _list_broken_builds(head, rendered)
     unreviewed = tuple(file for file in review.unreviewed if file.origin not in builds)
-    return replace(review, unreviewed=unreviewed, unread=review.unread - len(builds))
+    return replace(review, unreviewed=unreviewed, gap_count=review.gap_count - len(builds))
 
 
 def _report_unverified_output(base: Side, head: Side) -> list[Finding]:

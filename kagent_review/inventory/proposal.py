@@ -13,7 +13,7 @@ from kagent_render.manifests.redaction.display import format_sentence
 from kagent_render.sources.files.rewrite import format_document
 from kagent_review.inventory.kinds.base import Gap
 from kagent_review.inventory.search import Inventory
-from kagent_review.inventory.unread import KAGENT_CHART
+from kagent_review.inventory.gaps import KAGENT_CHART
 
 _VERSION: Final = re.compile(
     rb"(?i)(?:helm/kagent(?:-crds)?(?::|\s(?:[^\n]|\\\n){0,400}?--version\W)"  # In a command.
@@ -49,9 +49,9 @@ def format_proposal(
             *({"helm": chart} for chart in charts.values()),
         ]
 
-    if may_exclude and (unread := _list_exclusions(gaps, charts.values())):
+    if may_exclude and (exclusions := _list_exclusions(gaps, charts.values())):
         notes.append("Excluded files are never reviewed. Exclude only what its hint allows.")
-        spec["sources"] = [*get_list(spec, "sources"), *unread]
+        spec["sources"] = [*get_list(spec, "sources"), *exclusions]
     text = "".join(f"# {note}\n" for note in notes) + format_document({**config.value, "spec": spec})
     # An address may hold a password, and a copy without it would not work.
     return text if notes and format_sentence(text) == text else ""

@@ -845,7 +845,7 @@ UNIT_TEST = {
     "suite": "agent",
     "tests": [{"asserts": [{"containsDocument": {"apiVersion": V0, "kind": "Agent"}}]}],
 }
-UNREAD_CHART = {"chart.yaml": parameters()["argo/app.yaml"]}
+UNREVIEWED_CHART = {"chart.yaml": parameters()["argo/app.yaml"]}
 IDLE_REMOTE = files(idle=remote("home", "https://home.example.com/mcp"))
 
 
@@ -2223,10 +2223,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         "second unknown field": (with_unknown_fields(sudo=1), with_unknown_fields(sudo=1, root=1)),
         "value of an unknown field": (with_unknown_fields(sudo=1), with_unknown_fields(sudo=2)),
         "missing file in the build of a model": (models_beside("a.yaml"), models_beside("b.yaml")),
-        "unread chart turned on": inclusion({}, UNREAD_CHART),
-        "unread chart that is left out": (kustomization(), UNREAD_CHART),
+        "unreviewed chart turned on": inclusion({}, UNREVIEWED_CHART),
+        "unreviewed chart that is left out": (kustomization(), UNREVIEWED_CHART),
         "broken application turned on": (broken_application("a"), kustomization("sync.yaml", "team")),
-        "parameter of an unread chart": (parameters(registry="a"), parameters(registry="b")),
+        "parameter of an unreviewed chart": (parameters(registry="a"), parameters(registry="b")),
         "agent turned on by a parameter": (
             parameters(k8s_agent__enabled="false"),
             parameters(k8s_agent__enabled="true"),
@@ -2291,7 +2291,7 @@ GAINS: dict[str, dict[str, Scenario]] = {
             with_unknown_fields(spec={"skills": {"gitRefs": [{"sudo": 1}]}}),
             with_unknown_fields(spec={"skills": {"s3Refs": [{"sudo": 1}]}}),
         ),
-        "unread chart beside a broken build that is left out": (
+        "unreviewed chart beside a broken build that is left out": (
             broken_application("a")
             | {"team/kustomization.yaml": {"resources": ["agent.yaml", "missing.yaml"]}},
             {
@@ -2357,7 +2357,7 @@ ROUTINE: dict[str, Scenario] = {
         templated_host("a.example.com", USER="b"),
     ),
     "edit of a broken application that is turned off": (broken_application("a"), broken_application("b")),
-    "unread chart turned off": (UNREAD_CHART | kustomization("chart.yaml"), kustomization()),
+    "unreviewed chart turned off": (UNREVIEWED_CHART | kustomization("chart.yaml"), kustomization()),
     "server's own address": (
         pod(env=secret_env("db")),
         pod(env=secret_env("db"), args=["--allowed-hosts=tools.ops:8000"]),
@@ -2425,7 +2425,7 @@ ROUTINE: dict[str, Scenario] = {
         hosted("https://db.example.com/a/mcp"),
         hosted("https://db.example.com/a/sse"),
     ),
-    "tuning in unread values": values(
+    "tuning in unreviewed values": values(
         "ui: {image: {tag: a}, resources: {}}",
         "ui: {image: {tag: b}, resources: {limits: {cpu: 1}}, env: [{name: LOG_LEVEL, value: debug}]}",
     ),

@@ -110,7 +110,7 @@ def test_hosted_github(repo: Repository, rest: str, header: str, expected: str) 
     assert abilities(repo, agent(uses("push_files")), hosted) == expected
 
 
-def test_servers_of_an_unread_chart(repo: Repository) -> None:
+def test_servers_of_an_unreviewed_chart(repo: Repository) -> None:
     tools = uses("update_dashboard", server="kagent-grafana-mcp"), uses("", server="kagent-querydoc")
     assert abilities(repo, agent(*tools)) == "write"
 

@@ -172,7 +172,7 @@ NODE_READER = grant("nodes", rule("get", "nodes"))
 TEAM_APP = in_dev(BASE) | files(team=argo_application("team", "envs/dev"))
 ACCOUNT = manifest("ServiceAccount", "ops/tools")
 MORE_ROLES = files(roles__admin=binding("more", "cluster-admin"))
-UNREAD_CHART = {"name": "kagent", "repo": "https://charts.invalid", "version": "1.0.0"}
+UNREVIEWED_CHART = {"name": "kagent", "repo": "https://charts.invalid", "version": "1.0.0"}
 UI_URL = "http://kagent-ui.kagent.svc:8080"
 
 
@@ -186,7 +186,7 @@ def renamed_proxy(domain: str) -> Json:
 
 GAINS: dict[str, tuple[str, Json, Json]] = {
     "load balancer for an agent's Pods": ("exposure", BASE, balancer("ops/door", {"kagent": "medic"})),
-    "load balancer for the Pods of an unread chart": (
+    "load balancer for the Pods of an unreviewed chart": (
         "exposure",
         BASE,
         balancer("kagent/door", {"app.kubernetes.io/name": "kagent"}),
@@ -257,10 +257,10 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         ),
         inflated(),
     ),
-    "patch of an unread inflated chart dropped": (
+    "patch of an unreviewed inflated chart dropped": (
         "unread",
-        inflated(helmCharts=[UNREAD_CHART], patches=[{"target": {"kind": "Agent"}, "patch": "[]"}]),
-        inflated(helmCharts=[UNREAD_CHART]),
+        inflated(helmCharts=[UNREVIEWED_CHART], patches=[{"target": {"kind": "Agent"}, "patch": "[]"}]),
+        inflated(helmCharts=[UNREVIEWED_CHART]),
     ),
     "more callers beside an example that admits all": (
         "exposure",
@@ -279,17 +279,17 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         | under("shop", rewritten(mutual_tls("x"), **{"namespace: x": "labels: {}"})),
         mutual_tls("ops", "PERMISSIVE"),
     ),
-    "mesh-wide policy dropped in front of an unread chart": (
+    "mesh-wide policy dropped in front of an unreviewed chart": (
         "exposure",
         route() | MESH_WIDE,
         dict.fromkeys(MESH_WIDE),
     ),
-    "policy dropped beside another, in front of an unread chart": (
+    "policy dropped beside another, in front of an unreviewed chart": (
         "exposure",
         route("ops/kagent-ui") | for_pods("ui", "a") | for_pods("blog", "a"),
         dict.fromkeys(for_pods("ui")),
     ),
-    "policy added in front of an unread chart": (
+    "policy added in front of an unreviewed chart": (
         "exposure",
         route("ops/kagent-ui") | mesh_rules(name="deny"),
         for_pods("ui", "a"),
@@ -336,12 +336,12 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         TEAM_APP | base("debug", files(roles=[ACCOUNT, VIEW_AS_ADMIN])),
         files(roles=argo_application("roles", "base/debug")),
     ),
-    "policy dropped that another namespace keeps, in front of an unread chart": (
+    "policy dropped that another namespace keeps, in front of an unreviewed chart": (
         "exposure",
         route("ops/kagent-ui") | for_pods("ui", "a") | in_shop(for_pods("ui", "a")),
         dict.fromkeys(for_pods("ui")),
     ),
-    "policy added beside open ones elsewhere, in front of an unread chart": (
+    "policy added beside open ones elsewhere, in front of an unreviewed chart": (
         "exposure",
         route("ops/kagent-ui")
         | mesh_rules(name="deny")
@@ -424,7 +424,7 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         downloaded("kagent") | NO_REPOSITORY,
         {RELEASE: downloaded("kagent", registry="example.com")[RELEASE]},
     ),
-    "release renamed without its unread values": (
+    "release renamed without its unreviewed values": (
         "unread",
         chart("cluster-admin") | installed(SECRET_VALUES),
         rewritten(installed(), **{"name: team": "name: crew"}),
@@ -520,7 +520,7 @@ ROUTINE: dict[str, Scenario] = {
         files(agent=agent(spec={"substrate": {"workerPoolRef": {"name": "a"}}}) | {"kind": "SandboxAgent"}),
     ),
     "server deleted while an agent still names it": (BASE | kmcp(), {"server.yaml": None}),
-    "fewer callers in front of an unread chart": (
+    "fewer callers in front of an unreviewed chart": (
         route("ops/kagent-ui") | mesh_rules(name="deny") | for_pods("ui", "a", "b"),
         for_pods("ui", "a"),
     ),

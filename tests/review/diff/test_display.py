@@ -1,4 +1,4 @@
-"""Every output shows everything but credentials, wherever a manifest or an unread file has them."""
+"""Every output shows everything but credentials, wherever a manifest or an unreviewed file has them."""
 
 import re
 import textwrap
@@ -242,7 +242,7 @@ def test_invalid_configuration_above_a_project_does_not_stop_show(repo: Reposito
     assert run("show", "team", cwd=repo.path).status == 0
 
 
-def test_unread_file_is_shown_as_its_own_diff(repo: Repository) -> None:
+def test_unreviewed_file_is_shown_as_its_own_diff(repo: Repository) -> None:
     old, new = (
         {"values-kagent.yaml": f"kagent:\n  a: 1\n  b: 1\n  c: 1\n  apiKey: {key}\n  mode: {mode}\n"}
         for key, mode in (("tulip", "safe"), ("tulips", "admin"))
@@ -257,7 +257,7 @@ def test_unread_file_is_shown_as_its_own_diff(repo: Repository) -> None:
 
 
 @pytest.mark.parametrize("output", ["text", "markdown", "html"])
-def test_unread_files_are_shown_whole_or_by_name(repo: Repository, output: str) -> None:
+def test_unreviewed_files_are_shown_whole_or_by_name(repo: Repository, output: str) -> None:
     repo.write({"model.yaml": to_yaml([model()])})
     repo.commit()
     for name, size in (("short", 90), ("long", 150)):

@@ -217,7 +217,7 @@ def test_moving_the_output_to_its_branch_passes(sources: PullRequest) -> None:
     assert run(*command, cwd=sources.repository).status == 1
 
 
-def test_changing_unread_submodule_on_source_branch_widens(sources: PullRequest) -> None:
+def test_changing_unreviewed_submodule_on_source_branch_widens(sources: PullRequest) -> None:
     (sources.root / "more").mkdir()
     for pin in ("a" * 40, "b" * 40):
         git(sources.repository, "update-index", "--add", "--cacheinfo", f"160000,{pin},{ROOT}/more")

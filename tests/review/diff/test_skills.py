@@ -1,4 +1,4 @@
-"""Test that no change of a skill passes the review unread."""
+"""Test that no change of a skill passes the review unseen."""
 
 from __future__ import annotations
 
@@ -98,7 +98,7 @@ def test_forged_lock_and_copy_fail_when_the_source_is_read(shop: Shop, target: s
 
 
 @pytest.mark.parametrize("layout", ["kagent/v1", "no configuration", "output branch"])
-def test_skill_without_a_copy_is_downloaded_or_unread(shop: Shop, layout: str) -> None:
+def test_skill_without_a_copy_is_downloaded_or_unreviewed(shop: Shop, layout: str) -> None:
     targets = {"kagent/v1": "kagent/v1", "no configuration": None, "output branch": "ateapi/v1"}
     branch = "deploy" if layout == "output branch" else None
     update(shop, targets[layout], renders=layout == "kagent/v1", branch=branch)
@@ -193,18 +193,18 @@ FILES = {
     "program": ("logo.png", b"\x7fELF\0\xff", ["kagent/v1", "ateapi/v1"], False),
     "image": ("logo.png", b"\x89PNG\0\xff", [], False),
 }
-"""A new file's name and content, the targets on which it is unread, and whether the comment shows it."""
+"""A new file's name and content, the targets on which it is unreviewed, and whether the comment shows it."""
 
 
 @pytest.mark.parametrize("target", ["kagent/v1", "ateapi/v1"])
 @pytest.mark.parametrize("case", FILES)
-def test_what_a_reviewer_cannot_read_is_unread(shop: Shop, case: str, target: str) -> None:
-    name, data, unread_on, is_shown = FILES[case]
+def test_what_a_reviewer_cannot_read_is_unreviewed(shop: Shop, case: str, target: str) -> None:
+    name, data, unreviewed_on, is_shown = FILES[case]
     for files in ({"returns/SKILL.md": skill_text("returns").encode()}, {f"returns/{name}": data}):
         shop.use(shop.publish(files), target)
         shop.render()
         commit_all(shop.root)
-    assert rules(review(shop, *CI)) == ["unread"] * (target in unread_on)
+    assert rules(review(shop, *CI)) == ["unread"] * (target in unreviewed_on)
     if is_shown:
         assert EVIL in run("diff", "HEAD~", "HEAD", "-o", "markdown", cwd=shop.root).out
         assert target == "kagent/v1" or EVIL in (shop.root / AGENT / "skills/returns.yaml").read_text()

@@ -112,7 +112,7 @@ UNREVIEWED: dict[str, Case] = {
 
 
 @pytest.mark.parametrize("case", UNREVIEWED)
-def test_unread_change_fails_both_gates(bare: Repository, case: str) -> None:
+def test_unreviewed_change_fails_both_gates(bare: Repository, case: str) -> None:
     files, path = UNREVIEWED[case]
     result = edit(bare, files)
     (file,) = result.json["unreviewed"]

@@ -1,4 +1,4 @@
-"""The review does not call a file unread after it has used it."""
+"""The review does not call a file unreviewed after it has used it."""
 
 from pathlib import Path
 

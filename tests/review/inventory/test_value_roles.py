@@ -121,7 +121,7 @@ def shop(bare: Repository) -> Repository:
 
 
 @pytest.mark.parametrize("form", _FORMS)
-def test_role_in_the_values_of_an_unread_chart_is_a_gap(shop: Repository, form: str) -> None:
+def test_role_in_the_values_of_an_unreviewed_chart_is_a_gap(shop: Repository, form: str) -> None:
     shop.write(_FORMS[form]("view"))
     shop.commit()
     shop.write(_FORMS[form]("cluster-admin"))

@@ -27,12 +27,12 @@ def list_grants(profile: Profile) -> Iterator[Grant]:
     of a kagent kind counts too, as do excluded files and output that the manifests do not explain. Helm
     values and variables for image tags, resources, replicas, scheduling, timeouts, keep-alives, logging,
     license keys and model names do not, nor does turning off one of kagent's bundled agents. Dropping a
-    chart's unread values or patches counts, and so does any missing file in a build with kagent objects.
+    chart's unreviewed values or patches counts, and so does any missing file in a build with kagent objects.
     """
     yield from _list_gap_grants(profile)
     for source in profile.sources:
         if isinstance(source, HelmSource):
-            yield from _list_unread_overrides(source)
+            yield from _list_missing_overrides(source)
     # A field that a newer kagent adds may give an agent anything.
     for document, namespace in profile.documents.items():
         if document.ref.group.endswith(("kagent.dev", "kubeagents.x-k8s.io")):
@@ -59,7 +59,7 @@ def _list_gap_grants(profile: Profile) -> Iterator[Grant]:
             )
 
 
-def _list_unread_overrides(source: HelmSource) -> Iterator[Grant]:
+def _list_missing_overrides(source: HelmSource) -> Iterator[Grant]:
     """Treat the values and patches that a chart was built without as restrictions.
 
     The build would look the same once they are dropped.

@@ -112,12 +112,12 @@ Definitions = dict[tuple[str, str], list[Unit]]
 """The statements that define a name, by their directory and that name."""
 
 
-class UnreadFinder:
+class GapFinder:
     """Examines the files and objects that no build has accounted for.
 
     Args:
         checkout: The repository.
-        unread: The files that no build reads and that are not plain manifests.
+        unbuilt_files: The files that no build reads and that are not plain manifests.
         relevant: The files that agents and their dependencies are built from.
         reached: The objects that agents depend on.
     """
@@ -125,24 +125,24 @@ class UnreadFinder:
     def __init__(
         self,
         checkout: Checkout,
-        unread: Sequence[str],
+        unbuilt_files: Sequence[str],
         relevant: Collection[str],
         reached: Collection[Document],
     ) -> None:
         self._agent_files = {document.path for document in reached}
         self._reached = reached
         self._checkout = checkout
-        self._unread = unread
+        self._unbuilt_files = unbuilt_files
         self._relevant = relevant
         self._directories = {parent for path in relevant for parent in parent_paths(path)}
-        self._by_name = group_by(unread, posixpath.basename)
+        self._by_name = group_by(unbuilt_files, posixpath.basename)
 
     @cached_property
     def _accounts(self) -> set[frozenset[str]]:
         return set(_list_accounts(self._reached))
 
     def check_file(self, path: str) -> Gap | None:
-        """Return a gap if an unread file may define or configure an agent."""
+        """Return a gap if an unreviewed file may define or configure an agent."""
         gap = self._check_file(path)
         # A scaffolding template deploys nothing. What it generates is reviewed when that is committed.
         if (
@@ -293,7 +293,7 @@ class UnreadFinder:
             files += [named for named in self._find_named(file, self._read(file)) if named not in files]
         # An escape sequence hides which file is imported, so it could be any of them.
         if any(_ESCAPED_IMPORT.search(self._read(file)) for file in files):
-            files += self._unread
+            files += self._unbuilt_files
         gap = self._gap(path, f"{program} is not read", _USE_MANIFESTS, files, units)
         return replace(gap, inputs=gap.inputs | used, content=[gap.content, gap.grants])
 
@@ -328,8 +328,8 @@ class UnreadFinder:
     def _terraform(self) -> Definitions:
         """Terraform's blocks and values, by their module and the name that refers to them."""
         found: Definitions = defaultdict(list)
-        modules = {posixpath.dirname(path) for path in self._unread if path.endswith((".tf", ".tofu"))}
-        for path in self._unread:
+        modules = {posixpath.dirname(path) for path in self._unbuilt_files if path.endswith((".tf", ".tofu"))}
+        for path in self._unbuilt_files:
             if not path.endswith(_TERRAFORM):
                 continue
             module = next((parent for parent in parent_paths(path) if parent in modules), "")
@@ -425,7 +425,7 @@ class UnreadFinder:
         return " ".join(texts)
 
     def _find_named(self, origin: str, text: bytes) -> list[str]:
-        """Return the unread files that a text names. Of namesakes, take those nearest `origin`."""
+        """Return the unbuilt files that a text names. Of namesakes, take those nearest `origin`."""
         found: list[str] = []
         for word in dict.fromkeys(_FILE_NAME.findall(text)):
             steps = word.decode().split("/")
@@ -504,7 +504,7 @@ class UnreadFinder:
             entry.path,
             f"this {entry.reason.value}",
             _USE_MANIFESTS,
-            [target] if target and target in self._unread else [],
+            [target] if target and target in self._unbuilt_files else [],
         )
         content = [gap.content, entry.target, entry.commit]
         # A build would follow it, or it is known to lead to agents.
@@ -558,7 +558,7 @@ class UnreadFinder:
             if not pattern.endswith(MANIFEST_SUFFIXES):
                 continue
             is_shared = "*" not in posixpath.dirname(pattern)
-            for path in fnmatch.filter(self._unread, pattern):
+            for path in fnmatch.filter(self._unbuilt_files, pattern):
                 # A file in the directory of another application does not count.
                 is_near = posixpath.dirname(path) in self._directories
                 if is_shared or is_near or mentions_kagent(path.encode() + self._read(path)):

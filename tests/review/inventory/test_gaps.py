@@ -1,4 +1,4 @@
-"""Test which edits of unread content are risky, which sources are built, and what their diffs show."""
+"""Test which edits of unreviewed content are risky, which sources are built, and what their diffs show."""
 
 from __future__ import annotations
 
