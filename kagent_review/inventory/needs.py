@@ -1,4 +1,9 @@
-"""Work out what the agents that are known so far reach, and which names lead nowhere yet."""
+"""Work out what the known agents depend on, and which of their references lead nowhere yet.
+
+`search.py` calls `find_needs` in each round, and `reasons.py` uses the result to decide what to build next.
+For example, if an agent calls `http://tools.shop:8080` and no known workload answers there, the name `tools`
+becomes a need. A chart or kustomization that may create a Service of that name is then built.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ from kagent_review.inventory.links.routes import NamespacedName, may_be_same
 DEFAULT_NAMESPACE: Final = "kagent"
 ROLE_KINDS: Final = frozenset(("RoleBinding", "ClusterRoleBinding", "ClusterRole", "Role"))
 COMMON_NAMES: Final = frozenset(("", ANY, "default", "view", "edit", "admin", "cluster-admin"))
-"""Kubernetes defines these, and they are common words. A text that has one does not refer to our object."""
+"""Names that are built in or are everyday words. Finding one in a file does not link the file to an agent."""
 BUILT_IN_LABELS: Final = frozenset(f"{RBAC_GROUP}/aggregate-to-{role}" for role in ("view", "edit", "admin"))
 
 _TARGET_KINDS: Final = (
@@ -45,17 +50,20 @@ class Needs:
 
     Attributes:
         reached: The objects that they depend on, whether built or only written.
-        names: The words of each name that nothing is known to provide.
-        targets: The names of the Services, accounts and roles in `reached`. Any object may point at these.
-        aliases: The hosts and Pod labels at which the route to a server leaves the known objects.
-        accounts: The ServiceAccounts that they use. The namespace of one may be empty, if it is unknown.
-        footholds: The namespaces whose accounts they may take over. An empty one stands for any.
+        names: The names of the Services, Secrets and ConfigMaps that are still missing, each split into
+            words. A build may assemble such a name from parts, as kustomize's `namePrefix` does.
+        targets: The names of the Services, accounts, routes and roles that they use. An object that points
+            at one of these, such as an Ingress or a RoleBinding, can change an agent's access.
+        aliases: The hosts and Pod labels at which the route to an MCP server leaves the known objects.
+        accounts: The ServiceAccounts that they use, as `(namespace, name)`. An unknown namespace is empty.
+        footholds: The namespaces in which they may be able to run a Pod, and so use any ServiceAccount.
+            An empty string stands for any namespace.
         namespaces: The namespaces of the objects in `reached`, and `footholds`.
         roles: The names of the roles of all those accounts.
         role_labels: The keys of the labels that aggregate a ClusterRole into one of those roles.
-        references: All that they refer to, and what the sources that are in the search look up.
-        consulted: The further objects that the risk rules read.
-        releases: The labels of the releases that may provide a missing Service.
+        references: Every reference that was followed, and those that sources look up in order to be built.
+        consulted: Further objects that the risk rules read, such as MCP servers that no agent uses.
+        releases: The labels of the Helm releases that may provide a missing Service.
     """
 
     reached: set[Document] = field(default_factory=set)
@@ -73,9 +81,12 @@ class Needs:
 
 
 def find_needs(graph: ObjectGraph, start: Sequence[Document], is_built: Callable[[Document], bool]) -> Needs:
-    """Follow the references of some objects: agents, kagent's parts, and their deployers' settings.
+    """Follow the references of some objects, and return all that they depend on.
 
-    `is_built` returns whether an object is the result of a build, and so has its final namespace.
+    Args:
+        graph: The objects that are known so far.
+        start: The agents, the objects of kagent's installation, and the settings of their deployers.
+        is_built: Returns whether an object is the result of a build, and so has its final namespace.
     """
     reached = set(graph.follow(start))
     for service in (*graph.list_chart_services(), *graph.dead_ends):
@@ -92,13 +103,16 @@ def find_needs(graph: ObjectGraph, start: Sequence[Document], is_built: Callable
         needs.consulted.update(graph.list_consulted(reached))
         # kagent runs a server even if no agent uses it.
         servers = [*graph.find("MCPServer", None, ANY), *graph.find("RemoteMCPServer", None, ANY)]
-        if unused := [server for server in servers if server not in reached and is_primary(server)]:
-            # Their dead ends must not start a search for charts, so they get their own graph.
+        unused = [server for server in servers if server not in reached and is_primary(server)]
+        if unused:
+            # A graph remembers the Services that it could not resolve, and we then search for their charts.
+            # An unused server does not justify that, so we follow it in a separate graph.
             needs.consulted.update(ObjectGraph(graph.objects).follow(unused))
     return needs
 
 
 def _list_missing_names(graph: ObjectGraph) -> list[set[str]]:
+    """Return the value of `Needs.names`."""
     names = {name for _, name in graph.dead_ends}
     for reference in graph.missing:
         # A generator or a name prefix may produce these under a name that no manifest has.
@@ -125,35 +139,43 @@ def _list_aliases(graph: ObjectGraph, reached: set[Document]) -> Iterator[str]:
 
 
 def _follow_roles(graph: ObjectGraph, needs: Needs, is_built: Callable[[Document], bool]) -> None:
-    """Add the roles of the accounts that agents use or can take over.
+    """Add to `needs` the roles of the accounts that agents use or can take over.
 
-    Whoever can run a Pod in a namespace can use every account there. This must find at least the namespaces
-    that `Accounts.list_powers` in access/powers.py does, so only a role that just reads is ruled out.
+    Whoever can run a Pod in a namespace can use every ServiceAccount there. So a role in a namespace may
+    lead to that namespace's accounts, to their roles, and from there to further namespaces.
+
+    This must find at least the namespaces that `Accounts.list_powers` in access/powers.py does, or their
+    bindings would never be built. We therefore assume that any role allows it, unless the role only reads.
     """
     bindings = [*graph.select("", "RoleBinding"), *graph.select("", "ClusterRoleBinding")]
-    by_home = index_by(bindings, lambda binding: {home for home, _ in list_subjects(binding)})
+    by_subject_namespace = index_by(bindings, lambda binding: {home for home, _ in list_subjects(binding)})
     pending = [found for found in needs.reached if found.ref.kind in (*ROLE_KINDS, "PlatformAgent")]
     seen = set(pending)
-    for document in pending:
-        found = _find_roles(graph, needs, document) if document.ref.kind in ROLE_KINDS else []
-        # The built-in roles are not in Git, and a patch may still change one that is only written.
-        is_known = found and get_field(document.value, "roleRef", "name") not in COMMON_NAMES
-        is_harmless = is_known and all(is_built(role) and _only_reads(role) for role in found)
-        footholds = _list_footholds(document) if is_built(document) and not is_harmless else set()
-        for namespace in footholds - needs.footholds:
-            needs.footholds.add(namespace)
-            # The bindings of a namespace's accounts are followed only once, so they leave the index.
-            for home in [home for home in by_home if may_be_same(home, namespace)]:
-                found += by_home.pop(home)
-        new = set(found) - seen
+    for document in pending:  # The list grows as we find more roles and bindings.
+        roles = _find_roles(graph, needs, document) if document.ref.kind in ROLE_KINDS else []
+        # We can tell that a role only reads if we have its final rules. A built-in role is not in Git, and a
+        # patch may still change a role that has not been built.
+        is_known = roles and get_field(document.value, "roleRef", "name") not in COMMON_NAMES
+        is_harmless = is_known and all(is_built(role) and _only_reads(role) for role in roles)
+        linked = list(roles)
+        if is_built(document) and not is_harmless:
+            for namespace in _list_footholds(document) - needs.footholds:
+                needs.footholds.add(namespace)
+                # Take the bindings out of the index, so that we follow each namespace only once.
+                matching = [home for home in by_subject_namespace if may_be_same(home, namespace)]
+                for home in matching:
+                    linked += by_subject_namespace.pop(home)
+        new = set(linked) - seen
         seen |= new
         pending += new
     needs.consulted |= seen
 
 
 def _only_reads(role: Document) -> bool:
+    """Return whether a role certainly allows nothing but reading objects."""
     for rule in get_list(role.value, "rules"):
-        # `get` is enough for `pods/exec`.
+        # For a subresource such as `pods/exec`, the verb `get` is enough to run a command. A wildcard or a
+        # variable could stand for such a subresource.
         if re.search(r"[*/$]", str(get_field(rule, "resources"))):
             return False
         if any(verb not in ("get", "list", "watch") for verb in get_list(rule, "verbs")):
@@ -162,12 +184,20 @@ def _only_reads(role: Document) -> bool:
 
 
 def _list_footholds(document: Document) -> set[str]:
-    """Return the namespaces in which an object gives a role. kube-agents creates one for a PlatformAgent."""
+    """Return the namespaces in which an object grants a role. An empty string stands for any namespace.
+
+    A PlatformAgent counts as a binding, because its operator, kube-agents, creates one for it.
+    """
     if document.ref.kind not in ("RoleBinding", "PlatformAgent"):
         return set()
-    # Without a namespace, a binding gets that of its account.
-    homes = {home for home, _ in list_subjects(document)} if document.ref.kind == "RoleBinding" else {""}
-    namespaces = {document.ref.namespace} if document.ref.namespace else homes
+    if document.ref.namespace:
+        namespaces = {document.ref.namespace}
+    elif document.ref.kind == "RoleBinding":
+        # We assume that a binding without a namespace is deployed beside its accounts.
+        namespaces = {home for home, _ in list_subjects(document)}
+    else:
+        namespaces = {""}
+    # A namespace with an unresolved variable could be any namespace.
     return {"" if "${" in namespace else namespace for namespace in namespaces}
 
 

@@ -11,9 +11,9 @@ from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.manifests.objects import get_list, is_foreign_agent
 from kagent_render.manifests.redaction.display import format_sentence
 from kagent_render.sources.files.rewrite import format_document
+from kagent_review.inventory.gaps import KAGENT_CHART
 from kagent_review.inventory.kinds.base import Gap
 from kagent_review.inventory.search import Inventory
-from kagent_review.inventory.gaps import KAGENT_CHART
 
 _VERSION: Final = re.compile(
     rb"(?i)(?:helm/kagent(?:-crds)?(?::|\s(?:[^\n]|\\\n){0,400}?--version\W)"  # In a command.
