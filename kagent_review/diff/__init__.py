@@ -1,5 +1,6 @@
-"""Semantic diff: how two versions of a repository differ, and whether any agent gains access.
+"""Compare two versions of a repository, and report what changes for each agent.
 
-Start at `diff.py`, which explains how the gate decides. `wording` and `layout` arrange the result (`model`)
-for a reader, and `text`, `markdown`, `page` and `annotations` print it.
+Start reading at `diff.py`, which loads both versions and explains how the gates decide. Its result is a
+`Review` (see `model.py`). `wording.py` turns each change into a line of text, and `layout.py` groups the
+lines. `text.py`, `markdown.py`, `page.py` and `annotations.py` then produce the output formats.
 """
