@@ -109,7 +109,9 @@ class _ArtifactFinder:
         locked = LockedContent(
             error, self._committed.list_selections(source), self._read_copy(source, requests)
         )
-        return _add_placeholders(source, requests, locked) if self._options.allows_unread else locked
+        return (
+            _add_placeholders(source, requests, locked) if self._options.allows_missing_artifacts else locked
+        )
 
     def _read_copy(self, source: ArtifactSource, requests: Collection[Request]) -> Package:
         copy = Package({}) if self._options.refresh else self._committed.read_copies(source, requests)

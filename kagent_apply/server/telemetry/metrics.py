@@ -1,4 +1,4 @@
-"""Prometheus metrics. docs/guides/operating.md lists them all."""
+"""Prometheus metrics. docs/reference/metrics.md lists them all."""
 
 from __future__ import annotations
 

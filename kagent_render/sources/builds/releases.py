@@ -69,7 +69,7 @@ class Release:
         replaces_defaults: Whether the chart's own `values.yaml` is ignored.
         post_renderers: The kustomization fields that Flux applies to Helm's output, in order.
         objects: The Flux sources and ConfigMaps that the release reads.
-        unread_values: The references to values that cannot be read, each with its Secret if that is in Git.
+        unreadable_values: The references to values that cannot be read, each with its Secret if that is in Git.
         origin: The repository of the chart and its values files, with the revision if it is a Git repository.
         problem: Why the release cannot be built, if that is already known.
         order: Its index among the sources of an Application.
@@ -84,7 +84,7 @@ class Release:
     replaces_defaults: bool = False
     post_renderers: list[Mapping[str, Any]] = field(default_factory=list)
     objects: list[Document] = field(default_factory=list)
-    unread_values: list[tuple[object, Sequence[Document]]] = field(default_factory=list)
+    unreadable_values: list[tuple[object, Sequence[Document]]] = field(default_factory=list)
     origin: object = None
     problem: str = ""
     order: int = 0
@@ -265,7 +265,7 @@ def _add_values_from(release: Release, entry: object, copies: Sequence[Document]
         release.objects += copies
     else:
         # Secrets are never read. A placeholder lets a chart that requires an API key be built.
-        release.unread_values.append((entry, copies))
+        release.unreadable_values.append((entry, copies))
         text = "unknown" if target else ""
     if target:
         release.flags.append(f"--set={target}={text}")
@@ -396,7 +396,7 @@ def check_releases(
 def _is_built_by(release: Release, entry: EntryPoint, checkout: Checkout) -> bool:
     """Return whether an entry point builds the release's chart with exactly the same values files."""
     chart = checkout.to_repository(entry.path)
-    if chart != release.chart or release.flags or release.post_renderers or release.unread_values:
+    if chart != release.chart or release.flags or release.post_renderers or release.unreadable_values:
         return False
     listed = list(map(checkout.to_repository, entry.values))
     defaults = posixpath.join(chart, "values.yaml")
