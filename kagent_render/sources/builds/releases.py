@@ -69,7 +69,8 @@ class Release:
         replaces_defaults: Whether the chart's own `values.yaml` is ignored.
         post_renderers: The kustomization fields that Flux applies to Helm's output, in order.
         objects: The Flux sources and ConfigMaps that the release reads.
-        unreadable_values: The references to values that cannot be read, each with its Secret if that is in Git.
+        unreadable_values: The references to values that cannot be read, each with its Secret if that is
+            in Git.
         origin: The repository of the chart and its values files, with the revision if it is a Git repository.
         problem: Why the release cannot be built, if that is already known.
         order: Its index among the sources of an Application.
