@@ -1,5 +1,5 @@
 # Deploys kagent-apply. Add this directory to `resources` in your kustomization, patch in your image, and
-# replace settings.yaml and policy.yaml. See examples/cluster and docs/guides/operating.md.
+# replace settings.yaml and policy.yaml. See examples/cluster and docs/guides/installation.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kagent

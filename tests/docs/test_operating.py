@@ -1,4 +1,4 @@
-"""Check the examples in the operating guide against the code and the kustomize base."""
+"""Check the examples in the guides to installing and operating the server against the code and the kustomize base."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ import json
 import re
 import subprocess
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
@@ -26,24 +25,31 @@ from tests.bases.kustomize import build
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.support import REPOSITORY, find_program
 
-_PAGE = read_page("docs/guides/operating.md")
-_SECTIONS = sections(_PAGE, 2)
+_INSTALLATION = read_page("docs/guides/installation.md")
+_OPERATING = read_page("docs/guides/operating.md")
+_METRICS = read_page("docs/reference/metrics.md")
 _ALERTS = REPOSITORY / "kustomize/alerts/rules.yaml"
 _BASE = REPOSITORY / "kustomize/apply"
 
 
-def _json(heading: str) -> Any:
-    (block,) = code_blocks(_SECTIONS[heading], "json")
-    return json.loads(block.text)
+@pytest.mark.parametrize("page", ["docs/guides/access-control.md", "docs/guides/operating.md"])
+def test_settings_examples(page: str) -> None:
+    shipped = yaml.safe_load((_BASE / "settings.yaml").read_text())
+    examples = [block.text for block in code_blocks(read_page(page), "yaml") if not block.path]
+    assert examples
+    for example in examples:
+        changed = yaml.safe_dump(shipped | yaml.safe_load(example))
+        settings, _ = load_settings({}, {}, ConfigFile("settings.yaml", changed))
+        assert settings.authenticated
+        assert settings.policy
 
 
-def test_settings_example() -> None:
-    (block,) = code_blocks(_SECTIONS["Configure"], "yaml")
-    shipped, changes = yaml.safe_load((_BASE / "settings.yaml").read_text()), yaml.safe_load(block.text)
-    assert changes.keys() < shipped.keys()
-    settings, _ = load_settings({}, {}, ConfigFile("settings.yaml", yaml.safe_dump(shipped | changes)))
-    assert settings.authenticated
-    assert settings.policy
+def test_variables_override_the_shipped_settings() -> None:
+    (edit,) = code_blocks(_INSTALLATION, "diff")
+    variables = dict(re.findall(r'^\+ +- \{name: (\w+), value: "?(.*?)"?\}', edit.text, re.MULTILINE))
+    shipped = ConfigFile("settings.yaml", (_BASE / "settings.yaml").read_text())
+    settings, _ = load_settings({}, variables, shipped)
+    assert (settings.oidc_issuer, settings.delete_idle_after) == ("https://login.example.com", 30 * 86_400)
 
 
 def test_only_the_trial_deletes_conversations_by_default() -> None:
@@ -55,7 +61,7 @@ def test_only_the_trial_deletes_conversations_by_default() -> None:
 
 
 def test_secrets_table() -> None:
-    rows = re.findall(r"^\| `(kagent-apply-\S+)` \| (.*?) \|", _SECTIONS["Install"], re.MULTILINE)
+    rows = re.findall(r"^\| `(kagent-apply-\S+)` \| (.*?) \|", _INSTALLATION, re.MULTILINE)
     listed = {name: set(re.findall(r"`(\S+?)`", keys)) for name, keys in rows}
     (pod,) = [yaml.safe_load((_BASE / "deployment.yaml").read_text())["spec"]["template"]["spec"]]
     (container,) = pod["containers"]
@@ -75,32 +81,33 @@ def test_secrets_table() -> None:
 
 @pytest.mark.server
 def test_kustomization_example(tmp_path: Path) -> None:
-    (block,) = code_blocks(_SECTIONS["Install"], "yaml")
+    (block,) = code_blocks(sections(_INSTALLATION, 3)["Refer to our manifests instead of copying them"])
     climb = Path(*[".."] * (len(tmp_path.resolve().parts) - 1))
     base = (climb / _BASE.parent.resolve().relative_to("/")).as_posix()
     text = re.sub(r"^- https://.*//kustomize(/.*)\?ref=.*$", rf"- {base}\1", block.text, flags=re.MULTILINE)
     (tmp_path / "kustomization.yaml").write_text(text.replace("DIGEST", "1" * 64))
     (tmp_path / "settings.yaml").write_text("ref: production\n")
+    (tmp_path / "policy.yaml").write_text("kind: AccessPolicy\n")
     objects = {item["kind"]: item for item in build(tmp_path)}
     (container,) = objects["Deployment"]["spec"]["template"]["spec"]["containers"]
     assert container["image"] == f"registry.example.com/agents/kagent-apply@sha256:{'1' * 64}"
-    assert objects["ConfigMap"]["data"]["settings.yaml"] == "ref: production\n"
-    assert yaml.safe_load(objects["ConfigMap"]["data"]["policy.yaml"])["spec"] == {"rules": []}
+    assert objects["ConfigMap"]["data"] == {
+        "settings.yaml": "ref: production\n",
+        "policy.yaml": "kind: AccessPolicy\n",
+    }
     volumes = objects["Deployment"]["spec"]["template"]["spec"]["volumes"]
     assert {"name": "settings", "configMap": {"name": objects["ConfigMap"]["metadata"]["name"]}} in volumes
 
 
-def test_readyz_example() -> None:
-    shown = _json("Probes")
-    checks = ReadinessChecker(
-        [ReadinessCheck("substrate", lambda: shown["problems"]["substrate"], required=False)], timeout=60
-    )
+def test_readyz_reports_a_problem_and_stays_ready() -> None:
+    (problem,) = re.findall(r'`"substrate": "(.*?)"`', _OPERATING)
+    checks = ReadinessChecker([ReadinessCheck("substrate", lambda: problem, required=False)], timeout=60)
     answer = TestClient(probes.probe_app(new_metrics().registry, checks)).get("/readyz").json()
-    assert answer == shown
+    assert answer == {"ready": True, "missing": {}, "problems": {"substrate": problem}}
 
 
 def test_log_example() -> None:
-    (block,) = code_blocks(_SECTIONS["Logs"], "json")
+    (block,) = code_blocks(sections(_OPERATING, 3)["Logs"], "json")
     shown = json.loads(block.text)
     fields = shown["fields"]
     stream = io.StringIO()
@@ -115,22 +122,28 @@ def test_log_example() -> None:
     )
     with logging_to(stream, "info", "json"), continue_trace(headers):
         EventReporter(new_metrics()).on_operation(event)
-    written = stream.getvalue()
-    assert re.sub('"time":"[^"]*"', "", written) == re.sub('"time":"[^"]*"', "", block.text)
-    assert re.sub(r"\d", "0", json.loads(written)["time"]) == re.sub(r"\d", "0", shown["time"])
+    written = json.loads(stream.getvalue())
+    assert re.sub(r"\d", "0", written.pop("time")) == re.sub(r"\d", "0", shown.pop("time"))
+    assert written == shown
 
 
 def test_shutdown_timings() -> None:
     pod = yaml.safe_load((_BASE / "deployment.yaml").read_text())["spec"]["template"]["spec"]
     drain = yaml.safe_load((_BASE / "settings.yaml").read_text())["drain"]
     pause = pod["containers"][0]["lifecycle"]["preStop"]["sleep"]["seconds"]
-    figures = {int(number) for number in re.findall(r"\d+", _SECTIONS["Shutdown"])}
+    section = sections(_OPERATING, 2)["Restart a replica"]
+    figures = {int(number) for number in re.findall(r"\d+", section)}
     assert {pause, drain, pod["terminationGracePeriodSeconds"]} <= figures
 
 
 def test_alerts_use_documented_metrics() -> None:
-    metrics = set(re.findall(r"^\| `(kagent_apply_\w+)`", _SECTIONS["Metrics"], re.MULTILINE))
+    metrics = set(re.findall(r"^\| `(kagent_apply_\w+)`", _METRICS, re.MULTILINE))
     assert set() < set(re.findall(r"kagent_apply_\w+", _ALERTS.read_text())) <= metrics
+
+
+def test_every_alert_is_documented() -> None:
+    documented = re.findall(r"^\| `(KagentApply\w+)`", _METRICS, re.MULTILINE)
+    assert documented == re.findall(r"alert: (\w+)", _ALERTS.read_text())
 
 
 @pytest.mark.server

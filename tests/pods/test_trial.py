@@ -15,7 +15,9 @@ _DEPLOYMENT = "deployment/kagent-apply -n agent-team"
 
 
 def _commands(title: str) -> list[str]:
-    return [block.text for block in code_blocks(sections(read_page("docs/guides/trial.md"), 2)[title])]
+    """Return the `sh` blocks of one section of the guide."""
+    section = sections(read_page("docs/guides/trial.md"), 2)[title]
+    return [block.text for block in code_blocks(section, "sh")]
 
 
 def _listening_hosts() -> set[str]:
@@ -47,7 +49,8 @@ def test_guide(credentials: dict[str, str], tmp_path: Path, monkeypatch: pytest.
     forward, talk = _commands("Talk to the agent")
     shell("kubectl delete namespace agent-team --ignore-not-found")  # Other tests use it too.
 
-    shell(_commands("Deploy")[0])
+    for step in _commands("Deploy"):
+        shell(step)
     assert "not a sandbox" in shell(f"kubectl logs {_DEPLOYMENT}")
     with forward_port(forward):
         assert shell(talk).splitlines()[-1] == "Hello"

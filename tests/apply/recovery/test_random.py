@@ -1,7 +1,7 @@
 """Strike faults at random moments while callers work, then check the history.
 
 Each run has two replicas, and PostgreSQL with a synchronous standby. Set KAGENT_TEST_SEED for other runs.
-`make test-random-faults` prints the figures for "Faults and recovery" in docs/guides/operating.md.
+`make test-random-faults` prints the figures for "Faults and recovery" in docs/design/performance.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Test metric values, cardinality limits and the metrics table in the operating guide."""
+"""Test metric values, cardinality limits and the reference page that lists the metrics."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from kagent_apply.store.interface import StoreError
 from kagent_runtime.protocol.usage import COUNTS
 from tests.apply.server.telemetry.pairs import Index, pair
 from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
-from tests.docs.markdown import read_page, sections
+from tests.docs.markdown import read_page
 
 _CREATE = "kagent.api.v1alpha1.AgentInstanceService", "CreateAgentInstance"
 _INSTANCE = InstanceName("team", "0b9c2f6e-5d8a-4a8e-a0b4-4f9a52b7e9aa")
@@ -169,7 +169,7 @@ def test_guide_lists_every_metric() -> None:
     }
     rows = re.findall(
         r"^\| `(kagent_apply_\w+)` \| (\w+) \|",
-        sections(read_page("docs/guides/operating.md"), 2)["Metrics"],
+        read_page("docs/reference/metrics.md"),
         re.M,
     )
     assert sorted(rows) == sorted(exposed)
@@ -190,7 +190,7 @@ def test_guide_lists_every_label() -> None:
         family = re.sub(r"_(bucket|sum|count)$", "", name)
         labels.setdefault(family, set()).update(label for label, _ in series if label != "le")
     rows = re.findall(
-        r"^\| `(kagent_apply_\w+)` \| \w+ \| ([^|]*)\|", read_page("docs/guides/operating.md"), re.M
+        r"^\| `(kagent_apply_\w+)` \| \w+ \| ([^|]*)\|", read_page("docs/reference/metrics.md"), re.M
     )
     documented = {name: set(re.findall(r"`(\w+)`", cell)) for name, cell in rows}
     for name, found in labels.items():
