@@ -12,7 +12,7 @@ from tests.docs.shell import Shell
 
 
 def _provide_tokens(shell: Shell) -> None:
-    """Put a random token for each user into `~/.tokens`, and show its hash as the one in the page's TokenList."""
+    """Put a random token for each user into `~/.tokens`, and show its hash as the one on the page."""
     directory = shell.home / ".tokens"
     directory.mkdir()
     page = read_page("docs/guides/access-control.md")

@@ -1,4 +1,4 @@
-"""Check the examples in the guides to installing and operating the server against the code and the kustomize base."""
+"""Check the guides to installing and operating the server against the code and the kustomize base."""
 
 from __future__ import annotations
 
