@@ -193,7 +193,7 @@ class _Server:
                 return [await _DedicatedAgent(self._params, progress.turn).tool()]
             await self._refresh(progress.turn)
         except _UnavailableError as error:
-            problems.append(f"{error}; its tools are unavailable for this turn")
+            problems.append(f"{error}; its tools are unavailable for this task")
             is_available = False
         marker = lost_session_marker(progress.turn.directory, self.name)
         # A restored turn used this server, so the model remembers calls in a session that we no longer have.
@@ -774,7 +774,7 @@ class _DedicatedAgent:
                     last_contact = time.monotonic()
                 if time.monotonic() - last_contact > _GATEWAY_OUTAGE_SECONDS:
                     hint = "check that the sandbox can reach the RenderConfig's `tools.url`"
-                    message = f"cannot call the Dedicated agent `{self._name}`: {error}; {hint}"
+                    message = f"cannot call the Dedicated sub-agent `{self._name}`: {error}; {hint}"
                     raise _UnavailableError(message) from None
             finally:
                 session.close()

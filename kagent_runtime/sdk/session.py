@@ -82,7 +82,7 @@ class Session(Caller):
             raise TurnError(
                 "ENGINE_FAILED",
                 f"{self.program} stopped unexpectedly: {cause}",
-                "check the actor's log and memory limit, then send the message again",
+                "check the sandbox's log and memory limit, then send the message again",
             ) from None
         # If the model calls an unknown tool, the CLI answers with a result of its own instead of ours.
         names = {tool.name for tool in request.context.tools}
