@@ -1,5 +1,5 @@
 # Adds a second sidecar, the plugin `kagent-render-next`, so that repositories can move to a new renderer one at a time.
-# List it after ../argocd-cmp, and set the image `kagent-render-next`. See docs/guides/gitops.md.
+# List it after ../argocd-cmp, and set the image `kagent-render-next`. See docs/guides/argocd-plugin.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 configMapGenerator:

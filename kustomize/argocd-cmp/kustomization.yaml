@@ -1,5 +1,5 @@
 # Adds the `kagent-render` plugin to Argo CD. List this directory under `components` in the kustomization
-# that installs Argo CD, and set your image there. See docs/guides/gitops.md.
+# that installs Argo CD, and set your image there. See docs/guides/argocd-plugin.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 configMapGenerator:

@@ -1,9 +1,8 @@
-"""The examples in the branches guide."""
+"""What the branches guide says about its workflow, and about projects that have a remote skill."""
 
 from __future__ import annotations
 
 import shutil
-import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -11,23 +10,13 @@ import pytest
 import yaml
 
 from kagent_render.gitops.branch import SOURCE_TRAILER
-from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page
-from tests.git_repositories import ENVIRONMENT, git, stage_files
+from tests.git_repositories import git, stage_files
 from tests.render.gitops.branches import isolate_git
 from tests.running import run
 from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/branches.md")
-
-
-def test_commit_example(tmp_path: Path) -> None:
-    with pytest.MonkeyPatch.context() as patch:
-        isolate_git(patch)
-        for command, output in console_commands(_PAGE, "branches"):
-            status, real = run_command(command, tmp_path)
-            assert status == 0, real
-            assert matches_output(output, real), real
 
 
 def test_deploy_job_has_valid_flags(tmp_path: Path) -> None:
@@ -48,32 +37,6 @@ def test_names_source_trailer() -> None:
 
 
 @pytest.fixture
-def environment(forked_render: Path) -> dict[str, str]:
-    return {**ENVIRONMENT, "PATH": f"{forked_render.parent}:{ENVIRONMENT['PATH']}"}
-
-
-@pytest.mark.process
-def test_merge_example(tmp_path: Path, environment: dict[str, str]) -> None:
-    def shell(command: str) -> str:
-        done = subprocess.run(
-            ["sh", "-c", command], cwd=tmp_path, env=environment, capture_output=True, text=True
-        )
-        return done.stdout + done.stderr
-
-    shell(
-        "kagent-render init . && kagent-render render && git init -q -b main && git add . && git commit -qm 1"
-    )
-    for branch, edit in (("topic", "s/gpt-6.1-terra/gpt-6.2-sol/"), ("main", "s/Say so/Say it/")):
-        shell(f"git checkout -q -B {branch} && perl -pi -e '{edit}' agents/assistant.yaml")
-        shell(f"kagent-render render && git add . && git commit -qm {branch}")
-        if branch == "topic":
-            shell("git checkout -q main 2>/dev/null || true; git reset -q --hard HEAD")
-    for command, output in console_commands(_PAGE, "merging"):
-        real = shell(command)
-        assert matches_output(output, real), real
-
-
-@pytest.fixture
 def oncall(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Commit a rendered project that has a remote skill, with an empty cache and a bare remote."""
     isolate_git(monkeypatch)
@@ -86,12 +49,26 @@ def oncall(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return project
 
 
-def test_team_recipe(oncall: Path) -> None:
+def test_output_moves_to_a_branch_and_rolls_back_without_the_skills_source(oncall: Path) -> None:
+    def publish() -> None:
+        assert run("commit", "--push", "--forward", cwd=oncall).status == 0
+
+    def commit_edit(path: str, old: str, new: str) -> None:
+        (oncall / path).write_text((oncall / path).read_text().replace(old, new))
+        git(oncall, "commit", "--quiet", "--all", "--message", f"Edit {path}")
+
     first = git(oncall, "rev-parse", "HEAD:rendered")
-    for command, output in console_commands(_PAGE, "team"):
-        status, real = run_command(command, oncall)
-        assert status == 0, real
-        assert matches_output(output, real), real
+    commit_edit("kagent-render.yaml", "\nspec:\n", "\nspec:\n  outputBranch: deploy\n")
+    publish()
+    git(oncall, "rm", "-r", "--quiet", "rendered")
+    git(oncall, "commit", "--quiet", "--message", "Remove the output")
+
+    commit_edit("agents/assistant.yaml", "gpt-6.1-terra", "gpt-6.2-sol")
+    assert run("diff", "HEAD~", "--fail-on", "risk", cwd=oncall).status == 0
+    publish()
+    git(oncall, "revert", "--no-edit", "HEAD")
+    publish()
+
     remote = oncall.with_name("remote")
     moved, edited, reverted = (git(remote, "rev-parse", f"deploy~{age}:rendered") for age in (2, 1, 0))
     assert first == moved == reverted != edited

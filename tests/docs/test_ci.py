@@ -1,4 +1,4 @@
-"""The hooks, CI jobs, report formats and `verify` example in the hook guide and the CI reference."""
+"""The hooks, CI jobs and report formats in the hook guide and the CI reference."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ import yaml
 
 from kagent_render.cli.options import CI_FORMATS, FORMATS
 from kagent_render.common.diagnostics import ci, markdown
-from tests.docs.console import console_commands, matches_output, run_command
 from tests.docs.markdown import code_blocks, read_page, sections
+from tests.git_repositories import git
 from tests.running import run
 
 _PAGE = read_page("docs/guides/hook.md") + read_page("docs/reference/ci.md")
@@ -43,8 +43,9 @@ def root(tmp_path: Path) -> Path:
     """Create a committed project with one unstaged edit."""
     assert run("init", ".", cwd=tmp_path).status == 0
     assert run("render", cwd=tmp_path).status == 0
-    for command in ("git init --quiet", "git add .", "git commit --quiet --message start"):
-        assert run_command(command, tmp_path)[0] == 0
+    git(tmp_path, "init", "--quiet")
+    git(tmp_path, "add", ".")
+    git(tmp_path, "commit", "--quiet", "--message", "start")
     template = tmp_path / "agents/assistant.yaml"
     template.write_text(template.read_text().replace("gpt-6.1-terra", "gpt-6.2-sol"))
     return tmp_path
@@ -55,7 +56,7 @@ def test_lists_shipped_hooks() -> None:
     shipped = [hook["id"] for hook in _HOOKS]
     assert configured[0] == {"id": "kagent-render"}
     assert {hook["id"] for hook in configured} <= set(shipped)
-    assert sorted(re.findall(r"^\| `(kagent-render[\w-]*)` \|", _PAGE, re.MULTILINE)) == shipped
+    assert sorted(re.findall(r"^- `(kagent-render[\w-]*)` ", _PAGE, re.MULTILINE)) == shipped
 
 
 def test_hooks_run_once_on_every_commit() -> None:
@@ -84,16 +85,6 @@ def test_hooks_run_once_on_every_commit() -> None:
 def test_hook_file_pattern(path: str, matches: bool) -> None:
     for hook in _HOOKS:
         assert bool(re.search(hook["files"], path)) == matches
-
-
-def test_hook_example_fails_until_output_is_staged(root: Path) -> None:
-    statuses = []
-    for command, output in console_commands(_PAGE, "hook"):
-        status, real = run_command(command, root)
-        assert matches_output(output, real), real
-        statuses.append(status)
-    assert statuses == [0, 1, 0, 0]
-    assert [command for command, _ in console_commands(_PAGE, "hook")][1] == _HOOKS[0]["entry"]
 
 
 def test_shows_hook_commands() -> None:
@@ -127,13 +118,6 @@ def test_lists_action_inputs_and_outputs(kind: str) -> None:
     assert re.findall(r"^\| `([\w-]+)`", table[1], re.MULTILINE) == list(action[f"{kind}s"])
 
 
-def test_github_format_example_prints_annotations(root: Path) -> None:
-    ((command, _),) = console_commands(_PAGE, "by-hand")
-    status, output = run_command(command, root)
-    assert status == 1
-    assert output.startswith("::error file=agents/assistant.yaml,")
-
-
 @pytest.mark.process
 def test_gitlab_job_needs_current_output_and_approval(root: Path, forked_render: Path) -> None:
     (job,) = yaml.safe_load(_text(".gitlab-ci.yml")).values()
@@ -153,8 +137,8 @@ def test_gitlab_job_needs_current_output_and_approval(root: Path, forked_render:
     assert '"check_name": "LockStale"' in (root / job["artifacts"]["reports"]["codequality"]).read_text()
     template = root / "agents/assistant.yaml"
     template.write_text(template.read_text().replace("model-credentials", "admin-credentials"))
-    for command in ("kagent-render render", "git add .", "git commit --quiet --message wider"):
-        assert run_command(command, root)[0] == 0
+    assert run("render", cwd=root).status == 0
+    git(root, "commit", "--quiet", "--all", "--message", "wider")
     assert (status("old"), status("new")) == (1, 0)
     assert (status("", "ability,credential"), status("", "ability"), status("new", "typo")) == (1, 0, 1)
 

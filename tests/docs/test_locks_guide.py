@@ -1,4 +1,4 @@
-"""Run the examples in `docs/guides/locks.md`."""
+"""What a team can rely on once it commits locks: readable diffs, the hook, CI and separate directories."""
 
 from __future__ import annotations
 

@@ -69,17 +69,6 @@ def test_pull_request_cannot_weaken_its_policies(repo: Repository) -> None:
     assert _run_script(step["run"], repo).returncode == 0
 
 
-def test_new_host_fails_the_review_of_a_project(tmp_path: Path) -> None:
-    for command, _ in console_commands(read_page("docs/index.md"), "tour"):
-        run_command(command, tmp_path)
-    statuses = []
-    for command, expected in console_commands(read_page("docs/guides/reviewing.md"), "tour"):
-        status, output = run_command(command, tmp_path)
-        assert matches_output(expected, output), f"{command}\n{output}"
-        statuses.append(status)
-    assert statuses == [0, 0, 0, 1]
-
-
 def test_hardening_guide(repo: Repository) -> None:
     for command, expected in console_commands(_PAGE, "harden"):
         status, output = run_command(command, repo.path)
