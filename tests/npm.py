@@ -9,7 +9,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from tests.support import BUILD_ENVIRONMENT, INSTALLED, skip_or_fail
+from tests.support import BUILD_ENVIRONMENT, INSTALLED, REPOSITORY, skip_or_fail
 
 _TIMEOUT_MINUTES = 10
 _FILES = ("package.json", "package-lock.json")
@@ -47,3 +47,13 @@ def _install(source: Path, target: Path, name: str) -> None:
         shutil.rmtree(partial)
         skip_or_fail(f"npm could not install {name}: {done.stderr[-2000:]}")
     partial.replace(target)
+
+
+def kubernetes_mcp_server(release: str) -> Path:
+    """Return the program kubernetes-mcp-server. `release` is `old`, or `new`, which has more tools."""
+    directory = npm_install(REPOSITORY / "tests/oracles/kubernetes-mcp", "kubernetes-mcp-server")
+    path = directory / "node_modules" / release / "bin/kubernetes-mcp-server-linux-amd64"
+    if not path.exists():
+        skip_or_fail("this build of kubernetes-mcp-server needs Linux on x86-64")
+    path.chmod(0o755)
+    return path

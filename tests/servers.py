@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import copy
+import select
+import socket
 import ssl
 import threading
 from collections.abc import Callable, Iterator
@@ -84,6 +86,21 @@ def serving(answer: Answer, context: ssl.SSLContext | None = None) -> Iterator[S
         finally:
             server.shutdown()
             thread.join()
+
+
+def tunnel(request: Request) -> None:
+    """Handle a CONNECT request by relaying bytes until either side closes."""
+    host, _, port = request.path.partition(":")
+    with socket.create_connection((host, int(port))) as server:
+        request.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
+        sides = {server: request.connection, request.connection: server}
+        running = True
+        while running:
+            for side in select.select(sides, [], [])[0]:
+                piece = side.recv(1 << 16)
+                sides[side].sendall(piece)
+                running = running and bool(piece)
+    request.close_connection = True
 
 
 def stall(seconds: float) -> Answer:

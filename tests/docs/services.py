@@ -2,9 +2,131 @@
 
 from __future__ import annotations
 
+import json
+import os
 from collections.abc import Callable
 
-from tests.docs.shell import Shell
+import requests
+import trustme
 
-SERVICES: dict[str, Callable[[Shell], None]] = {}
+from kagent_local.conformance.model import Call, ModelRequest, Reply, Script, scripted_model
+from tests.control_plane import ControlPlane
+from tests.docs.shell import Shell
+from tests.git_repositories import commit_files, git
+from tests.npm import kubernetes_mcp_server
+from tests.render.artifacts.archive.archives import ordinary_tar
+from tests.render.artifacts.git.backend import git_backend
+from tests.render.artifacts.oci.documents import CONFIG, RUNTIME_LABELS, Library
+from tests.render.artifacts.oci.registry import serving_registry
+from tests.servers import Request, serving, tunnel
+
+
+def _serve_local_model(shell: Shell, script: Script) -> None:
+    """Serve a scripted model at `localhost:11434`, which is Ollama's address."""
+    model = shell.cleanup.enter_context(scripted_model(script))
+    shell.substitute("localhost:11434", f"127.0.0.1:{model.server_port}")
+
+
+def _answer_as_assistant(request: ModelRequest) -> Reply:
+    if "Who owns" not in request.prompt:
+        return f"Your first question was: {request.texts('user')[0]}"
+    if "payments team" in request.system:
+        return "The payments team owns checkout."
+    return "I do not know who owns checkout."
+
+
+def _answer_as_oncall_assistant(request: ModelRequest) -> Reply:
+    if "three sentences" in request.system:
+        return "The pod web was stuck. We deleted it. No action is needed."
+    steps: list[Reply] = [Call("pods_delete", {"name": "db"}), "I did not delete the pod db."]
+    if "web" in request.prompt:
+        steps = [
+            Call("load_skill", {"name": "triage"}),
+            Call("pods_delete", {"name": "web"}),
+            Call("writer", {"task": "Report that we deleted the stuck pod web."}),
+            "I deleted the pod web, and the status update is ready.",
+        ]
+    return steps[len(request.results)]
+
+
+def _provide_cluster_and_mcp_server(shell: Shell) -> None:
+    """Provide a real API server, the real kubernetes-mcp-server and a scripted model."""
+    programs = shell.home / ".programs"
+    programs.mkdir()
+    (programs / "kubernetes-mcp-server").symlink_to(kubernetes_mcp_server("new"))
+    shell.environment["PATH"] = f"{programs}{os.pathsep}{shell.environment['PATH']}"
+    cluster = shell.cleanup.enter_context(ControlPlane())
+    # A Pod needs this account, and no controller is running to create it.
+    assert cluster.kubectl("create", "serviceaccount", "default").status == 0
+    shell.environment["KUBECONFIG"] = str(cluster.kubeconfig)
+    _serve_local_model(shell, _answer_as_oncall_assistant)
+
+
+def _skill_file(name: str, description: str, text: str) -> dict[str, bytes]:
+    content = f"---\nname: {name}\ndescription: {description}\n---\n{text}\n"
+    return {f"incident/{name}/SKILL.md": content.encode()}
+
+
+def _serve_skill_repository(shell: Shell) -> None:
+    """Serve `https://git.example.com/skills.git` from `~/.git-server/skills.git`.
+
+    The branch `next` has an edit of the skill `triage`, which a page can publish by merging that branch.
+    """
+    repository = shell.home / ".git-server/skills.git"
+    repository.mkdir(parents=True)
+    description = "How to find out why a pod is failing."
+    files = _skill_file("triage", description, "Read the logs.")
+    files |= _skill_file("postmortem", "How to write a postmortem.", "Start with a timeline.")
+    commit_files(repository, files)
+    git(repository, "tag", "v1.2.0")
+    git(repository, "switch", "--create", "next")
+    commit_files(repository, _skill_file("triage", description, "Read the events first, then the logs."))
+    git(repository, "switch", "main")
+    server = shell.cleanup.enter_context(serving(git_backend(repository.parent)))
+    with (shell.home / ".gitconfig").open("a") as settings:
+        settings.write(f'[url "{server.url}/"]\n\tinsteadOf = https://git.example.com/\n')
+
+
+def _serve_runtime_image(shell: Shell) -> None:
+    """Serve `registry.example.com/agent-runtime:0.1.0` from a real registry.
+
+    The page reaches the registry through a proxy, so that no random port gets into a manifest or a digest.
+    """
+    directory = shell.home / ".registry"
+    (directory / "tls").mkdir(parents=True)
+    library = Library()
+    settings = json.dumps({"os": "linux", "config": {"Labels": RUNTIME_LABELS}}).encode()
+    layer = library.blob(ordinary_tar({"empty": b""}, "w"))
+    digest = library.image(layer, config=library.blob(settings, CONFIG))["digest"]
+    with serving_registry(directory, directory / "storage") as plain:
+        plain.upload(library, "agent-runtime")
+        manifest, media_type = library.contents[digest]
+        url = f"http://{plain.host}/v2/agent-runtime/manifests/0.1.0"
+        requests.put(url, manifest, headers={"Content-Type": media_type}).raise_for_status()
+
+    authority, certificate = trustme.CA(), directory / "server.pem"
+    authority.cert_pem.write_to_path(directory / "ca.pem")
+    authority.issue_cert("registry.example.com").private_key_and_cert_chain_pem.write_to_path(certificate)
+    tls = f"  tls: {{certificate: {certificate}, key: {certificate}}}\n"
+    registry = shell.cleanup.enter_context(serving_registry(directory / "tls", directory / "storage", tls))
+
+    def connect_to_registry(request: Request) -> None:
+        request.path = registry.host
+        tunnel(request)
+
+    shell.environment["HTTPS_PROXY"] = shell.cleanup.enter_context(serving(connect_to_registry)).url
+    shell.environment["SSL_CERT_FILE"] = str(directory / "ca.pem")
+
+
+def _serve_image_and_skills(shell: Shell) -> None:
+    _serve_runtime_image(shell)
+    _serve_skill_repository(shell)
+
+
+SERVICES: dict[str, Callable[[Shell], None]] = {
+    "docs/guides/running-locally.md": lambda shell: _serve_local_model(shell, _answer_as_assistant),
+    "docs/guides/skills.md": _serve_skill_repository,
+    "docs/guides/tools.md": _provide_cluster_and_mcp_server,
+    "docs/guides/upgrading.md": _serve_image_and_skills,
+}
 """For each page that needs something, the function that provides it before the page's first step."""

@@ -31,6 +31,7 @@ _SERVER_ADDRESS = "127.0.0.1:8084"
 _LOOPBACK_ADDRESS = re.compile(r"127\.0\.0\.1:\d{4}\b")
 _UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _SHORT_ID_LENGTH = 8
+_TOOL_CALL_ID = re.compile(r"^\? ([0-9a-f]{8}) ", re.MULTILINE)  # as in `? 5f1c09ab pods_delete {}`
 _TERMINAL_CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\r")
 _COMMAND_NOT_FOUND = 127
 
@@ -56,6 +57,7 @@ class Shell:
         """Closes when the page ends. Add the servers that a page needs to it."""
         self._real_values: dict[str, str] = {HOME: str(home)}
         self._instance_count = 0
+        self._call_count = 0
         self._background: TerminalProcess | None = None
         self._log_position = 0
         server = self.real_address(_SERVER_ADDRESS)
@@ -138,6 +140,10 @@ class Shell:
         for real_id in _UUID.findall(output):
             if real_id not in self._real_values.values():
                 self._name_id(real_id)
+        for real_id in _TOOL_CALL_ID.findall(output):
+            if real_id not in self._real_values.values():
+                self._call_count += 1
+                self.substitute(hashlib.sha256(b"call %d" % self._call_count).hexdigest()[:8], real_id)
         for shown, real in self._real_values.items():
             output = output.replace(real, shown)
         return "".join(f"{line.rstrip()}\n" for line in output.splitlines())

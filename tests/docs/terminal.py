@@ -15,6 +15,7 @@ from pathlib import Path
 
 _MAX_SILENCE_SECONDS = 180
 _QUESTION_WITH_DEFAULT = re.compile(r" \[\S+\]: \Z")  # as in `target [ateapi/v1]: `
+_APPROVAL_QUESTION = "? [y / n / n REASON] "
 
 
 @dataclass
@@ -43,10 +44,12 @@ class TerminalProcess:
             assert self._read(), self.shown
 
     def rest(self) -> str:
-        """Read until the program exits and return all output. Accept the default answer to any question."""
+        """Read until the program exits and return all output. Accept default answers and approve tool calls."""
         while self._read():
             if _QUESTION_WITH_DEFAULT.search(self.shown):
                 os.write(self.terminal, b"\n")
+            elif self.shown.endswith(_APPROVAL_QUESTION):
+                os.write(self.terminal, b"y\n")
         return self.shown
 
     def _read(self) -> bool:

@@ -1,10 +1,9 @@
-"""Run the examples in docs/guides/agent-plugins.md and compare its lists with the code."""
+"""Compare the lists in docs/guides/agent-plugins.md with the code."""
 
 from __future__ import annotations
 
 import json
 import re
-from pathlib import Path
 
 import pytest
 
@@ -12,32 +11,10 @@ from kagent_render.agentplugin.config import MANAGED_SUBTREES, OVERLAY_SUBTREES,
 from kagent_render.agentplugin.environment import RESERVED_VARIABLES
 from kagent_render.agentplugin.model import UPSTREAM
 from kagent_render.agentplugin.status import BUILT_IN_PLUGINS
-from kagent_render.compiler.output.layout import COMPONENT_FILES, plugin_path
-from kagent_render.manifests.paths import KUSTOMIZATION, LOCK
-from tests.docs.console import console_commands, matches_output, run_command
-from tests.docs.markdown import code_blocks, read_page, sections
+from tests.docs.markdown import read_page, sections
 
 _PAGE = read_page("docs/guides/agent-plugins.md")
 _SECTIONS = sections(_PAGE, 2)
-
-
-@pytest.fixture
-def root(tmp_path: Path) -> Path:
-    for block in code_blocks(_SECTIONS["Render a plugin"], "yaml"):
-        if block.path:
-            path = tmp_path / block.path
-            path.parent.mkdir(exist_ok=True)
-            path.write_text(block.text)
-    return tmp_path
-
-
-def test_console_examples(root: Path) -> None:
-    statuses = []
-    for command, output in console_commands(_PAGE, "plugins"):
-        status, actual = run_command(command, root)
-        statuses.append(status)
-        assert matches_output(output, actual), f"{command}\n{actual}"
-    assert statuses == [0, 0, 0, 1]
 
 
 def _names(section: str, after: str, pattern: str) -> list[str]:
@@ -55,16 +32,10 @@ def test_reserved_variables() -> None:
 
 
 def test_built_in_plugins() -> None:
-    assert tuple(_names("Fix a degraded plugin", "these names: ", r"`([a-z_]+)`")) == BUILT_IN_PLUGINS
-
-
-def _rows(section: str) -> list[str]:
-    return re.findall(r"^\| `([^`]+)` \|", _SECTIONS[section], re.MULTILINE)
-
-
-def test_file_table() -> None:
-    assert _rows("Render a plugin") == [plugin_path("stockouthandler"), LOCK, KUSTOMIZATION]
-    assert tuple(_rows("Without the operator")) == COMPONENT_FILES
+    assert (
+        tuple(_names("Check plugins against their agent", "these names: ", r"`([a-z_]+)`"))
+        == BUILT_IN_PLUGINS
+    )
 
 
 def test_config_key_table() -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import select
-import socket
 import ssl
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -18,7 +16,7 @@ from tests.render.artifacts.git.backend import git_backend
 from tests.render.artifacts.git.fetching import fetch, fetch_error
 from tests.render.artifacts.git.helpers import answering, fake_ssh, helper, script
 from tests.render.artifacts.git.repositories import Repository, make_repository
-from tests.servers import Answer, Request, ScriptedServer, serving
+from tests.servers import Answer, Request, ScriptedServer, serving, tunnel
 
 pytestmark = pytest.mark.server
 
@@ -242,21 +240,6 @@ def test_url_cannot_extend_the_ssh_host_of_a_rule(tmp_path: Path) -> None:
     (tmp_path / "gitconfig").write_text(rule + fake_ssh(tmp_path))
     assert "`insteadOf`" in fetch_error("https://git.example.attacker.invalid/r", "1" * 40).message
     assert not (tmp_path / "ssh-arguments").exists()
-
-
-def tunnel(request: Request) -> None:
-    """Handle a CONNECT request by relaying bytes until either side closes."""
-    host, _, port = request.path.partition(":")
-    with socket.create_connection((host, int(port))) as server:
-        request.wfile.write(b"HTTP/1.1 200 OK\r\n\r\n")
-        sides = {server: request.connection, request.connection: server}
-        running = True
-        while running:
-            for side in select.select(sides, [], [])[0]:
-                piece = side.recv(1 << 16)
-                sides[side].sendall(piece)
-                running = running and bool(piece)
-    request.close_connection = True
 
 
 def test_applies_rewrite_proxy_and_ca_settings(
