@@ -44,7 +44,7 @@ class TerminalProcess:
             assert self._read(), self.shown
 
     def rest(self) -> str:
-        """Read until the program exits and return all output. Accept default answers and approve tool calls."""
+        """Read until the program exits and return all output. Accept defaults, and approve tool calls."""
         while self._read():
             if _QUESTION_WITH_DEFAULT.search(self.shown):
                 os.write(self.terminal, b"\n")
