@@ -29,8 +29,8 @@ class Checkpoint:
     Attributes:
         instance: The ID of the instance that was saved. It may have been deleted since.
         snapshots: The snapshot of each actor, by sub-agent path.
-        head_task_id: The top agent's last task, or an empty string if there was none.
-        history_sequence: The number of events in the top agent's conversation.
+        head_task_id: The root agent's last task, or an empty string if there was none.
+        history_sequence: The number of events in the root agent's conversation.
     """
 
     id: str
@@ -49,7 +49,8 @@ class Checkpoint:
 def plan_checkpoint(checkpoint_id: str, instance: Instance, now: datetime) -> Checkpoint:
     """Build the record of a new checkpoint, and choose the names of its snapshots.
 
-    The top agent's snapshot is named `checkpoint-<ID>`, as in kagent. Sub-agents' names add a numeric suffix.
+    The root agent's snapshot is named `checkpoint-<ID>`, as in kagent. Sub-agents' names add a numeric
+    suffix.
     """
     return Checkpoint(
         id=checkpoint_id,

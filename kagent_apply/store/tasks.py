@@ -321,19 +321,19 @@ class TaskStore:
         return StoredTask(*rows[0]) if rows else None
 
     def find_previous(self, instance_id: str, task: StoredTask | None) -> StoredTask | None:
-        """Look up the task before `task` in the same agent's conversation, or else the top agent's latest."""
+        """Look up the task before `task` in its own conversation, or else the root agent's latest task."""
         path, key = (task.path, task.key) if task else ("", 2**63 - 1)
         rows = self._read(_FIND_PREVIOUS, instance_id=instance_id, member=path, task_key=key)
         return StoredTask(*rows[0]) if rows else None
 
     def search_results(self, instance_id: str, text: str) -> list[StoredTask]:
-        """List the top agent's finished tasks whose result contains `text` anywhere, newest first."""
+        """List the root agent's finished tasks whose result contains `text` anywhere, newest first."""
         query = _SELECT.where(IN_HISTORY, TASK.c.path == "", Contains(TASK.c.result, text.encode()))
         rows = self._read(query, instance_id=instance_id)
         return sorted((StoredTask(*row) for row in rows), reverse=True)
 
     def list_busy(self, caller: str) -> set[str]:
-        """Return the IDs of a caller's instances whose top agent runs a turn or waits for a worker."""
+        """Return the IDs of a caller's instances whose root agent runs a turn or waits for a worker."""
         return {instance_id for (instance_id,) in self._read(_BUSY, caller=caller)}
 
     def count_turns_elsewhere(self, holder: str) -> dict[str, CallerLoad]:
@@ -358,7 +358,7 @@ class TaskStore:
         matching: Status | None = None,
         inherited: bool = False,
     ) -> tuple[list[StoredTask], int]:
-        """Return one page of the top agent's tasks, newest first, and the total number of matching tasks.
+        """Return one page of the root agent's tasks, newest first, and the total number of matching tasks.
 
         `scope` is the ID of one instance, or selects several.
         `before` is the ID of the last task on the previous page.

@@ -8,7 +8,7 @@ metadata:
     kagent.dev/worker-pool-name: shared-pool
     kagent.dev/worker-pool-namespace: agent-team
 spec:
-  # An instance needs room for its top agent and all its Dedicated agents at once.
+  # An instance needs room for the sandboxes of its root agent and all its Dedicated sub-agents at once.
   replicas: 4
   workerImage: registry.example.com/substrate/ateworker-gvisor:v1.0.0
   sandboxClasses:

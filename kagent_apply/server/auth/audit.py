@@ -66,7 +66,7 @@ class RpcRecord:
 
 @dataclass(frozen=True, slots=True)
 class TurnRecord:
-    """An ended task of an instance's top agent. Its text and arguments never reach the log."""
+    """An ended task of an instance's root agent. Its text and arguments never reach the log."""
 
     instance: Instance
     task: Task

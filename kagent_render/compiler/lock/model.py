@@ -1,7 +1,7 @@
 """An agent's lock, and what programs derive from it. `docs/reference/lock.md` describes the format.
 
 The lock names an agent by its binding path with a leading slash: `/` or `/planner/critic`. Here, as in the
-rest of the compiler, a `path` has no leading slash and is empty for the top agent. Digests have the form
+rest of the compiler, a `path` has no leading slash and is empty for the root agent. Digests have the form
 `sha256:<64 hex digits>`.
 """
 
@@ -195,7 +195,7 @@ class Lock:
 
     @property
     def labels(self) -> Mapping[str, str]:
-        """The labels of the Agent object or, if there is none, of the top agent's AgentTemplate."""
+        """The labels of the Agent object or, if there is none, of the root agent's AgentTemplate."""
         labels: Mapping[str, str] = self.spec.get("labels", {})
         return labels
 
@@ -218,7 +218,7 @@ class Lock:
 
     @cached_property
     def agents(self) -> dict[str, Entry]:
-        """The entry of the top agent and of each sub-agent, by path. `sameAs` is followed."""
+        """The entry of the root agent and of each sub-agent, by path. `sameAs` is followed."""
         entries = self.spec["agents"]
         return {key[1:]: entries[entries[key].get("sameAs", key)] for key in sorted(entries)}
 

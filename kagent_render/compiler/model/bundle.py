@@ -100,7 +100,7 @@ def tool_protocol(tool: McpTool | DedicatedTool) -> McpProtocol:
 class AgentConfiguration:
     """The resolved configuration of one agent, with its Shared agents as `children`.
 
-    For the top agent, `name`, `description` and `provenance` come from the template. For a sub-agent, they
+    For the root agent, `name`, `description` and `provenance` come from the template. For a sub-agent, they
     come from its entry in the parent's `spec.tools`. `optional_provider` is None on a `byo` Harness, or if
     only the name of the ModelConfig is known.
     """
@@ -142,7 +142,7 @@ class AgentConfiguration:
 class Bundle:
     """The resolved configuration of one sandbox.
 
-    `path` names the Dedicated sub-agent, such as `reviewer/critic`, or is empty for the top agent's sandbox.
+    `path` names the Dedicated sub-agent, such as `reviewer/critic`, or is empty for the root agent's sandbox.
     `on_kagent_runtime` is true if the sandbox runs on kagent-runtime, which neither calls the kagent
     controller nor downloads skills. `stock` is true if kagent's controller runs the sandbox.
     """

@@ -53,7 +53,7 @@ class UsedInput:
 class ResolvedTemplate:
     """A template with all references resolved. `servers` is keyed by index in `spec.tools`.
 
-    `harness_models` and `egress_policies` are set only for the top agent, by `resolve_root`.
+    `harness_models` and `egress_policies` are set only for the root agent, by `resolve_root`.
     """
 
     prompt: Prompt

@@ -1,6 +1,6 @@
 """Split an agent and its sub-agents into sandboxes, and validate the bindings in each one.
 
-The code calls a sandbox a "boundary". It runs the top agent or a Dedicated agent, together with that agent's
+The code calls a sandbox a "boundary". It runs the root agent or a Dedicated agent, together with that agent's
 Shared sub-agents.
 """
 
@@ -21,11 +21,11 @@ _RESERVED_NAME: Final = "user"
 
 
 Boundary = tuple[AgentNode, ...]
-"""The agents that share one sandbox: the top agent or a Dedicated agent, then its Shared sub-agents."""
+"""The agents that share one sandbox: the root agent or a Dedicated agent, then its Shared sub-agents."""
 
 
 def split_boundaries(tree: AgentTree) -> tuple[Boundary, ...]:
-    """Divide an agent and its sub-agents into sandboxes, starting with the top agent's."""
+    """Divide an agent and its sub-agents into sandboxes, starting with the root agent's."""
     return tuple(tuple(_walk_boundary(node)) for node in tree.nodes if node.isolation is Isolation.DEDICATED)
 
 

@@ -80,7 +80,7 @@ class Member:
     """One node in the call tree of a kagent 0.x agent: the agent itself, or an agent that it calls.
 
     Attributes:
-        path: The sub-agent's path, such as `reviewer/critic`. Empty for the top agent.
+        path: The sub-agent's path, such as `reviewer/critic`. Empty for the root agent.
         name: The agent's name, as `namespace/name` if its caller is in another namespace.
         document: Its manifest. None if the manifest is missing or invalid, or this agent was already listed.
         prompt: The system prompt after template expansion.
