@@ -108,8 +108,9 @@ offline_option = _downloads(
 charts_option = _downloads(
     "--anonymous-charts",
     is_flag=True,
-    help="Download Helm charts and changed skills without sending any credentials, even if --offline is"
-    " set. Use this in CI to review untrusted pull requests.",
+    help="Download Helm charts without sending any credentials, even if --offline is set. With --offline,"
+    " changed skills are downloaded in the same way. To review untrusted pull requests in CI, pass both"
+    " options.",
 )
 lock_options = add_options(
     offline_option,

@@ -152,7 +152,7 @@ _ASSIGNMENT: Final = re.compile(
     r"""(?x)
       # Group 1 is a variable that is set: NAME=x, export NAME=x, NAME ?= x, NAME: x, or for NAME in x.
       ^ (?: (?:export|local|readonly|for) [ ] )? (\w+) (?: [ ]?[:?+]?= | :[ ] | [ ]in[ ] )
-      # Group 2 is a file that is written: > /tmp/values.yaml or > $VALUES, but not > /dev/null.
+      # Group 2 is a file that is written: > /tmp/values.yaml or > $VALUES. It is never `null`.
     | > [ ]? (?:\S*/)? [${]* (?!null) ([\w.-]+)
     """
 )
@@ -526,7 +526,8 @@ class GapFinder:
         if not units:
             return None
         remedy = _LIST_THE_CHART if _propose_listing(units, ()) else _USE_MANIFESTS
-        gap = self._make_gap(path, "this file has a command for kagent that is not run", remedy, files, units)
+        message = "this file has a command that may install kagent, and the review does not run commands"
+        gap = self._make_gap(path, message, remedy, files, units)
         # A script that has here-documents or kagent objects may write values or manifests anywhere, so an
         # edit of any line fails `widening`. In other scripts, only the commands that we found count.
         data = self._read(path)
@@ -690,7 +691,7 @@ class GapFinder:
         files = self._list_generator_files(patterns)
         agent_directories = [parent for path in self._agent_files for parent in parent_paths(path) if parent]
         # If its paths select no agents, it deploys other applications. Editing it is then no risk, but
-        # editing a file that it reads is one if that file mentions kagent.
+        # editing a file that it reads is one if that file's path mentions kagent.
         if not _selects_agents(patterns, agent_directories):
             contents = [self._read(path) for path in files if _names_kagent(path)]
             return self._describe_generator(document, contents, files)

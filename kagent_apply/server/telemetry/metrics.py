@@ -357,7 +357,7 @@ class PoolMetrics(Collector):
         usage = self.read()
         for name, description, value in (
             ("running_turns", "Tasks that have their workers.", usage.running_turns),
-            ("waiting_turns", "Tasks, creations and resumes that wait for a worker.", usage.waiting_turns),
+            ("waiting_turns", "Tasks that are waiting for a worker.", usage.waiting_turns),
             ("longest_wait_seconds", "How long the oldest of them has waited.", usage.longest_wait_seconds),
         ):
             yield GaugeMetricFamily(f"{PREFIX}_{name}", description, value=value)

@@ -14,7 +14,7 @@ from kagent_render.manifests.hub import AgentBinding, Isolation
 def resolve_agent(
     head: AgentNode, tree: AgentTree, resolved: Mapping[str, ResolvedTemplate]
 ) -> AgentConfiguration:
-    """Return the root agent of a sandbox, with its Shared sub-agents. `resolved` is keyed by template key."""
+    """Return the main agent of a sandbox, with its Shared sub-agents. `resolved` is keyed by template key."""
     return _configure_agent(head, resolved, _find_binding(head, tree))
 
 
