@@ -526,7 +526,7 @@ class GapFinder:
         if not units:
             return None
         remedy = _LIST_THE_CHART if _propose_listing(units, ()) else _USE_MANIFESTS
-        message = "this file has a command that may install kagent, and the review does not run commands"
+        message = "this file has a command that may affect kagent, and the review does not run commands"
         gap = self._make_gap(path, message, remedy, files, units)
         # A script that has here-documents or kagent objects may write values or manifests anywhere, so an
         # edit of any line fails `widening`. In other scripts, only the commands that we found count.
