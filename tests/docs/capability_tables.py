@@ -20,8 +20,8 @@ _DESCRIPTIONS: Mapping[str, str] = {
     "dedicatedAgentTools": "Dedicated sub-agents are called through one MCP tool each",
     "mcpInjection": "agents get exactly the selected MCP tools",
     "streaming": "responses are streamed",
-    "interruption": "a turn can be stopped",
-    "inputRequired": "a turn can pause for more input from the caller",
+    "interruption": "a task can be stopped",
+    "inputRequired": "a task can pause for more input from the caller",
     "approvals": "a tool can wait for approval",
     "inputModalities": "supported input types",
     "outputModalities": "supported output types",
@@ -74,7 +74,7 @@ def _reserved_variables() -> str:
         )
         for adapter in (claude, codex)
     )
-    return format_table(("Adapter", "Reserved prefixes", "Reserved names", "Exceptions"), rows)
+    return format_table(("Engine", "Reserved prefixes", "Reserved names", "Exceptions"), rows)
 
 
 def _join(names: Iterable[str]) -> str:
