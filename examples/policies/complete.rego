@@ -1,11 +1,11 @@
-# The other rules can judge only what was read, so keep this one with any of them.
+# The other rules can judge only what was reviewed, so keep this one with any of them.
 package main
 
 deny contains "complete: the input is not version 1 of `kagent-render show -o json`" if {
 	not input.version == 1
 }
 
-deny contains sprintf("complete: %s was not read: %s", [file.path, file.reason]) if {
+deny contains sprintf("complete: %s is unreviewed: %s", [file.path, file.reason]) if {
 	some file in input.unreviewed
 }
 

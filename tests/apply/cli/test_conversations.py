@@ -19,17 +19,17 @@ from kagent_apply.cli.views import MarkdownView
 from kagent_runtime.engine import EchoEngine, Turn
 from tests.apply.cli.calling import call
 from tests.apply.cli.closed_port import closed_port
-from tests.docs.console import run_command
+from tests.git_repositories import commit_all
+from tests.running import run
 
 
 @pytest.fixture(scope="module")
 def address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     repository = tmp_path_factory.mktemp("repository")
-    commands = ["git init"]
     for name in ("red", "blue"):
-        commands += [f"kagent-render init {name} --namespace {name}", f"kagent-render render {name}"]
-    for command in (*commands, "git add .", "git commit -m Add"):
-        assert run_command(command, repository)[0] == 0
+        assert run("init", name, "--namespace", name, cwd=repository).status == 0
+        assert run("render", name, cwd=repository).status == 0
+    commit_all(repository)
     state = tmp_path_factory.mktemp("state")
     with serve(Settings(repo=str(repository), echo=True, listen="127.0.0.1:0", state=state)) as server:
         yield server.address
