@@ -42,7 +42,9 @@ def _answer_as_assistant(request: ModelRequest) -> Reply:
 def _answer_as_oncall_assistant(request: ModelRequest) -> Reply:
     if "three sentences" in request.system:
         return "The pod web was stuck. We deleted it. No action is needed."
-    steps: list[Reply] = [Call("pods_delete", {"name": "db"}), "I did not delete the pod db."]
+    is_deleted = any("deleted successfully" in result for result in request.results)
+    outcome = "I deleted the pod db." if is_deleted else "I did not delete the pod db."
+    steps: list[Reply] = [Call("pods_delete", {"name": "db"}), outcome]
     if "web" in request.prompt:
         steps = [
             Call("load_skill", {"name": "triage"}),

@@ -31,7 +31,8 @@ _SERVER_ADDRESS = "127.0.0.1:8084"
 _LOOPBACK_ADDRESS = re.compile(r"127\.0\.0\.1:\d{4}\b")
 _UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _SHORT_ID_LENGTH = 8
-_TOOL_CALL_ID = re.compile(r"^\? ([0-9a-f]{8}) ", re.MULTILINE)  # as in `? 5f1c09ab pods_delete {}`
+# As in `? 5f1c09ab pods_delete {}`, or in `"id": "5f1c09ab"`.
+_TOOL_CALL_ID = re.compile(r'(?:^\? |"id": ")([0-9a-f]{8})[ "]', re.MULTILINE)
 _TERMINAL_CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\r")
 _COMMAND_NOT_FOUND = 127
 
