@@ -52,6 +52,8 @@ def _build_base(buildah: Buildah) -> None:
     variables = {name: value for name, value in os.environ.items() if name.startswith("PIP_")}
     # Compiling every module of every dependency would double the time of this test.
     variables |= {"PATH": f"{sys.prefix}/bin:/usr/bin", "PIP_COMPILE": "0", "PIP_NO_CACHE_DIR": "1"}
+    # The image compiles the standard library, which is mounted read-only here, so its bytecode goes to /tmp.
+    variables["PYTHONPYCACHEPREFIX"] = "/tmp/bytecode"
     buildah("config", *(f"--env={name}={value}" for name, value in variables.items()), container)
     buildah.commit(container, "base")
 

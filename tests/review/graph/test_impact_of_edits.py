@@ -12,6 +12,7 @@ import pytest
 import yaml
 
 from tests.golden.rendering import REPOSITORIES
+from tests.render.team import edit
 from tests.running import run
 
 pytestmark = pytest.mark.process
@@ -25,14 +26,22 @@ _EDITS = 2
 @pytest.mark.parametrize("name", NAMES)
 def test_impact_predicts_every_affected_subject(name: str, tmp_path: Path) -> None:
     root = shutil.copytree(REPOSITORIES / name, tmp_path / name)
+    if name == "upstream":
+        # The golden test records that this credential is refused, which would leave no agent to edit here.
+        edit(
+            root / "agents.yaml", "name: extra,", "name: extra, url: 'https://a.example.com', header: x-key,"
+        )
     files = {path: list(yaml.safe_load_all(path.read_text())) for path in sorted(root.glob("*.yaml"))}
     for path, documents in files.items():
         path.write_text(yaml.safe_dump_all(documents))
-    assert run("render", "--offline", cwd=root).status == 0
-    known, hit = _check_subjects(root, only_failed=False), set()
+    # The default target refuses some providers. Their agents always fail, so only the others are watched.
+    status = 1 if name == "providers" else 0
+    assert run("render", "--offline", "--keep-going", cwd=root).status == status
+    known, hit = _check_subjects(root, only_failed=False) - _check_subjects(root), set()
+    assert known
     for path, documents in files.items():
         for index, document in enumerate(documents):
-            predicted = _impact(root, document)
+            predicted = _impact(root, document, status)
             for field in _sample(list(_string_paths(document.get("spec", {})))):
                 edited = copy.deepcopy(documents)
                 _edit_string(edited[index]["spec"], field)
@@ -44,11 +53,11 @@ def test_impact_predicts_every_affected_subject(name: str, tmp_path: Path) -> No
     assert hit == known
 
 
-def _impact(root: Path, document: dict[str, Any]) -> set[str]:
+def _impact(root: Path, document: dict[str, Any], status: int) -> set[str]:
     metadata = document.get("metadata", {})
     parts = [metadata.get("namespace"), document["kind"], metadata.get("name", "kagent-render")]
     result = run("graph", "--offline", "-o", "json", "--impact", "/".join(filter(None, parts)), cwd=root)
-    assert result.status == 0, result.err
+    assert result.status == status, result.err
     return {dependent["name"] for dependent in result.json["reaches"]}
 
 
