@@ -8,33 +8,20 @@ from __future__ import annotations
 
 import ipaddress
 import os
-import re
 from typing import Final
-from urllib.parse import urlsplit
+
+from kagent_render.common.urls import parse_url
 
 TRUST_VARIABLE: Final = "KAGENT_TRUSTED_ORIGINS"
 
 PROBE_HOST: Final = "kagent-render.invalid"
 """A nonexistent host, used to detect credential helpers that return credentials for any host."""
 
-# Stricter than `urlsplit`, because HTTP clients disagree about the host in URLs such as `https://a\@b`.
-_ORIGIN: Final = re.compile(
-    r"(https?)://([a-z0-9._-]+|\[[0-9a-f:.]+\])(?::([0-9]{1,5}))?(?=[/?#]|\Z)", re.IGNORECASE | re.ASCII
-)
-_DEFAULT_PORTS: Final = {"http": "80", "https": "443"}
-
 
 def parse_origin(url: str) -> str | None:
-    """Return a URL's lowercase `scheme://host[:port]`, omitting the scheme's default port.
-
-    Return None unless the URL is HTTP(S) with a plain ASCII host and no user name. For any other URL, two
-    HTTP clients may disagree about which host it names.
-    """
-    match = _ORIGIN.match(url)
-    if match is None:
-        return None
-    scheme, host, port = (part.lower() for part in match.groups(""))
-    return f"{scheme}://{host}" if port in ("", _DEFAULT_PORTS[scheme]) else f"{scheme}://{host}:{port}"
+    """Return a URL's lowercase `scheme://host[:port]`, or None if `parse_url` refuses the URL."""
+    parsed = parse_url(url)
+    return parsed.short_origin if parsed else None
 
 
 def is_trusted(url: str, *configured: str) -> bool:
@@ -49,12 +36,13 @@ def is_trusted(url: str, *configured: str) -> bool:
 
 def is_confidential(url: str, *, proxied: bool) -> bool:
     """Return whether requests to `url` are safe from eavesdropping: they use TLS or stay on this machine."""
-    origin = parse_origin(url) or ""
-    if origin.startswith("https:"):
+    parsed = parse_url(url)
+    if parsed is None:
+        return False
+    if parsed.scheme == "https":
         return True
     try:
-        host = urlsplit(origin).hostname or ""
-        return not proxied and (host == "localhost" or ipaddress.ip_address(host).is_loopback)
+        return not proxied and (parsed.host == "localhost" or ipaddress.ip_address(parsed.host).is_loopback)
     except ValueError:
         return False
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
-from urllib.parse import urlsplit
 
 from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.urls import parse_url
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpBinding, McpProtocol, McpServer, SecretKeyRef
 from kagent_render.manifests.index import ObjectIndex, list_templates
 from kagent_render.manifests.redaction.display import format_command
@@ -101,12 +101,10 @@ def _describe(server: McpServer, index: ObjectIndex) -> ToolServer:
 
 
 def _find_service(server: McpServer) -> tuple[str, str] | None:
-    try:
-        address = urlsplit(server.url)
-        labels = (address.hostname or "").split(".") if address.port != 0 else []
-    except ValueError:
+    address = parse_url(server.url)
+    if address is None:
         return None
-    match labels:
+    match address.host.split("."):
         case [name] if name not in ("", "localhost") and ":" not in name:
             return name, server.namespace
         case [name, namespace] if address.scheme == "http":  # A public server would use HTTPS.

@@ -80,11 +80,6 @@ _MODEL_ALIAS = re.compile(r"best|fable|haiku|inherit|opus|opusplan|sonnet", re.I
 _MODEL_SUFFIX = re.compile(r"\[[12]m\]", re.IGNORECASE)
 _BLANK = re.compile(r"\s|\ufeff")
 _REGION = re.compile(r"[a-z]{2,}(?:-[a-z0-9]+){0,4}", re.IGNORECASE | re.ASCII)
-_REGION_FIELDS: dict[str, tuple[str, str, str]] = {
-    "AnthropicVertexAI": ("anthropicVertexAI", "location", "us-east5"),
-    "Bedrock": ("bedrock", "region", "us-east-1"),
-}
-"""Maps a provider to (ModelConfig section, region field, Claude Code's fallback for an invalid region)."""
 
 
 _RESERVED_MODEL_HEADERS = frozenset({"anthropic-beta", "content-length", "content-type", "transfer-encoding"})
@@ -176,14 +171,11 @@ def _is_sent_as_written(name: str) -> bool:
 
 
 def _check_region(provider: Provider) -> Iterator[Diagnostic]:
-    if provider.model.provider not in _REGION_FIELDS:
-        return
-    block, name, fallback = _REGION_FIELDS[provider.model.provider]
-    region = str(provider.block[name])
-    if not _REGION.fullmatch(region):
+    region = provider.block.get("location")
+    if region is not None and not _REGION.fullmatch(region):
         yield provider.model.document.diagnostic(
             Reason.PROVIDER_UNSUPPORTED,
-            ("spec", block, name),
-            f"Claude Code does not recognize the region `{region}` and would use `{fallback}`",
-            hint=f"use a region name such as `{fallback}`",
+            ("spec", "anthropicVertexAI", "location"),
+            f"Claude Code does not recognize the region `{region}` and would use `us-east5`",
+            hint="use a region name such as `us-east5`",
         )

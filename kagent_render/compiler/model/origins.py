@@ -4,16 +4,13 @@ from __future__ import annotations
 
 import functools
 import re
-from urllib.parse import urlsplit
 
+from kagent_render.common.urls import parse_url
 from kagent_render.common.values import value_class
 from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
 from kagent_render.manifests.packages.oci_reference import registry_host
 from kagent_render.manifests.syntax import is_dns_label, is_dns_subdomain
 
-_HOST = re.compile(r"[a-z0-9_](?:[a-z0-9_.-]*[a-z0-9_])?\.?|[0-9a-f:.]*:[0-9a-f:.]*(?:%[a-z0-9.]+)?")
-_CONTROL_CHARACTER = re.compile(r"[\0-\x1f\x7f]")
-DEFAULT_PORTS = {"http": 80, "https": 443}
 SERVICE_SUFFIX = ".svc.cluster.local"
 DEFAULT_S3_REGION = "us-east-1"
 
@@ -21,24 +18,13 @@ _MAX_HOST_LENGTH = 253
 _NUMBER = re.compile(r"0x[0-9a-f]*|[0-9]+")
 
 
-@functools.lru_cache(maxsize=1024)
 def url_origin(url: str) -> str | None:
     """Reduce an HTTP or HTTPS URL to `scheme://host:port`, or return None if it is invalid.
 
     For example, `https://example.com/v1` becomes `https://example.com:443`.
     """
-    if _CONTROL_CHARACTER.search(url):  # `urlsplit` strips some of these, but HTTP clients may not
-        return None
-    try:
-        parts = urlsplit(url)
-        port = parts.port
-    except ValueError:
-        return None
-    name = parts.hostname or ""
-    if parts.scheme not in DEFAULT_PORTS or port == 0 or not _HOST.fullmatch(name):
-        return None
-    host = f"[{name}]" if ":" in name else name
-    return f"{parts.scheme}://{host}:{port or DEFAULT_PORTS[parts.scheme]}"
+    parsed = parse_url(url)
+    return parsed.origin if parsed else None
 
 
 def append_to_host(url: str, suffix: str) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.urls import URL_RULE
 from kagent_render.compiler.model.connections import ResolvedServer
 from kagent_render.compiler.model.env import EnvVar, Provenance
 from kagent_render.compiler.model.origins import url_origin
@@ -53,7 +54,7 @@ def _check_server(server: McpServer) -> Iterator[Diagnostic]:
         yield server.document.diagnostic(
             Reason.INVALID_SPEC,
             ("spec", "url"),
-            "the URL must use `http` or `https` and have a valid host and port",
+            f"`url` must be {URL_RULE}",
             hint="use a full URL, such as `https://mcp.example.com/mcp`",
         )
     if server.tls is not None and server.tls.ca_cert is not None:

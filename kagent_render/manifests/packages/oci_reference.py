@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping
 from typing import Final
-from urllib.parse import urlsplit
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.trust import parse_origin
 from kagent_render.common.values import value_class
 from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
 
@@ -152,24 +152,17 @@ class Endpoint:
 
     def is_same_origin(self, url: str) -> bool:
         """Return whether `url` has this endpoint's scheme, host and port."""
-        parts = urlsplit(url)
-        return f"{parts.scheme}://{parts.netloc}" == self.url
+        origin = parse_origin(url)
+        return origin is not None and origin == parse_origin(self.url)
 
     def allows_url(self, url: str) -> bool:
         """Return whether the client may follow a redirect to `url` or request a token from it.
 
         The URL must have no embedded credentials, and must use HTTPS unless its host is in `insecure_hosts`.
         """
-        try:
-            parts = urlsplit(url)
-            host, _ = parts.hostname, parts.port
-        except ValueError:
-            return False
-        if not host or "@" in parts.netloc or not url.isprintable():
-            return False
-        return parts.scheme == "https" or (
-            parts.scheme == "http" and parts.netloc.lower() in self.insecure_hosts
-        )
+        origin = parse_origin(url)
+        insecure = [parse_origin(f"http://{host}") for host in self.insecure_hosts]
+        return origin is not None and (origin.startswith("https:") or origin in insecure)
 
 
 def list_endpoints(

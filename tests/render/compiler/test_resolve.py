@@ -70,7 +70,7 @@ def test_records_header_config_map_keys() -> None:
 def test_records_secret_key_names_only_for_bedrock() -> None:
     metadata = "metadata: {namespace: team, name: s}\ndata: {AWS_BEARER_TOKEN_BEDROCK: ''}\n"
     secret = f"apiVersion: v1\nkind: Secret\n{metadata}"
-    bedrock = model("{provider: Bedrock, model: m, apiKeySecret: s, bedrock: {region: r}}")
+    bedrock = model("{provider: Bedrock, model: m, apiKeySecret: s, bedrock: {region: eu-west-1}}")
     openai = model("{model: m, apiKeySecret: s, apiKeySecretKey: AWS_BEARER_TOKEN_BEDROCK}")
     assert ("Secret", "s", "AWS_BEARER_TOKEN_BEDROCK") in inputs(resolve(template("lead"), bedrock, secret))
     assert inputs(resolve(template("lead"), openai, secret)) == [("ModelConfig", "model", None)]

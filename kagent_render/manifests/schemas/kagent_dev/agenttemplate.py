@@ -8,6 +8,7 @@ from pydantic import Field
 
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import is_ssh_address
+from kagent_render.common.urls import URL_RULE, parse_url
 from kagent_render.manifests import hub
 from kagent_render.manifests.schemas.base import (
     MAX_URL_LENGTH,
@@ -46,6 +47,12 @@ _HTTP_URL: Final = (
     CustomMessage(
         "the value must be an `http://` or `https://` URL without whitespace",
         hint="use a full URL that starts with `https://`",
+    ),
+    StringCheck(
+        f"the value must be {URL_RULE}",
+        # The pattern above reports a value that is no URL at all.
+        is_valid=lambda text: parse_url(text) is not None or not re.fullmatch(r"https?://\S+", text),
+        hint="use a plain URL, such as `https://git.example.com/skills.git`",
     ),
 )
 _NOT_SSH: Final = StringCheck(

@@ -241,7 +241,7 @@ def test_allows_only_https_or_configured_insecure_hosts(endpoint: Endpoint, url:
     ("url", "own"),
     [
         ("https://ghcr.io/x", True),
-        ("https://ghcr.io:443/x", False),
+        ("https://ghcr.io:443/x", True),
         ("http://ghcr.io/x", False),
         ("https://ghcr.io.evil.example/x", False),
         ("https://ghcr.io@evil.example/x", False),
