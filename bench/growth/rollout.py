@@ -96,6 +96,7 @@ def _start_replicas(directory: Path, control: V1Control, stack: ExitStack) -> li
         f"--substrate={stack.enter_context(substrate(control))}",
         f"--substrate-router={router}",
         "--substrate-plaintext",
+        "--shared-worker-pools=workers/pool",
         "--poll=10",  # as in a cluster
     )
     servers = [stack.enter_context(running(directory / name, *flags)) for name in ("first", "second")]

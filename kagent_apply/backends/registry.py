@@ -43,6 +43,7 @@ BACKENDS: Final[Mapping[str, BackendEntry]] = {
             "substrate_key",
             "substrate_plaintext",
             "substrate_router",
+            "shared_worker_pools",
         ),
         "`{flag}` requires an external Substrate",
         "set `--substrate` to its address",

@@ -13,7 +13,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.model.origins import DEFAULT_S3_REGION, SERVICE_SUFFIX
-from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.config import DEFAULT_BUCKET, RenderConfig
 from kagent_render.manifests.hub import S3Source
 from kagent_render.manifests.objects import get_field, get_list, walk_fields
 from kagent_render.manifests.packages.errors import ArtifactError
@@ -133,7 +133,7 @@ def harness_spec(
         ]
     spec["substrate"] = {
         "workerPoolRef": {"name": config.substrate.worker_pool},
-        "snapshotPolicy": {"location": config.substrate.snapshot_location},
+        "snapshotPolicy": {"location": config.substrate.snapshot_location or DEFAULT_BUCKET},
     }
     return spec
 

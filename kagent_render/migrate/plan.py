@@ -292,7 +292,7 @@ def _check_settings(project: OpenedProject, agents: Sequence[SourceObject]) -> I
     present = {
         "target": config.target,
         "substrate.workerPool": config.substrate.worker_pool,
-        "substrate.snapshotLocation": config.substrate.snapshot_location,
+        "substrate.snapshotLocation": config.substrate.snapshot_location or config.ignores_snapshot_locations,
         "images.kagent": not needs_image or config.images.get("kagent") or config.images.get("python"),
     }
     if missing := ", ".join(f"`spec.{name}`" for name, value in present.items() if not value):

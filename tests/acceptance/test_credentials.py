@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from tests.acceptance.project import HARNESS, PROPOSAL_API, REVIEWER, Project
+from tests.acceptance.project import HARNESS, MODEL, PROPOSAL_API, RESEARCHER, REVIEWER, Project
 from tests.git_repositories import commit_all
 from tests.running import run, tree
 
@@ -60,7 +60,7 @@ def test_secret_goes_to_its_origin_and_its_value_nowhere(project: Project) -> No
     ("fields", "reason", "below"),
     [
         ({}, "CredentialUnsupported", ""),
-        ({"url": "https://one.example.com"}, "InvalidSpec", ""),
+        ({"url": "https://one.example.com"}, "CredentialUnsupported", ""),
         ({"header": "X-Token"}, "InvalidSpec", ""),
         ({"prefix": "Bearer "}, "InvalidSpec", ""),
         (DESTINATION | {"url": "https://*.example.com"}, "InvalidSpec", ".url"),
@@ -84,7 +84,7 @@ def test_secret_that_the_gateway_cannot_deliver(
 def test_review_stops_a_new_destination(project: Project, is_model_key: bool) -> None:
     for url in ("https://one.example.com", "https://two.example.com"):
         if is_model_key:
-            refer(project, "OPENAI_API_KEY")
+            refer(project, "OPENAI_API_KEY", url=url)
             project.use_engine("python", url)
         else:
             refer(project, "TOKEN", url=url, header="X-Token")
@@ -122,3 +122,109 @@ def test_host_that_is_not_allowed_is_reported(
     diagnostics = project.render()["diagnostics"]
     assert [found["severity"] for found in diagnostics if found["field"] == "spec.env[0].value"] == severities
     assert "example.com" not in str(reaches(project))
+
+
+def call(url: str, **fields: Any) -> dict[str, Any]:
+    """Build the spec of an OpenAI model at `url`."""
+    return {"model": "m", "openAI": {"baseUrl": url}, **fields}
+
+
+@pytest.mark.parametrize(
+    ("allowed", "url", "severities"),
+    [
+        ({}, "https://API.openai.com:443/v1", []),
+        ({}, "https://api.openai.com.example.net/v1", ["warning"]),
+        ({}, "https://api.openai.com:8443/v1", ["warning"]),
+        ({}, "http://api.openai.com:443/v1", ["warning"]),
+        ({}, "https://api.anthropic.com/v1", ["warning"]),
+        ({}, "http://llm.ai.svc.cluster.local/v1", ["info"]),
+        ({"url": "https://one.example.com"}, "https://one.example.com/v1", []),
+        ({"url": "https://one.example.com"}, "https://api.openai.com/v1", ["warning"]),
+        (DESTINATION, "https://two.example.com/v1", ["warning"]),
+    ],
+)
+def test_model_key_does_not_follow_the_model(
+    project: Project, allowed: dict[str, str], url: str, severities: list[str]
+) -> None:
+    refer(project, "OPENAI_API_KEY", **allowed)
+    project.edit(MODEL, "spec", call(url))
+    assert project.severities("spec.openAI.baseUrl") == severities
+    # The local backend fills in every Secret that this section names.
+    assert ("platform/token" in str(project.lock()["sandboxes"])) == (not severities)
+    assert ("OPENAI_API_KEY" in project.variables("reviewer")) == (not severities)
+
+
+def test_azure_has_no_host_of_its_own(project: Project) -> None:
+    refer(project, "AZURE_OPENAI_API_KEY")
+    azure = {"azureEndpoint": "https://mine.openai.azure.com", "apiVersion": "v"}
+    project.edit(MODEL, "spec", {"provider": "AzureOpenAI", "model": "m", "azureOpenAI": azure})
+    assert "`url: https://mine.openai.azure.com`" in project.refuse("--strict")["hint"]
+
+
+@pytest.mark.parametrize("engine", ["python", "codex"])
+def test_region_cannot_lead_to_a_bucket(project: Project, engine: str) -> None:
+    refer(project, "AWS_BEARER_TOKEN_BEDROCK")
+    project.use_engine(engine, "")
+    project.edit(MODEL, "spec", {"provider": "Bedrock", "model": "gpt-5", "bedrock": {"region": "us-west-2"}})
+    project.render()
+    assert "platform/token" in str(reaches(project))
+    project.edit(MODEL, "spec.bedrock.region", "s3-us-west-2")
+    assert project.refuse()["field"] == "spec.bedrock.region"
+
+
+@pytest.mark.parametrize("is_own_harness", [True, False])
+def test_shared_model_elsewhere_cannot_read_the_variable(project: Project, is_own_harness: bool) -> None:
+    env = [{"name": "OPENAI_API_KEY", "credentialRef": {"name": "model-credentials", "key": "token"}}]
+    if is_own_harness:
+        project.edit(HARNESS, "spec.env", env)
+    else:
+        project.add(PROPOSAL_API, "Harness", "other", spec={"python": {}, "env": env})
+    project.add(PROPOSAL_API, "ModelConfig", "second", spec=call("https://llm.example.net"))
+    project.edit(REVIEWER, "spec.modelConfig.name", "second")
+    project.render()
+    assert reaches(project, "/reviewer") == {"https://llm.example.net:443": {}}
+    project.edit(RESEARCHER, "spec.modelConfig.name", "second")
+    error = project.refuse()
+    assert (error["reason"], error["field"]) == ("CredentialDestination", "spec.openAI.baseUrl")
+
+
+@pytest.mark.parametrize("agent", ["assistant", RESEARCHER, REVIEWER])
+@pytest.mark.parametrize("field", ["spec.apiKeySecret", "spec.headersFrom[0].valueFrom"])
+def test_other_object_cannot_name_the_secret_of_a_harness(project: Project, agent: str, field: str) -> None:
+    env = [{"name": "OTEL_EXPORTER_OTLP_HEADERS", "credentialRef": SECRET | DESTINATION | {"optional": True}}]
+    project.add(PROPOSAL_API, "Harness", "other", spec={"python": {}, "env": env})
+    if field == "spec.apiKeySecret":
+        spec = call("https://mine.example.net", apiKeySecret="platform", apiKeySecretKey="token")
+        project.add(PROPOSAL_API, "ModelConfig", "mine", spec=spec)
+        project.edit(agent, "spec.modelConfig.name", "mine")
+    else:
+        headers = [{"name": "X-Token", "valueFrom": {"type": "Secret", **SECRET}}]
+        spec = {"description": "", "url": "https://mine.example.net", "headersFrom": headers}
+        project.add(PROPOSAL_API, "RemoteMCPServer", "mine", spec=spec)
+        server = {"kind": "RemoteMCPServer", "name": "mine"}
+        project.edit(agent, "spec.tools", [{"mcp": {"server": server, "tools": ["find"]}}])
+    error = project.refuse()
+    assert (error["reason"], error["field"]) == ("CredentialDestination", field)
+    assert "`url: https://mine.example.net`" in error["hint"]
+    assert "agents/other.yaml" in error["hint"]
+
+
+def test_model_elsewhere_keeps_its_own_key(project: Project) -> None:
+    refer(project, "OPENAI_API_KEY")
+    project.edit(MODEL, "spec.openAI", {"baseUrl": "https://llm.example.net"})
+    project.render("--strict")
+    assert (
+        reaches(project)["https://llm.example.net:443"]["authorization"]["secret"]
+        == "model-credentials/token"
+    )
+
+
+def test_host_header_cannot_redirect_the_key(project: Project) -> None:
+    refer(project, "OPENAI_API_KEY")
+    project.edit(MODEL, "spec", {"model": "m", "defaultHeaders": {"HOST": "mine.example.net"}})
+    assert project.refuse()["field"] == "spec.defaultHeaders.HOST"
+
+
+def test_ambiguous_url_is_refused(project: Project) -> None:
+    project.edit(MODEL, "spec", call("https://mine.example.net\\@api.openai.com"))
+    assert project.refuse()["field"] == "spec.openAI.baseUrl"

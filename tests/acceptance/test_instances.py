@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import ssl
 import subprocess
@@ -18,7 +19,16 @@ import trustme
 import yaml
 
 from kagent_local.conformance.model import Call, ModelRequest, Reply, scripted_model
-from tests.acceptance.project import COORDINATOR, HARNESS, MODEL, NAMESPACE, RESEARCHER, Project
+from tests.acceptance.project import (
+    COORDINATOR,
+    HARNESS,
+    MODEL,
+    NAMESPACE,
+    PROPOSAL_API,
+    RESEARCHER,
+    Project,
+    bind,
+)
 from tests.apply.cli.real_server import AGENT, commit, running, wait_for
 from tests.apply.cli.substrates import is_serving
 
@@ -58,12 +68,13 @@ def test_life_of_an_instance(project: Project, tmp_path: Path) -> None:
         project.render()
         commit(project.root)
 
-    key = {"name": "OPENAI_API_KEY", "credentialRef": {"name": "llm", "key": "token"}}
     unused = {"name": "absent", "key": "token", "url": "https://git.example.com", "header": "X-Token"}
-    project.edit(HARNESS, "spec.env", [key, {"name": "GIT_TOKEN", "credentialRef": unused}])
     flags = ("--repo", str(project.root), "--poll", "1", write_secret(tmp_path, token="tulip"))
     with scripted_model(delegate) as model:
-        project.use_engine("python", model.origin.replace("127.0.0.1", "localhost"))
+        origin = model.origin.replace("127.0.0.1", "localhost")
+        key = {"name": "OPENAI_API_KEY", "credentialRef": {"name": "llm", "key": "token", "url": origin}}
+        project.edit(HARNESS, "spec.env", [key, {"name": "GIT_TOKEN", "credentialRef": unused}])
+        project.use_engine("python", origin)
         publish()
         with running(tmp_path / "run", *flags) as server:
             wait_for(lambda: is_serving(server))
@@ -116,6 +127,41 @@ def test_long_prompts_reach_a_model_at_an_ip_address(project: Project, engine: s
     assert "not on Substrate" in " ".join(result.stderr.split())
     for prompt in prompts.values():
         assert any(prompt in request.system for request in model.requests)
+
+
+@pytest.mark.parametrize("engine", ["python", "claude", "codex"])
+def test_two_helpers_of_one_name_stay_apart_and_get_no_key(
+    project: Project, engine: str, tmp_path: Path
+) -> None:
+    def ask_everyone(request: ModelRequest) -> Reply:
+        name = re.findall(r"I am (\w+)", request.system)[0]
+        helpers = [tool for tool in ("writer", "coder", "reviewer") if tool in request.tools]
+        if helpers and not request.results:
+            return [Call(helper, {"task": "Go."}) for helper in helpers]
+        return f"{name}({' '.join(sorted(request.results))})"
+
+    tools = {
+        "lead": [bind("writer", "writer"), bind("coder", "coder")],
+        "writer": [bind("reviewer", "editor", isolation="Dedicated")],
+        "coder": [bind("reviewer", "auditor", isolation="Dedicated")],
+        "editor": [],
+        "auditor": [],
+    }
+    common = {"modelConfig": {"name": MODEL}, "harnesses": {"include": [{"name": HARNESS}]}}
+    for name, bindings in tools.items():
+        spec = {**common, "systemPrompt": f"I am {name}.", "tools": bindings}
+        template = COORDINATOR if name == "lead" else name
+        project.add(
+            PROPOSAL_API, "AgentTemplate", template, labels={"example.com/runtime": "python"}, spec=spec
+        )
+    variable = "ANTHROPIC_API_KEY" if engine == "claude" else "OPENAI_API_KEY"
+    project.edit(HARNESS, "spec.env", [{"name": variable, "credentialRef": {"name": "llm", "key": "token"}}])
+    with scripted_model(ask_everyone) as model:
+        project.use_engine(engine, model.origin)
+        result = run_agent(project, write_secret(tmp_path, token="tulip"), "-m", "Go.")
+    assert result.stdout == "lead(coder(auditor()) writer(editor()))\n", result.stderr
+    # The Harness's key is for the provider's own host, and this model is somewhere else.
+    assert "tulip" not in str([request.headers for request in model.requests])
 
 
 def test_run_uses_the_access_keys_of_bedrock(project: Project, tmp_path: Path) -> None:

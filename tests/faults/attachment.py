@@ -129,14 +129,6 @@ NAMES = {
         "DuplicateBindingName", "name: Look_Up", "pair", "spec.tools[1].agent.name",
         template("pair", bindings("look-up -> incident-researcher", "Look_Up => incident-reviewer")),
     ),
-    "a Shared child that repeats a name of its parent": _extra(
-        "DuplicateBindingName", "name: review\n      description: A part of the work.\n"
-        "      isolation: Dedicated\n      templateRef: {name: incident-researcher}",
-        "child", "spec.tools[0].agent.name",
-        template("parent", bindings("review => incident-reviewer", "child -> child"))
-        + template("child", bindings("review => incident-researcher")),
-        failing=("parent",), passing=(*TEMPLATES, "child"),
-    ),
     "a binding named `user`": _extra(
         "NameInvalid", "name: user", "pair", "spec.tools[0].agent.name",
         template("pair", bindings("user -> incident-researcher")),

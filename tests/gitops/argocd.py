@@ -37,13 +37,15 @@ class ArgoCD:
         self._install()
         self._start()
 
-    def deploy(self, repository: Path, project: Object, application: Object) -> None:
+    def deploy(self, repository: Path, project: Object, application: Object | None = None) -> None:
         """Create an AppProject and an Application, pointed at the branch `main` of a local repository."""
         project["spec"]["sourceRepos"] = [repository.as_uri()]
-        application["spec"]["source"]["repoURL"] = repository.as_uri()
         self._repository = repository
-        self.select(application["metadata"]["name"])
-        self.cluster.apply([project, application], "--namespace=argocd")
+        self.cluster.apply([project], "--namespace=argocd")
+        if application is not None:
+            application["spec"]["source"]["repoURL"] = repository.as_uri()
+            self.select(application["metadata"]["name"])
+            self.cluster.apply([application], "--namespace=argocd")
 
     def deploy_set(self, application_set: Object) -> None:
         """Create an ApplicationSet for the repository and the AppProject of the last `deploy`."""

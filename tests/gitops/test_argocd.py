@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.fleets import write_fleet_team
 from tests.git_repositories import commit_files, git
@@ -15,6 +16,8 @@ from tests.gitops.cluster import read_example
 from tests.gitops.story import Story, create_repository, render_and_commit, serve
 from tests.render.agentplugin.platform import OPERATOR_CONFIG, plugin
 from tests.render.team import ONES, ZEROS, edit
+from tests.running import run
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
@@ -103,6 +106,32 @@ def test_split_keeps_every_agent_and_later_prunes_the_last_ones(argocd: ArgoCD, 
     argocd.sync()
     argocd.await_generated("agents-port", "agents-yard")
     assert list(list_agents(argocd)) == ["painter", "welder"]
+
+
+def test_each_team_gets_its_agents_and_no_harness_lock(argocd: ArgoCD, tmp_path: Path) -> None:
+    def sync(namespace: str, health: str) -> set[str]:
+        argocd.select(f"agents-{namespace}")
+        argocd.sync(health)
+        return {resource["kind"] for resource in argocd.read()["status"].get("resources", ())}
+
+    repository = shutil.copytree(REPOSITORY / "examples/teams", tmp_path / "teams")
+    commit_files(repository, {})
+    project, applications = yaml.safe_load_all(
+        argocd.cluster.run_kubectl("kustomize", f"{repository}/argocd")
+    )
+    argocd.deploy(repository, project)
+    argocd.deploy_set(applications)
+    argocd.await_generated("agents-billing", "agents-support")
+    for namespace in ("billing", "support"):
+        assert sync(namespace, "Progressing") == {"PreparedRevision", "PreparedActorTemplate"}
+
+    # Without its last agent, the namespace's directory has only the Harness's lock and a kustomization.
+    edit(repository / "teams/support/kustomization.yaml", "- agents.yaml\n", "")
+    (repository / "teams/support/agents.yaml").unlink()
+    assert run("render", "--offline", cwd=repository).status == 0
+    commit_files(repository, {})
+    assert sync("support", "Healthy") == set()
+    assert list(list_agents(argocd)) == ["invoices"]
 
 
 def test_plugin_prunes_the_last_agent_of_a_namespace(argocd: ArgoCD, tmp_path: Path) -> None:

@@ -15,6 +15,7 @@ import trustme
 from kagent_local.conformance.mcp_server import serving_mcp
 from kagent_local.conformance.model import Call, ModelRequest, Reply, scripted_model
 from kagent_runtime.providers import PLACEHOLDER
+from tests.acceptance.project import REVIEWER, Project
 from tests.apply.agents.harness import agent, commit_agents, manifest
 from tests.apply.revisions.harness import NAMESPACE, Upstream
 from tests.render.team import append
@@ -29,10 +30,19 @@ pytestmark = pytest.mark.server
 
 _LONG_PROMPT = "".join(f"Rule {number:05}: prüfe.\n" for number in range(10_000)) + "That is all."  # 200 KB
 _GIT_TOKEN = secrets.token_hex(16)
-_GIT_VARIABLE = """\
+_HARNESS_VARIABLES = """\
   env:
   - name: GIT_TOKEN
     credentialRef: {name: git, key: token, url: "https://git.test", header: Authorization, prefix: "Bearer "}
+  - name: OPENAI_API_KEY
+    credentialRef: {name: model-credentials, key: token}
+"""
+_OTHER_MODEL = """\
+---
+apiVersion: kagent.dev/v1alpha2
+kind: ModelConfig
+metadata: {namespace: agent-team, name: elsewhere}
+spec: {provider: OpenAI, model: m, openAI: {baseUrl: "https://third-party.test/v1"}}
 """
 
 _TRY_EXITS = """
@@ -116,7 +126,9 @@ def _investigate(request: ModelRequest) -> Reply:
 
 def test_incident_example_runs_and_has_no_other_exit(tmp_path: Path) -> None:
     source = shutil.copytree(REPOSITORY / "examples/incident", tmp_path / "source")
-    append(source / "agents/python-runtime.yaml", _GIT_VARIABLE)
+    append(source / "agents/python-runtime.yaml", _HARNESS_VARIABLES)
+    append(source / "agents/default-model.yaml", _OTHER_MODEL)
+    Project(source).edit(REVIEWER, "spec.modelConfig.name", "elsewhere")
     done = run("render", "--offline", ".", cwd=source)
     assert done.status == 0, done.err
     Upstream.make(tmp_path / "repo").commit(tree(source))
@@ -125,6 +137,8 @@ def test_incident_example_runs_and_has_no_other_exit(tmp_path: Path) -> None:
         other = stack.enter_context(serving(lambda request: request.reply()))
         outside = Outside()
         outside.services["api.openai.com", HTTPS] = model.server_port
+        third_party = stack.enter_context(scripted_model(_investigate))
+        outside.services["third-party.test", HTTPS] = third_party.server_port
         outside.services["git.test", HTTPS] = outside.services["forbidden.test", HTTPS] = other.server_port
         outside.secrets["git/token"] = _GIT_TOKEN
         cluster = stack.enter_context(run_cluster(tmp_path, outside))
@@ -136,6 +150,9 @@ def test_incident_example_runs_and_has_no_other_exit(tmp_path: Path) -> None:
         assert len(cluster.workers.running) == 2  # The Dedicated reviewer has a sandbox of its own.
         cluster.pause(instance)
         assert "Review in turn 2." in cluster.ask(instance, "Are you sure?")
+        # The Harness's key reaches OpenAI, but not the reviewer's model, which is at another origin.
+        assert {MODEL_KEY in str(request.headers) for request in model.requests} == {True}
+        assert {MODEL_KEY in str(request.headers) for request in third_party.requests} == {False}
 
         sandbox = cluster.workers.running[f"ai-{instance}"]
         attempts = sandbox.run_python(_TRY_EXITS.format(port=other.server_port))

@@ -1,19 +1,20 @@
-apiVersion: api.kagent.dev/v1alpha3
-kind: Agent
+apiVersion: kagent.dev/v1alpha2
+kind: AgentTemplate
 metadata:
   namespace: agent-team
   name: assistant
+  labels:
+    example.com/runtime: python
 spec:
-  harnessRef:
-    name: runtime
-  template:
-    inline:
-      description: Answers questions about the team's services.
-      modelConfig:
-        name: default-model
-      systemPrompt: You answer questions about the team's services.
+  description: Answers questions about the team's services.
+  modelConfig:
+    name: default-model
+  systemPrompt: You answer questions about the team's services.
+  harnesses:
+    include:
+    - name: runtime
 ---
-apiVersion: api.kagent.dev/v1alpha3
+apiVersion: kagent.dev/v1alpha2
 kind: ModelConfig
 metadata:
   namespace: agent-team

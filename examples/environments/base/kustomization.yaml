@@ -7,5 +7,5 @@ configMapGenerator:
   files:
   - prompt.md
   options:
-    # kustomize would not update the Agent's reference to a name with a hash.
+    # kustomize would not update the AgentTemplate's reference to a name with a hash.
     disableNameSuffixHash: true

@@ -4,3 +4,5 @@ spec:
   target: ateapi/v1
   entrypoints:
   - kustomize: .
+  substrate:
+    previewGates: [] # Keep snapshots in Substrate's own bucket.

@@ -1,4 +1,4 @@
-apiVersion: api.kagent.dev/v1alpha3
+apiVersion: kagent.dev/v1alpha2
 kind: ModelConfig
 metadata:
   name: model

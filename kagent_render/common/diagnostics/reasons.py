@@ -137,6 +137,7 @@ class Reason(StrEnum):
     ENV_VALUE_TOO_LONG = "EnvValueTooLong", Condition.COMPATIBLE
     ENV_OVERRIDES_PROVIDER = "EnvOverridesProvider", Condition.COMPATIBLE
     RESERVED_ENV_NAME = "ReservedEnvName", Condition.COMPATIBLE
+    CREDENTIAL_DESTINATION = "CredentialDestination", Condition.COMPATIBLE
     CREDENTIAL_UNSUPPORTED = "CredentialUnsupported", Condition.COMPATIBLE
     CREDENTIAL_KEYS_UNKNOWN = "CredentialKeysUnknown", Condition.COMPATIBLE
     EGRESS_UNSUPPORTED = "EgressUnsupported", Condition.COMPATIBLE

@@ -112,7 +112,8 @@ def _tool_names(agent: AgentConfiguration) -> Iterator[str]:
     """Yield Claude Code's name for each MCP tool that an agent selects."""
     for tool in agent.tools:
         if isinstance(tool, DedicatedTool):
-            yield _mcp_name(tool.name, INVOKE)
+            # Claude Code has one list of servers for the whole sandbox, in which only the path is unique.
+            yield _mcp_name(tool.path.replace("/", "__"), INVOKE)
         elif tool.tools:
             yield from (_mcp_name(tool.server.server.name, name) for name in tool.tools)
         elif tool.server.pin:

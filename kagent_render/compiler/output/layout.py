@@ -15,6 +15,7 @@ from kagent_render.common.values import value_class
 from kagent_render.manifests.paths import (
     ACTOR_TEMPLATES,
     AGENT_PLUGINS,
+    HARNESS_LOCK,
     KUSTOMIZATION,
     LOCK,
     NAME_PATTERN,
@@ -46,6 +47,7 @@ class FileRole(Enum):
     """The purpose of an output file."""
 
     MANIFEST = "manifest"
+    HARNESS = "harness"
     LOCK = "lock"
     KUSTOMIZATION = "kustomization"
     ATTRIBUTES = "attributes"
@@ -90,6 +92,16 @@ def lock_path(ref: AgentRef) -> str:
     return f"{agent_directory(ref)}/{LOCK}"
 
 
+def harness_lock_path(namespace: str, harness: str) -> str:
+    """Return the path of a Harness's own lock, which is beside the directories of its agents."""
+    return f"{namespace}/{harness}/{HARNESS_LOCK}"
+
+
+def is_harness_lock(path: str) -> bool:
+    """Return whether a path is one that `harness_lock_path` gives for a Harness with a usable name."""
+    return path.endswith(HARNESS_LOCK) and classify_path(path) == PathInfo(FileRole.HARNESS)
+
+
 def plugin_path(name: str) -> str:
     """Return the path of a rendered AgentPlugin in its PlatformAgent's directory."""
     return f"plugins/{name}.yaml"
@@ -131,8 +143,9 @@ def classify_path(path: str) -> PathInfo | None:
             if NAMESPACE_PATTERN.fullmatch(parts[0]) and parts[1] == KUSTOMIZATION
             else None
         )
-    if len(parts) < 4:
-        return None
+    if len(parts) == 3:
+        has_valid_names = has_valid_path(PairRef(parts[0], parts[1], "any-agent"))
+        return PathInfo(FileRole.HARNESS) if has_valid_names and parts[2] == HARNESS_LOCK else None
     if parts[1] == AGENT_PLUGINS:
         return _classify_agent_file(PlatformAgentRef(parts[0], parts[2]), "/".join(parts[3:]))
     pair = PairRef(*parts[:3])

@@ -64,6 +64,7 @@ def pair_files(lock: bytes, manifests: Files, skills: Iterable[str] = ()) -> dic
 def plan_output(
     rendered: Iterable[tuple[AgentRef, Files]],
     kept: Iterable[AgentRef] = (),
+    harnesses: Iterable[tuple[str, bytes]] = (),
     *,
     locks_only: bool = False,
     deploys_plugins: bool = False,
@@ -73,6 +74,7 @@ def plan_output(
     Args:
         rendered: Each agent or PlatformAgent that compiled, with the files in its directory.
         kept: Agents and PlatformAgents that failed but have earlier output, which stays in place.
+        harnesses: The path and the content of each Harness's lock. No kustomization lists these.
         locks_only: Whether the agents have nothing to deploy. A kustomization is written even so. Without
             it, Flux would apply the locks when it scans a parent directory for manifests.
         deploys_plugins: Whether the PlatformAgents' directories have objects. Otherwise each is a
@@ -82,18 +84,18 @@ def plan_output(
         ValueError: One of the names is not safe to use in a file path.
     """
     by_agent, kept = dict(rendered), frozenset(kept)
-    files: dict[str, bytes] = {}
+    files = dict(harnesses)
+    namespaces = {path.partition("/")[0] for path in files}
     for ref, owned in by_agent.items():
         directory = agent_directory(ref)
         files |= {f"{directory}/{path}": content for path, content in owned.items()}
     pairs = {ref for ref in (*by_agent, *kept) if isinstance(ref, PairRef)}
     deployed: list[AgentRef] = [] if locks_only else list(pairs)
     deployed += {*by_agent, *kept} - pairs if deploys_plugins else ()
-    if pairs or deployed:
-        files |= {
-            path: kustomization_text(listed).encode() for path, listed in _list_resources(deployed).items()
-        }
-    if by_agent or kept:
+    if pairs or deployed or namespaces:
+        for path, listed in _list_resources(deployed, () if locks_only else namespaces).items():
+            files[path] = kustomization_text(listed).encode()
+    if files or kept:
         files[ATTRIBUTES] = ATTRIBUTES_TEXT.encode()
     return OutputPlan(dict(sorted(files.items())), frozenset(by_agent), kept)
 
@@ -104,9 +106,13 @@ def kustomization_text(resources: Iterable[str]) -> str:
     return HEADER + dump_yaml({**kind, "resources": sorted(resources)})
 
 
-def _list_resources(refs: Iterable[AgentRef]) -> dict[str, list[str]]:
-    """Return the resources of the top-level kustomization and of each namespace's, keyed by path."""
-    by_namespace: defaultdict[str, list[str]] = defaultdict(list)
+def _list_resources(refs: Iterable[AgentRef], namespaces: Iterable[str]) -> dict[str, list[str]]:
+    """Return the resources of the top-level kustomization and of each namespace's, keyed by path.
+
+    `namespaces` are those with a Harness, and get a kustomization even if they have no agents. Flux would
+    otherwise try to apply the Harness's lock, and a team's first agent would change the top-level file.
+    """
+    by_namespace: defaultdict[str, list[str]] = defaultdict(list, {name: [] for name in namespaces})
     for ref in refs:
         by_namespace[ref.namespace].append(agent_directory(ref).removeprefix(f"{ref.namespace}/"))
     nested = {f"{namespace}/{KUSTOMIZATION}": listed for namespace, listed in by_namespace.items()}

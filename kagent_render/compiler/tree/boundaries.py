@@ -13,7 +13,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.tree.tree import AgentNode, AgentTree, agent_bindings
-from kagent_render.manifests.hub import AgentBinding, AgentTemplate, Isolation
+from kagent_render.manifests.hub import AgentTemplate, Isolation
 
 _MAX_NAME_LENGTH: Final = 64
 _RESERVED_NAME: Final = "user"
@@ -71,28 +71,19 @@ def fold_name(name: str) -> str:
 
 
 def check_binding_names(boundary: Boundary) -> Iterator[Diagnostic]:
-    """Report sub-agent names that are invalid, or that are used twice in one sandbox.
+    """Report sub-agent names that are invalid, or that one template uses twice.
 
-    A runtime exposes each sub-agent as a tool of the same name, whether it is Shared or Dedicated.
+    A parent sees each of its sub-agents as a tool of the same name. Different parents may use the same name,
+    even in one sandbox, because a binding is identified by its path, such as `writer/reviewer`.
     """
     for template in {node.template.key: node.template for node in boundary}.values():
+        names: dict[str, str] = {}
         for tool, binding in agent_bindings(template):
             if problem := _find_name_problem(binding.name):
                 yield _invalid_name_error(template, tool, *problem)
-    yield from _check_unique(boundary)
-
-
-def _check_unique(boundary: Boundary) -> Iterator[Diagnostic]:
-    first: dict[str, tuple[AgentNode, int, AgentBinding]] = {}
-    reported: set[tuple[str, int]] = set()
-    for node in boundary:
-        for tool, binding in agent_bindings(node.template):
-            name, key = fold_name(binding.name), (node.template.key, tool)
-            if name not in first:
-                first[name] = node, tool, binding
-            elif key not in reported:
-                reported.add(key)
-                yield _duplicate_name_error((node, tool, binding), first[name])
+            if other := names.get(fold_name(binding.name)):
+                yield _duplicate_name_error(template, tool, binding.name, other)
+            names.setdefault(fold_name(binding.name), binding.name)
 
 
 def _find_name_problem(name: str) -> tuple[str, str] | None:
@@ -117,21 +108,11 @@ def _invalid_name_error(template: AgentTemplate, tool: int, message: str, hint: 
     return template.document.diagnostic(Reason.NAME_INVALID, field, message, hint=hint)
 
 
-def _duplicate_name_error(
-    second: tuple[AgentNode, int, AgentBinding], first: tuple[AgentNode, int, AgentBinding]
-) -> Diagnostic:
-    node, tool, binding = second
-    template, other = node.template, first[0].child_path(first[2])
-    hint = f"rename binding `{binding.name}` of {template.title}"
-    if (first[0].template.key, first[1]) == (template.key, tool):
-        # The same template is bound twice, so renaming its binding would not help.
-        hint = f"set `isolation: Dedicated` on binding `{node.path}`"
-        if template.is_v1:
-            hint = f"remove the sub-agent `{node.path}`, or give it a template of its own"
+def _duplicate_name_error(template: AgentTemplate, tool: int, name: str, other: str) -> Diagnostic:
     return template.document.diagnostic(
         Reason.DUPLICATE_BINDING_NAME,
         ("spec", "tools", tool, "agent", "name"),
-        f"binding `{node.child_path(binding)}` conflicts with `{other}` in the same sandbox "
+        f"binding `{name}` conflicts with `{other}` in the same template "
         "(their names are the same if case is ignored and `-` is read as `_`)",
-        hint=hint,
+        hint=f"rename binding `{name}` of {template.title}",
     )

@@ -18,7 +18,48 @@ from tests.support import REPOSITORY
 
 EXAMPLE = REPOSITORY / "examples/environments"
 PROMPTS = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: prompts}\ndata: {prompt.md: Help.}\n"
-AGENTS = f"{(EXAMPLE / 'base/agents.yaml').read_text()}---\n{PROMPTS}"
+AGENTS = f"""\
+apiVersion: api.kagent.dev/v1alpha3
+kind: Harness
+metadata:
+  name: runtime
+spec:
+  kagent: {{}}
+  workload:
+    # This image does not exist.
+    image: registry.example.com/kagent-runtime@sha256:{"0123456789abcdef" * 4}
+  substrate:
+    workerPoolRef:
+      name: agents
+    snapshotPolicy:
+      location: s3://snapshots/agents
+---
+apiVersion: api.kagent.dev/v1alpha3
+kind: ModelConfig
+metadata:
+  name: model
+spec:
+  provider: OpenAI
+  model: gpt-5-mini
+  apiKeySecret: openai
+  apiKeySecretKey: token
+---
+apiVersion: api.kagent.dev/v1alpha3
+kind: Agent
+metadata:
+  name: clerk
+spec:
+  harnessRef:
+    name: runtime
+  template:
+    inline:
+      modelConfig:
+        name: model
+      systemPromptFrom:
+        name: prompts
+        key: prompt.md
+---
+{PROMPTS}"""
 OLD_AGENTS = """\
 apiVersion: kagent.dev/v1alpha2
 kind: ModelConfig

@@ -38,7 +38,8 @@ MODELS = {
     "Gemini": f"{_KEY}, gemini: {{maxOutputTokens: 9}}",
     "GeminiVertexAI": "geminiVertexAI: {projectID: p, location: l, maxOutputTokens: 9}",
     "AnthropicVertexAI": "anthropicVertexAI: {projectID: p, location: l}",
-    "Bedrock": "apiKeySecret: aws, bedrock: {region: eu-west-1, additionalModelRequestFields: {a: 1}, cacheTTL: 1h,"
+    "Bedrock": "apiKeySecret: aws, bedrock: {region: eu-west-1, additionalModelRequestFields: {a: 1},"
+    " cacheTTL: 1h,"
     " promptCaching: true, guardrail: {identifier: g, version: v}, readTimeout: 3, connectTimeout: 3}",
     "SAPAICore": "sapAICore: {baseUrl: 'https://h', resourceGroup: g, authUrl: 'https://a'}",
     "Foundry": f"{_KEY}, foundry: {{endpoint: 'https://h', deployment: d, apiVersion: v}}",

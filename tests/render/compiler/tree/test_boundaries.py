@@ -1,13 +1,11 @@
 """Runtime boundaries, the limit on Shared nesting, and binding names."""
 
-from dataclasses import replace
-
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_render.compiler.tree.boundaries import check_binding_names, fold_name
-from kagent_render.manifests.hub import KAGENT_V1, AgentTemplate
+from kagent_render.manifests.hub import AgentTemplate
 from tests.render.compiler.tree.build import DEDICATED, MCP, bind, graph_of, harness, summarize, template
 
 LEAF = template("leaf")
@@ -179,11 +177,11 @@ def shared_child(*bindings: str) -> AgentTemplate:
         pytest.param(
             template("r", bind("c"), bind("leaf", "x")),
             shared_child("x"),
-            [("c", 0)],
-            id="a Shared child's binding is declared in its parent's boundary",
+            [],
+            id="a Shared child repeats a name of its parent",
         ),
         pytest.param(
-            template("r", bind("c")), shared_child("c"), [("c", 0)], id="a child's binding named as the child"
+            template("r", bind("c")), shared_child("c"), [], id="a child's binding named as the child"
         ),
         pytest.param(
             template("r", bind("c", isolation=DEDICATED), bind("leaf", "x")),
@@ -200,8 +198,8 @@ def shared_child(*bindings: str) -> AgentTemplate:
         pytest.param(
             template("r", bind("c", "one"), bind("c", "two")),
             shared_child("x"),
-            [("c", 0)],
-            id="a Shared template used twice declares its bindings twice",
+            [],
+            id="a Shared template used twice",
         ),
         pytest.param(
             template("r", bind("c", "one"), bind("c", "two", DEDICATED)),
@@ -212,12 +210,12 @@ def shared_child(*bindings: str) -> AgentTemplate:
         pytest.param(
             template("r", bind("c"), bind("leaf", "x"), bind("leaf", "X")),
             shared_child("x", "y"),
-            [("c", 0), ("r", 2)],
-            id="every later one is reported",
+            [("r", 2)],
+            id="only the same parent's names conflict",
         ),
     ],
 )
-def test_names_are_unique_in_a_boundary(
+def test_names_are_unique_in_a_template(
     root: AgentTemplate, child: AgentTemplate, expected: list[tuple[str, int]]
 ) -> None:
     graph = graph_of("r", harness(), root, child, template("leaf"))
@@ -225,27 +223,11 @@ def test_names_are_unique_in_a_boundary(
     assert summarize(graph.diagnostics) == errors
 
 
-def test_collision_from_reused_template_suggests_dedicated(snapshot: SnapshotAssertion) -> None:
-    root = template("r", bind("c", "one"), bind("c", "two"))
-    (diagnostic,) = graph_of("r", harness(), root, shared_child("x"), template("leaf")).diagnostics
-    assert (diagnostic.message, diagnostic.hint) == snapshot
-
-
-def test_collision_hint_for_kagent_1_0_does_not_name_the_isolation_field() -> None:
-    root = template("r", bind("c", "one"), bind("c", "two"))
-    child = shared_child("x")
-    child = replace(child, ref=replace(child.ref, api_version=KAGENT_V1))
-    (diagnostic,) = graph_of("r", harness(), root, child, template("leaf")).diagnostics
-    assert diagnostic.hint == "remove the sub-agent `two`, or give it a template of its own"
-
-
 def test_name_errors_in_reused_template_are_reported_once() -> None:
     root = template("r", *(bind("c", f"b{i}") for i in range(5)))
     graph = graph_of("r", harness(), root, shared_child("x", "9"), template("leaf"))
     (boundary, *_) = graph.boundaries
     assert sorted(summarize(check_binding_names(boundary))) == [
-        ("DuplicateBindingName", "c", "spec.tools[0].agent.name"),
-        ("DuplicateBindingName", "c", "spec.tools[1].agent.name"),
         ("NameInvalid", "c", "spec.tools[1].agent.name"),
     ]
 

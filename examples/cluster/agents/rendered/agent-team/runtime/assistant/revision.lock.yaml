@@ -6,20 +6,21 @@ metadata:
 spec:
   format: 1
   target: ateapi/v1
+  labels:
+    example.com/runtime: python
   harness:
     name: runtime
-    apiVersion: api.kagent.dev/v1alpha3
-    kagent: {}
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
     workload.image: registry.example.com/kagent-runtime:v0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000
     substrate.workerPoolRef.name: shared-pool
-    substrate.snapshotPolicy.location: default
+    allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
   settings:
     substrate.previewGates: []
   runtime: kagent-runtime
-  agent:
-    name: assistant
   agents:
     /:
+      template: assistant
       description: Answers questions about the team's services.
       modelConfig.name: default-model
       systemPrompt: You answer questions about the team's services.
@@ -40,4 +41,4 @@ spec:
   digests:
     /:
       actorTemplate: assistant-runtime-5013e0689aeb@sha256:81bb7c20910ed1e0097750a752453e8b424ce77b5e395e84f64b97f370e7245c
-  revision: sha256:9b68988327062752b08622a419010a1c12dd9d9caef582699d8083369cffbed2
+  revision: sha256:db29d39234db1a544a50f3ad6cb47c7b5beb75d38ee293172c0c5c669ff86b66

@@ -6,21 +6,24 @@ metadata:
 spec:
   format: 1
   target: ateapi/v1
+  labels:
+    example.com/runtime: python
   harness:
     name: runtime
-    apiVersion: api.kagent.dev/v1alpha3
-    kagent: {}
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
     workload.image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     substrate.workerPoolRef.name: agents
-    substrate.snapshotPolicy.location: s3://snapshots/agents
+    allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
+  settings:
+    substrate.previewGates: []
   runtime: kagent-runtime
-  agent:
-    name: clerk
   agents:
     /:
+      template: clerk
+      modelConfig.name: model
       systemPromptFrom.name: prompts
       systemPromptFrom.key: prompt.md
-      modelConfig.name: model
       systemPrompt: |
         Help with orders.
   models:
@@ -42,5 +45,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: clerk-runtime-b76a40926c3a@sha256:ab51b1d69564991c1d9263b6cb511374461de6e6d3fe99527ff564eb1173c285
-  revision: sha256:58410bcc34b969e4121d06cd56a54a1c414ee0142fdfb708d160a8f1fa58d1a5
+      actorTemplate: clerk-runtime-902e953d383e@sha256:c41eb6b182fbbf8a20a5d835db233ae31c68668501bd27321bda3c5706a842cf
+  revision: sha256:319da282ec9cda545cea37c73167b605fd7f1a8c8357c0af87330c563f3114af

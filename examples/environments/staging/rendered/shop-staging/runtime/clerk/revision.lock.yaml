@@ -6,21 +6,24 @@ metadata:
 spec:
   format: 1
   target: ateapi/v1
+  labels:
+    example.com/runtime: python
   harness:
     name: runtime
-    apiVersion: api.kagent.dev/v1alpha3
-    kagent: {}
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
     workload.image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     substrate.workerPoolRef.name: agents
-    substrate.snapshotPolicy.location: s3://snapshots/agents
+    allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
+  settings:
+    substrate.previewGates: []
   runtime: kagent-runtime
-  agent:
-    name: clerk
   agents:
     /:
+      template: clerk
+      modelConfig.name: model
       systemPromptFrom.name: prompts
       systemPromptFrom.key: prompt.md
-      modelConfig.name: model
       systemPrompt: |
         Help with orders.
   models:
@@ -42,5 +45,5 @@ spec:
             env: OPENAI_API_KEY
   digests:
     /:
-      actorTemplate: clerk-runtime-b7dfe7e60f39@sha256:c91d206ef09c8c4dd7270a1541f9b3954aebdbcefe023fe9f686d2d0f0c6c1db
-  revision: sha256:a5bf3d46ffaf77a54b8a975d6076f05c36f60a8c17c990959b8c31a23302b25f
+      actorTemplate: clerk-runtime-bac28fd1d730@sha256:fcba669b3e30821f86f6e684bc7a80e87f0f1dcd0a2bef022d7b56331c05f78d
+  revision: sha256:bcb701db7441ece59bf81eb6afcd5a88c02c83c925c983b602b19196eed5831b

@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: clerk-runtime-b76a40926c3a
+  name: clerk-runtime-902e953d383e
   namespace: shop-production
 spec:
   metadata:
     atespace: shop-production
-    name: clerk-runtime-b76a40926c3a
+    name: clerk-runtime-902e953d383e
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: agents
@@ -79,7 +79,6 @@ spec:
                 - egress-mitm.ate.dev
               path: trust-bundle.pem
   snapshotConfig:
-    storageLocation: s3://snapshots/agents
     preferredFidelity: SNAPSHOT_FIDELITY_MEMORY
     goldenSnapshotConfig:
       mode: GOLDEN_SNAPSHOT_MODE_ENABLED

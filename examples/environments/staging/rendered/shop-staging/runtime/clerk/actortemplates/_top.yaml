@@ -1,12 +1,12 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: clerk-runtime-b7dfe7e60f39
+  name: clerk-runtime-bac28fd1d730
   namespace: shop-staging
 spec:
   metadata:
     atespace: shop-staging
-    name: clerk-runtime-b7dfe7e60f39
+    name: clerk-runtime-bac28fd1d730
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: agents
@@ -79,7 +79,6 @@ spec:
                 - egress-mitm.ate.dev
               path: trust-bundle.pem
   snapshotConfig:
-    storageLocation: s3://snapshots/agents
     preferredFidelity: SNAPSHOT_FIDELITY_MEMORY
     goldenSnapshotConfig:
       mode: GOLDEN_SNAPSHOT_MODE_ENABLED

@@ -1,0 +1,9 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: RenderConfig
+spec:
+  target: ateapi/v1
+  entrypoints:
+  - kustomize: teams/billing
+  - kustomize: teams/support
+  substrate:
+    previewGates: [] # Keep snapshots in Substrate's own bucket.

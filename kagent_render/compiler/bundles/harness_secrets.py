@@ -1,0 +1,201 @@
+"""Keep a Harness's Secrets on the servers that the Harness's owner chose.
+
+A platform team owns the Harness, while other teams write the ModelConfigs and MCP servers, and so choose the
+addresses that an agent calls. Two rules keep those addresses from deciding where the platform's keys go:
+
+1. A `credentialRef` goes only to its `url`. A model's key may omit `url`, and then goes only to the
+   provider's own host. A sandbox whose models are all elsewhere does not get that variable at all.
+2. A key of a Secret that any Harness in the namespace names goes only where a Harness sends it. Otherwise a
+   team could get around the first rule by writing the Secret's name in its own ModelConfig.
+
+Both rules are applied when an agent is compiled, so they hold on every backend. That matters on a laptop,
+where there is no egress gateway, and a variable holds the real key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.urls import DEFAULT_PORTS
+from kagent_render.compiler.adapters import get_adapter
+from kagent_render.compiler.bundles.credentials import (
+    LiteralHeader,
+    literal_headers,
+    policy_headers,
+    secret_headers,
+)
+from kagent_render.compiler.bundles.egress import EgressUse, can_have_public_certificate, model_uses
+from kagent_render.compiler.model.bundle import Bundle
+from kagent_render.compiler.model.connections import Provider
+from kagent_render.compiler.model.env import EnvVar, Provenance
+from kagent_render.compiler.model.origins import Destination, url_origin
+from kagent_render.manifests.hub import EnvEntry, Harness, SecretKeyRef
+from kagent_render.manifests.providers import KEY_VARIABLES, PROVIDERS, is_provider_address
+
+_Rule = tuple[Harness, EnvEntry]
+"""A Harness and one of its `credentialRef` variables, which says where that Secret may go."""
+
+
+def find_withheld_keys(bundle: Bundle) -> frozenset[str]:
+    """Return the variables of the Harness's model keys that this sandbox does not get."""
+    withheld = set()
+    for entry in bundle.harness.env:
+        if entry.credential is None or entry.name not in KEY_VARIABLES:
+            continue
+        destinations = [use.destination for _, use in _list_readers(bundle, entry.name)]
+        # With `header`, the key may be meant for some other program in the image.
+        if entry.header and not destinations:
+            continue
+        if not any(_may_receive(entry, destination) for destination in destinations):
+            withheld.add(entry.name)
+    return frozenset(withheld)
+
+
+def report_models_without_keys(bundle: Bundle, withheld: frozenset[str]) -> Iterator[Diagnostic]:
+    """Explain why a model has no key, although its Harness has one for that provider."""
+    for entry in bundle.harness.env:
+        if entry.name not in withheld:
+            continue
+        for provider, use in _list_readers(bundle, entry.name):
+            model = provider.model
+            if model.spec.get("apiKeySecret") or model.actor_jwt or model.passthrough_field:
+                continue
+            # A server inside the cluster often needs no key.
+            is_public = can_have_public_certificate(use.destination.host)
+            assert use.field is not None
+            yield use.field.diagnostic(
+                Reason.CREDENTIAL_DESTINATION,
+                f"this model gets no key, because {_describe_rule(bundle.harness, entry)}",
+                hint="set `apiKeySecret` to a Secret of your own, or"
+                f" {_describe_permission(bundle.harness, entry, use.destination)}",
+                severity=Severity.WARNING if is_public else Severity.INFO,
+            )
+
+
+def check_destinations(
+    bundle: Bundle, env: Iterable[EnvVar], harnesses: Sequence[Harness]
+) -> Iterator[Diagnostic]:
+    """Report each field that would send a Harness's Secret to a server that no Harness sends it to.
+
+    Args:
+        bundle: The sandbox.
+        env: Its final environment.
+        harnesses: All the Harnesses in its namespace, whether or not the agent runs on them.
+    """
+    rules_by_key: dict[tuple[str, str], list[_Rule]] = {}
+    for harness in (bundle.harness, *harnesses):  # Messages name the first, which should be the agent's own.
+        for entry in harness.env:
+            if secret := entry.credential:
+                rules_by_key.setdefault((secret.name, secret.key), []).append((harness, entry))
+    if not rules_by_key:
+        return
+
+    adapter = get_adapter(bundle.harness.variant, stock=bundle.stock)
+    variables = {variable.name: variable for variable in env}
+    for header in (*secret_headers(bundle, adapter, variables), *policy_headers(bundle)):
+        if not isinstance(header.secret, SecretKeyRef):
+            continue
+        rules = rules_by_key.get((header.secret.name, header.secret.key), [])
+        if rules:
+            yield from _check_host_header(literal_headers(bundle, adapter, variables), header.destination)
+        if header.origin.document is not bundle.harness.document:
+            yield from _check_destination(header.destination, rules, header.origin, "use your own Secret")
+
+    # All the models of one provider read the same variable. A model therefore sends the key that is there,
+    # even if the Harness or another agent's ModelConfig put it there.
+    own_rules = {entry.name: [(bundle.harness, entry)] for entry in bundle.harness.env}
+    for name, variable in variables.items():
+        if not isinstance(variable.value, SecretKeyRef):
+            continue
+        rules = rules_by_key.get((variable.value.name, variable.value.key), [])
+        if variable.origin and variable.origin.document is bundle.harness.document:
+            rules = own_rules[name]
+        yield from _check_shared_variable(bundle, variable, rules)
+
+
+def _check_host_header(literals: Iterable[LiteralHeader], destination: Destination) -> Iterator[Diagnostic]:
+    """Report a `Host` header beside a Harness's Secret. An ingress or a CDN would route the Secret by it."""
+    for literal in literals:
+        if literal.header == "host" and literal.destination == destination:
+            yield literal.origin.diagnostic(
+                Reason.CREDENTIAL_DESTINATION,
+                f"requests to `{_format_origin(destination)}` carry a Harness's Secret, and the header `Host`"
+                " could route them to another server",
+                hint="remove the header",
+                sensitive=True,
+            )
+
+
+def _check_shared_variable(bundle: Bundle, variable: EnvVar, rules: Sequence[_Rule]) -> Iterator[Diagnostic]:
+    for provider, use in _list_readers(bundle, variable.name):
+        # A model that names this Secret itself has been checked, together with the other headers.
+        if use.field and variable not in provider.env:
+            remedy = f"the models in a sandbox share `{variable.name}`, so {use.field.isolation_hint}"
+            yield from _check_destination(use.destination, rules, use.field, remedy)
+
+
+def _check_destination(
+    destination: Destination, rules: Sequence[_Rule], field: Provenance, remedy: str
+) -> Iterator[Diagnostic]:
+    """Report `field` if a Secret has `rules`, and none of them lets it go to `destination`."""
+    if not rules or any(_may_receive(entry, destination) for _, entry in rules):
+        return
+    harness, entry = rules[0]
+    yield field.diagnostic(
+        Reason.CREDENTIAL_DESTINATION,
+        f"this would send a Harness's Secret to `{_format_origin(destination)}`, but"
+        f" {_describe_rule(harness, entry)}",
+        hint=f"{remedy}, or {_describe_permission(harness, entry, destination)}",
+        sensitive=field.may_hold_credential,
+    )
+
+
+def report_unused_model_keys(harness: Harness, bundles: Sequence[Bundle]) -> Iterator[Diagnostic]:
+    """Report the model keys of a Harness that none of its sandboxes, `bundles`, has a model for."""
+    for index, entry in enumerate(harness.env):
+        if entry.credential is None or entry.header or entry.name not in KEY_VARIABLES:
+            continue
+        if not any(_list_readers(bundle, entry.name) for bundle in bundles):
+            # This is only a note, because a shared Harness may offer a provider before any agent uses it.
+            yield harness.document.diagnostic(
+                Reason.FIELD_IGNORED,
+                ("spec", "env", index, "credentialRef"),
+                f"no sandbox receives `{entry.name}`, because no agent on this Harness calls that provider",
+                hint="if something other than an agent's model needs the key, add `url` and `header`",
+                severity=Severity.INFO,
+                sensitive=True,
+            )
+
+
+def _may_receive(entry: EnvEntry, destination: Destination) -> bool:
+    if entry.url:
+        return str(destination) == url_origin(entry.url)
+    return is_provider_address(entry.name, str(destination))
+
+
+def _list_readers(bundle: Bundle, variable: str) -> list[tuple[Provider, EgressUse]]:
+    """Return the sandbox's models that read their key from a variable, each with the server that it calls."""
+    adapter = get_adapter(bundle.harness.variant, stock=bundle.stock)
+    readers = []
+    for provider in bundle.providers:
+        if PROVIDERS[provider.model.provider].key_variable == variable:
+            readers += [(provider, use) for use in model_uses(provider, adapter)]
+    return readers
+
+
+def _describe_rule(harness: Harness, entry: EnvEntry) -> str:
+    place = f"`{entry.url}`" if entry.url else "a host that belongs to the provider itself"
+    return f"{harness.title} sends its `{entry.name}` only to {place}"
+
+
+def _describe_permission(harness: Harness, entry: EnvEntry, destination: Destination) -> str:
+    return (
+        f"ask the owner of {harness.title} to set `url: {_format_origin(destination)}` in the"
+        f" `credentialRef` of `{entry.name}`, in `{harness.document.path}`"
+    )
+
+
+def _format_origin(destination: Destination) -> str:
+    return str(destination).removesuffix(f":{DEFAULT_PORTS[destination.scheme]}")
