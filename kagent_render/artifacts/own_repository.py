@@ -91,15 +91,15 @@ class OwnRepository:
         """Return those of `paths`, which are in `directory`, that are tracked or meant to be committed.
 
         An ignored file, or a new hidden one such as `.env`, is private, and must not reach a model.
+
+        Raises:
+            GitCommandError: Git is missing, or cannot read the repository.
         """
         if self._path is None:
             return paths
         from kagent_render.sources.git.work_tree import list_files
 
-        try:
-            publishable, new = list_files(self._path, directory)
-        except RenderError:
-            return set()
+        publishable, new = list_files(self._path, directory)
         for path in new:
             is_hidden = "/." in f"/{path.removeprefix(directory)}"
             # A repository that calls itself a skill must not collect the files that the user keeps in it.
@@ -113,12 +113,13 @@ class OwnRepository:
         return self._git("for-each-ref", "--format=%(refname)", *patterns).split()
 
     def _git(self, *arguments: str) -> str:
-        """Return the output of a Git command, or "" if it fails."""
+        """Return the output of a Git command, or "" if it finds nothing. Raises GitUnavailableError."""
         from kagent_render.sources.git.command import GitRunner
 
-        with suppress(RenderError, ValueError):
-            return GitRunner(self._path).run("--literal-pathspecs", *arguments).text if self._path else ""
-        return ""
+        if self._path is None or "\0" in "".join(arguments):  # No name in Git has that character.
+            return ""
+        result = GitRunner(self._path).run("--literal-pathspecs", *arguments, accept=None)
+        return "" if result.status else result.text
 
     def _has_commit(self, commit: str) -> bool:
         from kagent_render.sources.git.local import open_objects

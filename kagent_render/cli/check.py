@@ -76,10 +76,10 @@ def format_check_summary(report: ProjectReport, *, verified: bool) -> str:
         return "no agents"
     if stale:
         return f"{stale} of {subjects} not {'verified' if verified else 'current'}"
-    if unchecked := sum(found.reason is Reason.PIN_NOT_CHECKED for found in report.diagnostics):
-        return f"{subjects} {'current' if report.ok else 'checked'}, {plural(unchecked, 'pin')} not checked"
+    unchecked = sum(found.reason is Reason.PIN_NOT_CHECKED for found in report.diagnostics)
+    pins = f", {plural(unchecked, 'pin')} not checked" if unchecked else ""
     if not report.ok:
-        return f"{subjects} checked"
-    if report.project.output_branch and not verified:
-        return f"{subjects} valid; the output on `{report.project.output_branch}` was not checked"
-    return f"{subjects} verified" if verified else f"{subjects} current"
+        return f"{subjects} checked{pins}"
+    if report.project.output_branch:
+        return f"{subjects} valid{pins}; the output on `{report.project.output_branch}` was not checked"
+    return f"{subjects} verified" if verified and not unchecked else f"{subjects} current{pins}"

@@ -151,8 +151,7 @@ def translate_git_errors() -> Iterator[None]:
     try:
         yield
     except GitCommandError as error:
-        git_output = "".join(f"\n  git: {line}" for line in error.lines)
-        raise RenderError(printable(error.message) + git_output, error.hint) from None
+        raise RenderError(str(error), error.hint) from None
     except (BranchError, OutputError, RepositoryError) as error:
         hint = printable(error.hint) if error.hint is not None else None
         raise RenderError(printable(str(error)), hint) from None

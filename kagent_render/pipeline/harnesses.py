@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.diagnostics.model import Diagnostic, PairRef
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import OutputEntryKind, OutputReader
 from kagent_render.compiler.lock.fields import Fields
@@ -23,11 +23,21 @@ from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.external import is_stand_in
 from kagent_render.manifests.hub import Harness
 from kagent_render.manifests.paths import CONFIG_API_VERSION
+from kagent_render.pipeline.lock_checks import LockChecker
 from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.sync import MAX_LOCK_BYTES
 
 
-def list_harness_locks(preparation: Preparation, config: RenderConfig) -> Iterator[tuple[Harness, Fields]]:
+def check_harness_locks(preparation: Preparation, config: RenderConfig) -> Iterator[Diagnostic]:
+    """Report the keys that would be copied into a Harness's lock, which exists even if it has no agent."""
+    checker = LockChecker(preparation.documents, config.document)
+    for harness, spec in _list_harness_locks(preparation, config):
+        secrets = [entry.credential for entry in harness.env if entry.credential]
+        names = [text for secret in secrets for text in (secret.name, secret.key)]
+        yield from checker.check_keys(PairRef(harness.namespace, harness.name, harness.name), spec, names)
+
+
+def _list_harness_locks(preparation: Preparation, config: RenderConfig) -> Iterator[tuple[Harness, Fields]]:
     """Yield each Harness that matches its schema, even if no agent uses it, with the `spec` of its lock."""
     writer = LockWriter(config, preparation.records.custom, ())
     for key, harness in preparation.index.harnesses.items():
@@ -48,7 +58,7 @@ def plan_harness_locks(
         for entry in output.entries():
             if entry.kind is OutputEntryKind.FILE and is_harness_lock(entry.path):
                 files[entry.path] = output.read(entry.path, MAX_LOCK_BYTES)
-    for harness, spec in list_harness_locks(preparation, config):
+    for harness, spec in _list_harness_locks(preparation, config):
         if preparation.records.errors or _has_error(harness, errors):
             continue
         metadata = {"namespace": harness.namespace, "name": harness.name}

@@ -28,7 +28,7 @@ class Preparation:
     """The compiled agents and PlatformAgents of a project.
 
     Diagnostics about PlatformAgents and their plugins are in `platform_agents`. All others are in
-    `diagnostics`. With `strict`, warnings have become errors, and later steps must do the same.
+    `diagnostics`.
     """
 
     documents: tuple[Document, ...]
@@ -42,7 +42,6 @@ class Preparation:
     v0_agents: tuple[V0Agent, ...] = ()
     packages: Packages = dataclasses.field(default_factory=dict)
     requests: Requests = dataclasses.field(default_factory=dict)
-    strict: bool = False
 
     @property
     def outcomes(self) -> tuple[PairOutcome | V0Agent, ...]:

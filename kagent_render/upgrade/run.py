@@ -13,8 +13,11 @@ from pathlib import Path
 from typing import Final
 
 from kagent_render.artifacts.own_repository import OwnRepository
-from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate, escalate_warnings
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.warnings import (
+    settle_warnings,
+)
 from kagent_render.common.diagnostics.wording import plural, suggest
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
@@ -204,7 +207,9 @@ class _UpdateFinder:
             updates += (result for result in found if isinstance(result, Update))
             releases += (result for result in found if isinstance(result, NewerRelease))
             problems = deduplicate(result for result in found if isinstance(result, Diagnostic))
-            problems = escalate_warnings(problems, strict=self._options.strict)
+            problems = settle_warnings(
+                problems, project.config.accept if project.config else (), strict=self._options.strict
+            )
             is_blocked |= any(problem.is_error for problem in problems)
             failures = deduplicate(result.diagnostic for result in found if isinstance(result, _FailedLookup))
             reports.append(ProjectReport(project, [*problems, *failures]))

@@ -8,8 +8,11 @@ from functools import partial
 from typing import Final
 
 from kagent_render.artifacts.fetch import run_parallel
-from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate, escalate_warnings
+from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.warnings import (
+    settle_warnings,
+)
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.packages.errors import ArtifactError
@@ -53,7 +56,7 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
             labels = lookups.find_labels(pin.value) if engine else None
             if isinstance(labels, dict) and (problem := check_labels(pin, engine, labels)):
                 diagnostics.append(problem)
-    return escalate_warnings(deduplicate(diagnostics), strict=options.strict)
+    return settle_warnings(deduplicate(diagnostics), project.config.accept, strict=options.strict)
 
 
 def _list_pins(project: OpenedProject, config: RenderConfig) -> list[Pin]:

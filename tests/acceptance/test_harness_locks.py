@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from typing import Any
 
 import pytest
@@ -67,6 +68,7 @@ def test_both_forms_of_init_write_the_same_settings(project: Project) -> None:
     file = project.root / "kagent-render.yaml"
     of_the_starter = file.read_text()
     file.unlink()
+    shutil.rmtree(project.root / "rendered")
     assert run("init", cwd=project.root).status == 0
     assert file.read_text() == of_the_starter
 

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import FieldPath, format_field
 from kagent_render.common.formats.json import MAX_SAFE_INTEGER
-from kagent_render.manifests.redaction.display import hide_with_digests
 from kagent_render.manifests.schemas.base import StrictModel
 from kagent_render.manifests.shape import FieldShape, get_shape
 
@@ -40,7 +39,7 @@ _STEP: Final = re.compile(r'\[(?P<json>"(?:[^"\\]|\\.)*"|\d+)\]|\[(?P<bracketed>
 def copy_spec(
     spec: Mapping[str, Any], model: type[StrictModel] | None = None, ignored: Collection[str] = ()
 ) -> Fields:
-    """Return the lines of an object's `spec`, in the order of its schema, with credentials hidden.
+    """Return the lines of an object's `spec`, in the order of its schema.
 
     Args:
         spec: The value to copy. It may be invalid if there is no `model`.
@@ -59,8 +58,7 @@ def copy_fields(
     value: Mapping[str, Any], shape: FieldShape = _NO_SCHEMA, ignored: Collection[str] = ()
 ) -> Fields:
     """Do the same as `copy_spec` for a part of an object, which has the given `shape`."""
-    shown = hide_with_digests(dict(value), ("spec",))
-    return dict(_Copier(ignored).walk(shown, shape, (), ("spec",)))
+    return dict(_Copier(ignored).walk(dict(value), shape, (), ("spec",)))
 
 
 def copy_metadata(metadata: Mapping[str, Any]) -> Fields:
@@ -83,8 +81,7 @@ def copy_unknown_fields(written: Any, kept: Any, namespace: str, path: FieldPath
             if key in kept:
                 lines |= copy_unknown_fields(item, kept[key], namespace, (*path, key))
             elif (key, item) != ("namespace", namespace):  # A reference to its own namespace says nothing.
-                shown = hide_with_digests(item, ("spec", *map(str, path), key))
-                lines |= _Copier(()).walk(shown, _NO_SCHEMA, ("spec", *path, key), ())
+                lines |= _Copier(()).walk(item, _NO_SCHEMA, ("spec", *path, key), ())
     return lines
 
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Iterator
 
-from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.urls import URL_RULE
 from kagent_render.compiler.model.connections import ResolvedServer
 from kagent_render.compiler.model.env import EnvVar, Provenance
 from kagent_render.compiler.model.origins import url_origin
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
-from kagent_render.manifests.redaction.credentials import looks_like_credential
 
 
 def resolve_server(
@@ -26,27 +25,11 @@ def resolve_server(
             headers.append((header.name, header.value))
         elif isinstance(found := config_map_value(header.value, server, index), str):
             headers.append((header.name, found))
-            diagnostics += _check_literal_credential(server, index, header.name, found)
         else:
             diagnostics.append(found)
     if any(diagnostic.is_error for diagnostic in diagnostics):
         return None, diagnostics
     return ResolvedServer(server, tuple(headers), url_origin(server.url)), diagnostics
-
-
-def _check_literal_credential(server: McpServer, index: int, name: str, value: str) -> list[Diagnostic]:
-    if not looks_like_credential(name, value):
-        return []
-    return [
-        server.document.diagnostic(
-            Reason.CREDENTIAL_LITERAL,
-            ("spec", "headersFrom", index, "valueFrom"),
-            "this header's value in the ConfigMap looks like a credential",
-            hint="keep the value in a Secret and refer to it with `type: Secret`",
-            severity=Severity.WARNING,
-            sensitive=True,
-        )
-    ]
 
 
 def _check_server(server: McpServer) -> Iterator[Diagnostic]:

@@ -267,14 +267,15 @@ def _check_schema(fields: dict[str, Any]) -> ContentProblem | None:
     schema = fields.get("$schema")
     if schema == SCHEMA:
         return None
+    hint = f'set `"$schema": "{SCHEMA}"` in `{MANIFEST_FILE}`'
     if not isinstance(schema, str) or not schema:
-        return _invalid_problem("has no `$schema`")
+        return _invalid_problem("has no `$schema`", hint)
     version = _SCHEMA_VERSION.fullmatch(schema)
     found = f"version `{version[1]}`" if version else f"the schema `{sanitize_text(schema)}`"
     return ContentProblem(
         Reason.PLUGIN_SCHEMA_UNSUPPORTED,
         f"`{MANIFEST_FILE}` uses {found}, but only Agent Plugins `1.0.0` is supported",
-        hint=f"publish the plugin with `$schema` set to `{SCHEMA}`",
+        hint=hint,
     )
 
 
@@ -303,7 +304,7 @@ def _report_ignored_fields(fields: dict[str, Any]) -> Iterator[ContentProblem]:
 
 
 def _invalid_problem(
-    problem: str, hint: str = "publish the plugin with a valid Agent Plugins 1.0.0 manifest"
+    problem: str, hint: str = f'a minimal manifest is `{{"$schema": "{SCHEMA}", "name": "my-plugin"}}`'
 ) -> ContentProblem:
     return ContentProblem(Reason.PLUGIN_MANIFEST_INVALID, f"`{MANIFEST_FILE}` {problem}", hint=hint)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import cache, cached_property
 from typing import Final
 
@@ -104,19 +105,33 @@ class _ProjectBuild:
         peers = finder.outermost(found) if deployer_files else []
         for candidate in finder.outermost(relevant):
             if candidate.deployer or not self._is_built(candidate.path):
+                known = len(builder.diagnostics)
                 builder.add(candidate, peers)
+                if candidate.deployer:
+                    builder.diagnostics[known:] = self._name_exclusion(
+                        builder.diagnostics[known:], candidate.path
+                    )
         builder.diagnostics += self._report_unrelated(
             candidate for candidate in found if candidate not in relevant
         )
         used = [*(candidate.path for candidate in relevant), *filter(finder.has_primary, self._files)]
         builder.diagnostics += finder.check_application_sets(deployer_files, used)
 
+    def _name_exclusion(self, problems: Iterable[Diagnostic], path: str) -> Iterator[Diagnostic]:
+        """Say how to skip a Flux or Argo CD object that we found by ourselves. It may be a test's fixture."""
+        file = self._checkout.to_project(path)
+        advice = f'if nothing deploys `{file}`, exclude it by adding `"!{file}"` to `spec.sources`'
+        for problem in problems:
+            hint = f"{problem.hint}; {advice}" if problem.hint else advice
+            yield replace(problem, hint=hint) if problem.is_error else problem
+
     def _check_missing_paths(self, candidates: Sequence[Candidate], claimed: set[str]) -> None:
         """Report each missing path that probably held agents. Add the others to `missing_paths`."""
         diagnostics = self.builder.diagnostics
         unclaimed = [path for path in self._files.keys() - claimed if self._finder.has_primary(path)]
         for candidate, error, path in self._finder.find_missing_paths(candidates):
-            if error in diagnostics or (error.source and self._filter.excludes(error.source.path)):
+            is_reported = any(replace(problem, hint=error.hint) == error for problem in diagnostics)
+            if is_reported or (error.source and self._filter.excludes(error.source.path)):
                 continue
             skipped = [as_skipped(error, severity) for severity in (Severity.WARNING, Severity.INFO)]
             if self._has_lost_agents(candidate, path, unclaimed):

@@ -29,6 +29,7 @@ _REPOSITORY_VARIABLES: Final = (
 )
 _USERINFO_IN_TEXT: Final = re.compile(r"(\b[A-Za-z][A-Za-z0-9+.-]*://)[^\s'\"]*@")
 _USERINFO_IN_URL: Final = re.compile(r"\A([A-Za-z][A-Za-z0-9+.-]*://).*@", re.DOTALL)
+_REFUSAL: Final = re.compile(r"^\t(git config --global --add safe\.directory .*)", re.MULTILINE)
 _MAX_LINES: Final = 12
 _MAX_LINE_LENGTH: Final = 500
 
@@ -36,9 +37,19 @@ _MAX_LINE_LENGTH: Final = 500
 class GitCommandError(RenderError):
     """A `git` command failed. `lines` is the end of its standard error, with credentials removed."""
 
+    exit_code = 2
+    """Makes the command line print this error as a problem of the environment, and not as a bug."""
+
     def __init__(self, message: str, stderr: bytes = b"", *, hint: str | None = None) -> None:
         super().__init__(message, hint)
         self.lines = sanitize_stderr(stderr)
+
+    def __str__(self) -> str:
+        return "\n  git: ".join((printable(self.message), *self.lines))
+
+
+class GitUnavailableError(GitCommandError):
+    """Git is missing or refuses the repository, so the failure says nothing about the question we asked."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,9 +89,9 @@ class GitRunner:
                 env={**inherited, "LC_ALL": "C", **self.variables},
             )
         except FileNotFoundError:
-            raise GitCommandError("`git` is not installed", hint="install Git") from None
+            raise GitUnavailableError("`git` is not installed", hint="install Git") from None
         except OSError as error:
-            raise GitCommandError(f"cannot start `git`: {error.strerror}") from None
+            raise GitUnavailableError(f"cannot start `git`: {error.strerror}") from None
 
     def run(
         self, *arguments: str, stdin: bytes = b"", accept: Collection[int] | None = (0,), failure: str = ""
@@ -88,7 +99,8 @@ class GitRunner:
         """Run a `git` command and capture its output.
 
         Raises:
-            GitCommandError: Git cannot be started, or its exit status is not in `accept`.
+            GitUnavailableError: Git cannot be started, or refuses the repository.
+            GitCommandError: The exit status is not in `accept`.
                 Pass `accept=None` to allow any status, and `failure` to replace the message for a bad one.
         """
         with self.start(*arguments, stderr=subprocess.PIPE) as process:
@@ -97,6 +109,12 @@ class GitRunner:
             except BaseException:
                 process.kill()
                 raise
+        # The repository's configuration could run a program, so only the user may decide to trust it.
+        if process.returncode and (refusal := _REFUSAL.search(stderr.decode(errors="replace"))):
+            raise GitUnavailableError(
+                f"Git refuses the repository at `{self.repository}`, because another user owns it",
+                hint=f"if you trust it, run `{printable(refusal[1])}`",
+            )
         if accept is not None and process.returncode not in accept:
             raise GitCommandError(failure or f"`git {arguments[0]}` failed", stderr)
         return GitResult(process.returncode, stdout, stderr)

@@ -52,12 +52,6 @@ def query(path: Path, *arguments: str) -> str:
     result = GitRunner(top).run(*arguments, accept=None)
     if b"not a git repository" in result.stderr or not top.is_dir():
         raise RepositoryError(f"`{path}` is not in a Git repository")
-    # Its configuration could run a program, so only the user may decide to trust it.
-    if b"safe.directory" in result.stderr:
-        raise RepositoryError(
-            f"Git refuses the repository at `{path}`, because another user owns it",
-            f"if you trust it, run `git config --global --add safe.directory {top}`",
-        )
     return "" if result.status else result.text
 
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import glob
+import os
 import posixpath
 import stat
 import tempfile
+from collections.abc import Iterable
 from pathlib import Path, PurePosixPath
-from typing import Final
+from typing import Final, NamedTuple
 
 from kagent_render.common.errors import RenderError
 from kagent_render.sources.git.command import GitCommandError, GitRunner
@@ -24,7 +26,9 @@ def list_files(repository: Path, directory: str = "") -> tuple[set[str], set[str
         GitCommandError: Git is missing, or `repository` is not a working tree.
     """
     git, tracked, new = GitRunner(repository), set[str](), set[str]()
-    listing = git.run(*_LIST_FILES, "-tzco", "--exclude-standard", "--", directory or ".").text
+    listing = git.run(
+        *_LIST_FILES, "-tzco", "--exclude-standard", "--", directory or ".", failure="`git ls-files` failed"
+    ).text
     for line in listing.split("\0")[:-1]:
         state, _, path = line.partition(" ")
         (new if state == "?" else tracked).add(path)
@@ -33,6 +37,52 @@ def list_files(repository: Path, directory: str = "") -> tuple[set[str], set[str
         for commit in set(git.run("for-each-ref", "--format=%(objectname)", *_DEFAULT_BRANCHES).text.split()):
             new -= _select_ignored(git, commit, new)
     return tracked, new
+
+
+def list_ignored(repository: Path) -> frozenset[str]:
+    """Return the untracked files and directories that Git ignores, but not what those directories contain.
+
+    The result is empty if Git cannot tell. Reading a project must work in an image without Git, and does no
+    harm by itself. `render` asks `find_ignore_rule` before it writes anything, and stops there.
+    """
+    try:
+        listing = GitRunner(repository).run(*_LIST_FILES, "-zoi", "--directory", "--exclude-standard")
+    except GitCommandError:
+        return frozenset()
+    return frozenset(path.removesuffix("/") for path in os.fsdecode(listing.stdout).split("\0")[:-1])
+
+
+class IgnoreRule(NamedTuple):
+    """A line in a file such as `.gitignore`, and a path that it keeps out of commits."""
+
+    file: str
+    line: str
+    pattern: str
+    path: str
+
+
+def find_ignore_rule(repository: Path, paths: Iterable[str]) -> IgnoreRule | None:
+    """Return the rule for the first of `paths` that `git add` would skip. They need not exist yet.
+
+    Raises:
+        GitCommandError: Git is missing, or cannot read the repository.
+    """
+    git = GitRunner(repository)
+    # Without `--no-index`, Git would search the whole index once for each path.
+    result = git.run(
+        *("-c", "core.fsmonitor=false", "check-ignore", "--no-index", "-vz", "--stdin"),
+        stdin="".join(f"./{path}\0" for path in paths).encode(),
+        accept=(0, 1),
+        failure="`git check-ignore` failed",
+    )
+    # Git prints four fields for each path that a rule matches, and ends each field with a NUL.
+    fields, rules = result.text.split("\0"), []
+    for start in range(0, len(fields) - 3, 4):
+        file, line, pattern, path = fields[start : start + 4]
+        if not pattern.startswith("!"):  # A negated pattern matches the files that are not ignored.
+            rules.append(IgnoreRule(file, line, pattern, path.removeprefix("./")))
+    tracked = set(git.run(*_LIST_FILES, "-z", failure="`git ls-files` failed").text.split("\0"))
+    return next((rule for rule in rules if rule.path not in tracked), None)
 
 
 def _select_ignored(git: GitRunner, commit: str, paths: set[str]) -> set[str]:
@@ -51,19 +101,16 @@ def _select_ignored(git: GitRunner, commit: str, paths: set[str]) -> set[str]:
         # `./` keeps a name that starts with a colon from being read as a pattern.
         query = "".join(f"./{path}\0" for path in paths).encode(errors="surrogateescape")
         arguments = f"--work-tree={copy}", "check-ignore", "--no-index", "-z", "--stdin"
-        ignored = git.run(*arguments, stdin=query, accept=None).text
+        ignored = git.run(*arguments, stdin=query, accept=(0, 1)).text
     return {path.removeprefix("./") for path in ignored.split("\0")}
 
 
 def list_converted_files(repository: Path, directory: str) -> set[str]:
-    """Return the files directly in a directory whose CRLF Git stores as LF. Empty if Git cannot tell.
+    """Return the files directly in a directory whose CRLF Git stores as LF. Raises GitCommandError.
 
     The rules are those for `text` and `core.autocrlf` in gitattributes(5). Paths start at `repository`.
     """
-    try:
-        listing, autocrlf = _query_line_endings(repository, directory)
-    except GitCommandError:
-        return set()
+    listing, autocrlf = _query_line_endings(repository, directory)
     converted = set()
     for line in listing.split("\0")[:-1]:
         state, _, path = line.partition("\t")

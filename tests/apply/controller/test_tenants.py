@@ -30,7 +30,7 @@ def test_refused_template_never_reaches_substrate(cluster: Cluster, tmp_path: Pa
         return revision("reviewer", files)
 
     def assert_refused(message: str) -> None:
-        wait_for(lambda: message in cluster.conditions("reviewer")["Ready"]["message"])
+        wait_for(lambda: message in str(cluster.conditions("reviewer").get("Ready")))
         assert server.pairs()["incident-reviewer"]["serving"] == on_shared_pool
         assert len(control.templates) == 1
 

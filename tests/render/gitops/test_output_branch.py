@@ -56,11 +56,12 @@ def test_check_validates_the_sources_without_any_output(project: Path) -> None:
     assert run("check", "--frozen", cwd=project).status == 1
 
 
-def test_verify_compares_with_the_branch(project: Path) -> None:
-    assert run("verify", "--offline", cwd=project).status == 0
+def test_verify_passes_before_the_branch_is_rendered(project: Path) -> None:
     edit(project / "lead.yaml", "You lead.", "You direct.")
-    stale = run("verify", "--offline", cwd=project)
-    assert (stale.status, "run `kagent-render commit`" in stale.err) == (1, True)
+    commit_files(project, {})
+    result = run("verify", "--offline", cwd=project)
+    assert (result.status, "was not checked" in result.err) == (0, True), result.err
+    assert run("commit", "--locked", "--offline", cwd=project).status == 1
 
 
 def test_only_render_by_hand_leaves_files(project: Path) -> None:

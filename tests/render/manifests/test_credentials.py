@@ -12,7 +12,11 @@ from hypothesis import strategies as st
 from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.redaction.credentials import looks_like_credential
+from kagent_render.manifests.redaction.display import Origin, hide_values
+from kagent_render.manifests.redaction.evidence import find_evidence, find_keys
+from kagent_render.manifests.redaction.literals import check_literals
 from tests.render.manifests.manifests import decode_text, decode_value, manifest, yaml_manifest
+from tests.sample_manifests import documents
 from tests.tokens import fake_token, pem_marker
 
 if TYPE_CHECKING:
@@ -91,11 +95,13 @@ HARMLESS = {
 @pytest.mark.parametrize(("name", "value"), CREDENTIALS.values(), ids=CREDENTIALS)
 def test_detects_credential(name: str, value: str) -> None:
     assert looks_like_credential(name, value)
+    assert find_evidence(name, value) or "BEGIN" in value  # The first line alone is not yet a key.
 
 
 @pytest.mark.parametrize(("name", "value"), HARMLESS.values(), ids=HARMLESS)
 def test_ignores_harmless_value(name: str, value: str) -> None:
     assert not looks_like_credential(name, value)
+    assert not find_evidence(name, value)
 
 
 @pytest.mark.parametrize(
@@ -163,35 +169,56 @@ KUBEAGENTS_CASES = [
 def test_warns_about_credential_in_plugin_or_platform_agent(
     kind: str, spec: str, field: str, fix: str
 ) -> None:
-    index, (warning,) = decode_text(yaml_manifest("v1alpha1", kind, spec))
-    assert not index.broken
+    (warning,) = check_literals(documents(yaml_manifest("v1alpha1", kind, spec)))
     assert (warning.reason, warning.severity) == (Reason.CREDENTIAL_LITERAL, Severity.WARNING)
     assert (warning.field, warning.sensitive) == (field, True)
     assert warning.hint is not None
     assert fix in warning.hint
-
-
-def test_ignores_random_value_in_plugin_config() -> None:
-    spec = f"{PLUGIN}config: |\n  platforms: {{api_token: {PASSWORD}}}"
-    assert decode_text(yaml_manifest("v1alpha1", "AgentPlugin", spec))[1] == []
 
 
 @pytest.mark.parametrize("kind", KAGENT_CASES)
 def test_warning_suggests_secret_reference(kind: str) -> None:
     version, spec, field, fix = KAGENT_CASES[kind]
-    index, (warning,) = decode_text(yaml_manifest(version, kind, spec))
-    assert not index.broken
+    (warning,) = check_literals(documents(yaml_manifest(version, kind, spec)))
     assert (warning.reason, warning.severity) == (Reason.CREDENTIAL_LITERAL, Severity.WARNING)
     assert (warning.field, warning.sensitive) == (field, True)
     assert warning.hint is not None
     assert fix in warning.hint
 
 
-def test_always_warns_about_azure_ad_token() -> None:
-    settings = "azureOpenAI: {azureEndpoint: https://h, apiVersion: v, azureAdToken: x}"
-    spec = f"model: m\nprovider: AzureOpenAI\n{settings}"
-    _, (warning,) = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
-    assert (warning.reason, warning.field) == (Reason.CREDENTIAL_LITERAL, "spec.azureOpenAI.azureAdToken")
+@pytest.mark.parametrize(
+    ("name", "value", "answer"),
+    [
+        ("A", TOKEN, "key"),
+        ("A", f"{pem_marker('BEGIN')}\n{fake_token('', 64)}", "key"),
+        ("A", CREDENTIALS["JSON web token"][1], "suspicious"),
+        ("A", CREDENTIALS["Google API key"][1], "suspicious"),
+        ("A", f"Bearer {fake_token('', 40, HEX)}", "suspicious"),
+        ("A", "Bearer hunter", "suspicious"),
+        ("A", "postgres://app:hunter@db/x", "suspicious"),
+        ("A", f"https://example.com/mcp?key={PASSWORD}", "suspicious"),
+        ("A", f"run --api-key {PASSWORD}", "suspicious"),
+        ("Authorization", "Custom hunter", "suspicious"),
+        ("DB_PASSWORD", "quiet-otter-lamp", "suspicious"),
+        ("ALERT_WEBHOOK", f"https://example.com/hooks/{PASSWORD}", "suspicious"),
+        ("systemPrompt", f"Log in with token: {PASSWORD} and go on.", "suspicious"),
+        ("systemPrompt", "Password: ask the user. Send it as a Bearer token.", "harmless"),
+        ("Authorization", "Bearer kagent-credential-injected", "harmless"),
+        ("Authorization", "Bearer ${TOKEN}", "harmless"),
+        ("JIRA_PROJECT_KEY", "OPS", "harmless"),
+        ("CACHE_KEY", "build-linux-amd64-v2", "harmless"),
+        ("OPENAI_API_KEY", "agentgateway", "harmless"),
+        ("TOKEN_REFRESH_SECONDS", "300", "harmless"),
+        ("PASSWORD_MAX_AGE", "90d", "harmless"),
+        ("DB_PASSWORD", "x$(cat password)", "harmless"),
+        ("TIER", "Basic plan", "harmless"),
+    ],
+)
+def test_three_answers(name: str, value: str, answer: str) -> None:
+    evidence = find_evidence(name, value)
+    assert (bool(find_keys(value)), bool(evidence)) == (answer == "key", answer != "harmless")
+    shown = hide_values(value, (name,), Origin.FILE)
+    assert [part for part in evidence if part in shown] == []
 
 
 SPECS: dict[str, tuple[str, str, dict[str, Any]]] = {
@@ -217,15 +244,6 @@ SPECS: dict[str, tuple[str, str, dict[str, Any]]] = {
         {"description": "d", "url": "https://h", "headersFrom": [{"name": "A", "value": {"x": CANARY}}]},
     ),
     "default header": ("v1alpha3", "ModelConfig", {"model": "m", "defaultHeaders": {"A": [CANARY]}}),
-    "directory token": (
-        "v1alpha3",
-        "ModelConfig",
-        {
-            "model": "m",
-            "provider": "AzureOpenAI",
-            "azureOpenAI": {"azureEndpoint": "https://h", "apiVersion": "v", "azureAdToken": CANARY},
-        },
-    ),
     "address": ("v1alpha3", "RemoteMCPServer", {"description": "d", "url": f"https://u:{CANARY}@h"}),
     "variable of a plugin": (
         "v1alpha1",

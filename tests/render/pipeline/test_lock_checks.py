@@ -1,4 +1,4 @@
-"""A lock hides nothing without a warning, and has no character that would break its deployment."""
+"""A lock hides nothing, and has no character that would break its deployment."""
 
 from __future__ import annotations
 
@@ -38,38 +38,30 @@ def test_lock_and_review_show_what_runs(committed: Path, name: str, value: str, 
     assert visible in run("diff", "--offline", cwd=committed).out
 
 
-def _assert_masked_with_a_warning(repo: Repository, field: str) -> None:
+def _assert_locked_with_a_warning(repo: Repository, field: str) -> None:
     errors = repo.run("render", "--strict").errors
     assert [(error["reason"], error["field"]) for error in errors] == [("CredentialLiteral", field)]
     result = run("render", "--offline", cwd=repo.path)
     assert (result.status, result.err.count("warning[CredentialLiteral]")) == (0, 1)
     locks = "".join(path.read_text() for path in repo.path.rglob("*.lock.yaml"))
-    assert "(not shown: " in locks
-    assert "hunter2" not in locks + result.err
+    assert "hunter2" in locks
+    assert "hunter2" not in result.err
 
 
-def test_masked_variable_has_a_warning(team: Path) -> None:
+def test_suspicious_variable_has_a_warning(team: Path) -> None:
     edit(team / "harness.yaml", "  env:\n", "  env:\n  - {name: DB_PASS, value: hunter2}\n")
-    _assert_masked_with_a_warning(Repository(team), "spec.env[0].value")
+    _assert_locked_with_a_warning(Repository(team), "spec.env[0].value")
 
 
-@pytest.mark.parametrize(
-    ("value", "locked"),
-    [
-        ("correct horse battery staple", "correct horse battery staple"),
-        ("horse&b4ttery;", "horse&b4ttery;"),
-        ("Bearer horse4", "Bearer (not shown: "),
-        ("run --token=horse4", "run --token=(not shown: "),
-    ],
-)
-def test_password_has_one_warning_whether_or_not_it_is_masked(team: Path, value: str, locked: str) -> None:
+@pytest.mark.parametrize("value", ["correct horse battery", "horse&b4ttery;", "Bearer horse4"])
+def test_password_has_one_warning(team: Path, value: str) -> None:
     edit(team / "harness.yaml", "  env:\n", f"  env:\n  - {{name: PASSWORD, value: '{value}'}}\n")
     errors = Repository(team).run("render", "--strict").errors
     assert [(error["reason"], error["field"]) for error in errors] == [
         ("CredentialLiteral", "spec.env[0].value")
     ]
     assert "horse" not in run("render", "--offline", cwd=team).err
-    assert locked in (team / LOCK).read_text()
+    assert value in (team / LOCK).read_text()
 
 
 def test_passphrase_of_a_v0_agent_has_a_warning(tmp_path: Path) -> None:
@@ -86,20 +78,20 @@ def test_ordinary_sentence_is_no_passphrase(team: Path) -> None:
     assert Repository(team).run("render", "--strict").errors == []
 
 
-def test_masked_value_of_a_config_map_has_a_warning(tmp_path: Path) -> None:
+def test_suspicious_value_of_a_config_map_has_a_warning(tmp_path: Path) -> None:
     header = {"name": "Authorization", "valueFrom": {"type": "ConfigMap", "name": "settings", "key": "a"}}
     settings = manifest("ConfigMap", "ops/settings", data={"a": "Bearer hunter2"})
     objects = [agent(uses("find", headersFrom=[header])), model(), remote(), settings]
     repo = Repository(tmp_path)
     repo.write({"kagent-render.yaml": config(target="kagent/v0"), "all.yaml": to_yaml(objects)})
-    _assert_masked_with_a_warning(repo, "data.a")
+    _assert_locked_with_a_warning(repo, "data.a")
 
 
-def test_masked_setting_of_a_plugin_has_a_warning(tmp_path: Path) -> None:
+def test_suspicious_setting_of_a_plugin_has_a_warning(tmp_path: Path) -> None:
     repo, pager = Repository(tmp_path), yaml.safe_load(plugin("pager"))
-    pager["spec"]["config"] = "platforms:\n  pager:\n    token: hunter2\n"
+    pager["spec"]["config"] = "platforms:\n  pager:\n    password: hunter2\n"
     repo.write({"kagent-render.yaml": OPERATOR_CONFIG, "pager.yaml": pager})
-    _assert_masked_with_a_warning(repo, "spec.config")
+    _assert_locked_with_a_warning(repo, "spec.config")
 
 
 @pytest.mark.parametrize("escape", [r"\U000e0047", r"\u200b", r"\u00ad", r"\ufe0f"])

@@ -10,6 +10,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from tests.fleets import write_fleet_team
 from tests.git_repositories import git
 from tests.render.team import (
     INPUTS,
@@ -423,3 +424,12 @@ def test_harness_is_named_only_if_a_template_has_several(incident: Path) -> None
         "agent-team/python-runtime/incident-reviewer",
         "agent-team/second/incident-reviewer",
     }
+
+
+def test_large_project_lists_the_agents_that_changed(tmp_path: Path) -> None:
+    write_fleet_team(tmp_path, "port", [f"tug-{number}" for number in range(13)])
+    write_fleet_team(tmp_path, "yard", ["welder"])
+    run("render", "--offline", cwd=tmp_path)
+    write_fleet_team(tmp_path, "yard", ["painter", "welder"], version=2)
+    *lines, _summary = run("render", "--offline", cwd=tmp_path).err.splitlines()
+    assert [line.split()[::2] for line in lines] == [["yard/painter", "new"], ["yard/welder", "changed"]]

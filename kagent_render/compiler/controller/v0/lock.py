@@ -19,7 +19,6 @@ from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.decoding import check_variables
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.objects import get_field, get_list
-from kagent_render.manifests.redaction.display import hide_with_digests
 from kagent_render.manifests.toolpins import ToolPin
 
 _RESOLVED_TOOL_FIELDS: Final = frozenset(
@@ -63,7 +62,7 @@ def _describe_member(member: Member, version: str) -> Fields:
     spec, declarative = dict(as_mapping(member.get("spec"))), as_mapping(member.get(*v0.DECLARATIVE))
     if member.image or not declarative:
         entry["note"] = OWN_IMAGE_NOTE
-    if spec.pop("description", None):  # Like the prompt, this text is never hidden, because a model reads it.
+    if spec.pop("description", None):
         entry["description"] = member.description
     if declarative:
         spec["declarative"] = {
@@ -136,19 +135,10 @@ def _describe_config_map(member: Member, use: Use, document: Document, known: Ma
     """Add the keys that one reference reads to those that are `known` from other references."""
     lines = {key: value for key, value in known.items() if key != "external"}
     is_prompt = v0.is_prompt_source(use.field) and document is use.definitions[0]
-    # The name of a header or variable says whether its value is a credential.
-    setting = _find_setting(use)
     for key, value in use.data(document).items():
         name, text = format_key(("data", key)), str(value)
         if is_prompt and ("systemMessageFrom" in use.field or text in member.prompt):
             lines.setdefault(name, IN_PROMPT)
         else:
-            lines[name] = hide_with_digests(text, (setting or key,))
+            lines[name] = text
     return ({"external": True} if is_external(document) else {}) | dict(sorted(lines.items()))
-
-
-def _find_setting(use: Use) -> str:
-    """Return the name of the header or variable that gets one key of a ConfigMap, or "" if there is none."""
-    if "valueFrom" not in use.field:
-        return ""
-    return str(get_field(use.referrer.value, *use.field[: use.field.index("valueFrom")], "name") or "")

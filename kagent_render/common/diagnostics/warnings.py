@@ -1,0 +1,88 @@
+"""Decide what becomes of a warning: `spec.accept` makes it a note, and `--strict` makes the others errors.
+
+An accepted warning is kept as a note instead of being dropped. `-v` can then show it, and a lock still marks
+the field of a `FieldIgnored` diagnostic, so accepting a warning never changes the output.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.common.values import value_class
+
+NEVER_ACCEPTED: Final = frozenset(
+    {
+        # With these, what is deployed cannot run, or is not what was rendered.
+        *(Reason.PLACEHOLDER_DIGEST, Reason.OUTPUT_DRIFT),
+        # An entry for these would also hide every later move of the tag.
+        *(Reason.RELEASE_TAG_MOVED, Reason.IMAGE_TAG_MOVED),
+        # These are always errors.
+        *(Reason.CONFIG_INVALID,),
+    }
+)
+
+
+@value_class
+class AcceptedWarning:
+    """An entry of `spec.accept`. It has either an `object`, as `KIND/NAMESPACE/NAME`, or a `file`."""
+
+    reason: str
+    why: str
+    object: str | None = None
+    file: str | None = None
+    field: str | None = None
+
+    def matches(self, diagnostic: Diagnostic) -> bool:
+        """Return whether this entry is about a diagnostic, whatever that diagnostic's severity is."""
+        if diagnostic.reason != self.reason or self.field not in (None, diagnostic.field):
+            return False
+        return self.object == _name_object(diagnostic) if self.object else self.file == _name_file(diagnostic)
+
+
+def settle_warnings(
+    diagnostics: Iterable[Diagnostic], accepted: Sequence[AcceptedWarning], *, strict: bool
+) -> list[Diagnostic]:
+    """Turn the `accepted` warnings into notes and, if `strict` is set, all other warnings into errors."""
+    settled = []
+    for diagnostic in diagnostics:
+        if diagnostic.severity is not Severity.WARNING:
+            settled.append(diagnostic)
+        elif entry := next((entry for entry in accepted if entry.matches(diagnostic)), None):
+            hint = f"accepted in `spec.accept`: {' '.join(entry.why.split())}"
+            settled.append(replace(diagnostic, severity=Severity.INFO, hint=hint))
+        else:
+            settled.append(
+                replace(diagnostic, severity=Severity.ERROR, escalated=True) if strict else diagnostic
+            )
+    return settled
+
+
+def propose_entry(diagnostics: Iterable[Diagnostic]) -> str | None:
+    """Return an item for `spec.accept` that covers the first warning on which `--strict` failed, if any."""
+    for diagnostic in diagnostics:
+        if diagnostic.escalated and diagnostic.reason not in NEVER_ACCEPTED:
+            name = _name_object(diagnostic)
+            place = f"object: {_quote(name)}" if name else f"file: {_quote(_name_file(diagnostic))}"
+            field = f", field: {_quote(diagnostic.field)}" if diagnostic.field else ""
+            return f"- {{reason: {diagnostic.reason}, {place}{field}, why: EXPLAIN WHY}}"
+    return None
+
+
+def _name_object(diagnostic: Diagnostic) -> str | None:
+    ref = diagnostic.object
+    return f"{ref.kind}/{ref.namespace}/{ref.name}" if ref and ref.namespace and ref.name else None
+
+
+def _name_file(diagnostic: Diagnostic) -> str:
+    return diagnostic.source.path if diagnostic.source else CONFIG_FILE
+
+
+def _quote(text: str) -> str:
+    return text if re.fullmatch(r"[A-Za-z][\w./-]*", text) else json.dumps(text)

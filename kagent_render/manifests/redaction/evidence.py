@@ -1,0 +1,136 @@
+"""Decide whether a value in a manifest is a credential.
+
+There are three answers:
+
+- A *key* is a private key, or has the well-known format of a secret token, such as GitHub's `ghp_...`.
+  `render` refuses to write it.
+- A *suspicious* value is random and has a credential's name, follows an authorization scheme, has a
+  password's name, or has a format that is often public, such as a JWT. `render` warns about it.
+- Anything else is *harmless*. Programs generate keys and tokens, so a name alone is no evidence:
+  `JIRA_PROJECT_KEY: OPS` is harmless. Only a password may be words that a person chose.
+
+Reviews hide both keys and suspicious values. Locks hide nothing, because the value is in the manifest anyway.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from functools import lru_cache
+from typing import Final
+
+from kagent_render.manifests.redaction.credentials import list_keys
+from kagent_render.manifests.redaction.detection import (
+    PASSWORDS,
+    PROSE,
+    Span,
+    find_random_words,
+    find_single_token,
+    is_credential_name,
+    is_literal,
+    is_random,
+    list_assignments,
+    to_snake_case,
+)
+
+_KAGENTS_PLACEHOLDER: Final = "kagent-credential-injected"
+"""What a program sends in a header, so that the egress gateway puts the real credential there."""
+
+_PASSWORD_NAME: Final = re.compile(r"passw(or)?d|passphrase|_pass$|_pwd?$")
+_AUTHORIZATION_NAME: Final = re.compile(r"(^|_)auth(orization)?(_header|_value)?$")
+_ADDRESS_NAME: Final = re.compile(r"webhook|(^|_)dsn$")
+"""Matches the name of a URL that is itself a credential, because it has a key in it."""
+_SCHEME: Final = re.compile(r"(?i)\b(bearer|basic|token|api-?key|bot|splunk|ssws)(?: |%20)([\w.~+/=:-]+)")
+_HEXADECIMAL: Final = re.compile(r"(?i)(?!\d{16})[\da-f]{16}|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}")
+_MIN_MIXED_LENGTH: Final = 10
+_COMMAND: Final = re.compile(r"\$\(|`.+`")
+
+
+@lru_cache(maxsize=4096)  # The locks of a project repeat most of their strings.
+def find_keys(text: str) -> tuple[str, ...]:
+    """Return the keys in a text."""
+    return tuple(token for token, is_secret in list_keys(text) if is_secret)
+
+
+def find_evidence(name: str, value: str) -> tuple[str, ...]:
+    """Return the parts of a value that are keys or are suspicious. The value is harmless if there are none.
+
+    `name` is that of the variable, header, option or field. The value may have settings of its own, as a
+    command line, a URL's query or a configuration file does, and those are judged by their own names.
+    """
+    return tuple(value[start:end] for start, end in locate_evidence(name, value))
+
+
+@lru_cache(maxsize=4096)
+def locate_evidence(name: str, value: str) -> tuple[Span, ...]:
+    """Return where the results of `find_evidence` are in `value`."""
+    # Each candidate is a text, and the position from which to search for it.
+    found = [(token, 0) for token, _ in list_keys(value)]
+    found += ((match[2], match.start(2)) for match in _SCHEME.finditer(value) if _looks_generated(match[2]))
+    if name in PROSE:
+        # In a prompt, `Password: ask the user` is an instruction, and `user:password@host` is an example.
+        for text, position in _find_inner_credentials(value):
+            found += ((word, position) for word in text.split()[:1] if _looks_generated(word))
+    else:
+        found += _find_inner_credentials(value)
+        found += ((text, 0) for text in _judge(name, value.strip()))
+    spans = []
+    for text, position in found:
+        if is_literal(text) and _KAGENTS_PLACEHOLDER not in text.split():
+            start = value.index(text, position)
+            spans.append((start, start + len(text)))
+    return tuple(spans)
+
+
+def _find_inner_credentials(value: str) -> Iterator[tuple[str, int]]:
+    """Yield the passwords of URLs and commands, and the credentials among settings such as `NAME=VALUE`."""
+    for match in PASSWORDS.finditer(value):
+        if span := find_single_token(value, *match.span(match.lastindex or 0)):
+            yield value[span[0] : span[1]], span[0]
+    for line in re.finditer(".+", value):
+        for setting in list_assignments(line[0], ()):
+            if not setting.is_code:
+                position = line.start() + setting.span[0]
+                yield from ((text, position) for text in _judge(setting.name, setting.value))
+
+
+def _judge(name: str, value: str) -> Iterator[str]:
+    """Yield the credential in the value of one setting, if its name and its form are evidence of one."""
+    words = to_snake_case(name)
+    if _ADDRESS_NAME.search(words) and "://" in value:
+        yield from filter(_looks_generated, re.findall(r"(?<=[/=])[\w-]+(?![\w.-])", value))
+    # A reviewer must be able to read a command, whatever its variable is called.
+    if not is_literal(value) or _COMMAND.search(value):
+        return
+    is_authorization = _AUTHORIZATION_NAME.search(words) is not None
+    has_telling_name = is_authorization or words == "key" or is_credential_name(name)
+    scheme, _, rest = value.partition(" ")
+    if has_telling_name and _is_password(words, value):
+        yield value
+    elif rest and " " not in rest and _is_scheme(scheme, rest, is_authorization=is_authorization):
+        yield rest
+    elif has_telling_name and "public" not in words:
+        yield from (word for word in value.split() if _looks_generated(word))
+
+
+def _is_password(words: str, value: str) -> bool:
+    match = _PASSWORD_NAME.search(words)
+    # `PASSWORD_MAX_AGE: 90d` is a setting about passwords, while `PASSWORD: 1234` is one.
+    return match is not None and (match.end() == len(words) or not re.fullmatch(r"\d{1,4}[a-z]?", value))
+
+
+def _is_scheme(word: str, rest: str, *, is_authorization: bool) -> bool:
+    """Return whether two words are an authorization scheme and a credential, unlike `Basic plan`."""
+    if is_authorization or word.lower() == "bearer":
+        return True
+    return _SCHEME.match(f"{word} {rest}") is not None and not re.fullmatch("[A-Z]?[a-z]+", rest)
+
+
+def _looks_generated(word: str) -> bool:
+    if word.startswith("arn:") or "EXAMPLE" in word:
+        return False
+    if _HEXADECIMAL.search(word) or any(find_random_words(word)):
+        return True
+    # A short token, or one with punctuation, counts only if it mixes both cases with digits.
+    is_mixed = all(re.search(kind, word) for kind in ("[a-z]", "[A-Z]", r"\d"))
+    return is_mixed and is_random(re.sub(r"[\W_]", "", word), _MIN_MIXED_LENGTH)

@@ -1,0 +1,99 @@
+"""Find the credentials that are written in a project's manifests, instead of being kept in Secrets.
+
+A lock copies the manifests of an agent, and the keys that they read from ConfigMaps. This module gives each
+of those values the name under which it is used, and lets `evidence.py` judge it. For example, if the header
+`X-API-Key` comes from the key `desk` of a ConfigMap, the name that counts is `X-API-Key`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any, Final, NamedTuple
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.values import group_by
+from kagent_render.manifests.hub import KAGENT_V1
+from kagent_render.manifests.objects import get_field, is_data_reference, is_primary, walk_fields
+from kagent_render.manifests.redaction.detection import PROSE
+from kagent_render.manifests.redaction.evidence import find_evidence
+
+_HINTS: Final = {
+    "EgressPolicy": "move the value to a Secret and reference it with `secretKeyRef` in an EgressPolicy",
+    "Harness": "move the value to a Secret and reference it with `credentialRef`",
+    "RemoteMCPServer": "move the value to a Secret and reference it with `valueFrom`",
+    "ModelConfig": "move the value to a Secret and reference it with `apiKeySecret` and `apiKeySecretKey`",
+    "AgentPlugin": "move the value to a Secret and reference it with `valueFrom.secretKeyRef` in `env`",
+    "PlatformAgent": "move the value to a Secret and reference it with `valueFrom.secretKeyRef`",
+}
+
+
+class Literal(NamedTuple):
+    """A field of a manifest, and the parts of its text that are credentials."""
+
+    document: Document
+    field: FieldPath
+    credentials: tuple[str, ...]
+
+
+def find_literals(documents: Sequence[Document]) -> Iterator[Literal]:
+    """Yield the fields with credentials, in kagent's objects and in the ConfigMaps that those refer to."""
+    by_name = group_by(documents, lambda found: (found.ref.kind, found.ref.namespace, found.ref.name))
+    for document in filter(is_primary, documents):
+        annotations = get_field(document.value, "metadata", "annotations")
+        copied = {"metadata": {"annotations": annotations}, "spec": document.value.get("spec")}
+        for field, text in walk_fields(copied):
+            if credentials := find_evidence(_name_field(copied, field), text):
+                yield Literal(document, field, credentials)
+            if is_data_reference(field):
+                for config_map in by_name.get(("ConfigMap", document.ref.namespace, text), ()):
+                    yield from _search_config_map(config_map, copied, field[:-1])
+
+
+def _name_field(manifest: Any, field: FieldPath) -> str:
+    """Return the name that says what a field's text is for."""
+    *parents, last = field
+    parent = get_field(manifest, *parents)
+    if any(key in PROSE for key in field) and not {"env", "defaultHeaders"}.intersection(parents):
+        return PROSE[0]
+    if isinstance(last, int):  # In `[--token, VALUE]`, the name is the item before.
+        previous = str(parent[last - 1]) if last else ""
+        is_option = previous.startswith("--") and "=" not in previous and not parent[last].startswith("-")
+        return previous if is_option else ""
+    if last == "value":
+        return str(parent.get("name"))
+    # A credential's `prefix` goes into the same header. A field called `key` selects a label or an entry.
+    return {"prefix": "token", "key": ""}.get(last, last)
+
+
+def _search_config_map(config_map: Document, referrer: Any, reference: FieldPath) -> Iterator[Literal]:
+    selected = get_field(referrer, *reference, "key")
+    name = ""
+    if "valueFrom" in reference:
+        name = str(get_field(referrer, *reference[: reference.index("valueFrom")], "name"))
+    elif any(str(key).removesuffix("From") in PROSE for key in reference):
+        name = PROSE[0]
+    for key, text in as_mapping(config_map.value.get("data")).items():
+        if selected in (None, key):
+            credentials = find_evidence(name or key, str(text))
+            if name not in PROSE:
+                credentials += find_evidence(key, str(text))
+            if credentials:
+                yield Literal(config_map, ("data", key), credentials)
+
+
+def check_literals(documents: Sequence[Document]) -> Iterator[Diagnostic]:
+    """Warn about each of the fields that `find_literals` yields. The documents need not be valid."""
+    for document, field, _ in find_literals(documents):
+        kind = document.ref.kind
+        if kind == "Harness" and document.ref.api_version == KAGENT_V1:
+            kind = "EgressPolicy"  # A kagent 1.0 Harness cannot refer to Secrets.
+        yield document.diagnostic(
+            Reason.CREDENTIAL_LITERAL,
+            field,
+            "the value looks like a credential",
+            hint=_HINTS.get(kind, "move the value to a Secret and refer to it by name"),
+            severity=Severity.WARNING,
+            sensitive=True,
+        )
