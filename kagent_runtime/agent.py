@@ -7,6 +7,9 @@ loop, and differ only in the `Caller` that sends a request to the model. Each re
 A Shared sub-agent runs the same loop in the same process, with a conversation of its own. Its parent sees it
 as a tool.
 
+A model can ask for a tool that it was not given, or send arguments that the tool does not allow. The loop
+refuses such a call, and records it like any other, because it may be the only sign of a prompt injection.
+
 The conversation is saved after every response and every tool result, so a crash loses little. If a tool call
 needs the user's approval, the loop saves its place and raises ApprovalRequiredError. The user's answer
 arrives as a new `Turn`, which continues with the waiting calls.
@@ -15,12 +18,15 @@ arrives as a new `Turn`, which continues with the waiting calls.
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext
+from dataclasses import replace
 from functools import cache, partial
 from importlib import import_module
 from pathlib import Path
 from typing import Final
+from uuid import uuid4
 
 from pydantic_ai.messages import ModelResponse, TextPart, ToolCallPart
 from pydantic_ai.tools import ToolDefinition
@@ -35,17 +41,22 @@ from kagent_runtime.engine import (
     Turn,
     TurnError,
     history_path,
+    redact,
 )
 from kagent_runtime.history import History, Outcome, read_arguments, record_partial_reply
+from kagent_runtime.model_errors import INVALID_RESPONSE
+from kagent_runtime.protocol import Activity, Refusal
 from kagent_runtime.protocol.approvals import Decision
 from kagent_runtime.providers import list_variants
 from kagent_runtime.recovery import Ladder
 from kagent_runtime.replay import PastTurn
 from kagent_runtime.requests import Caller, Context
 from kagent_runtime.toolbox import Toolbox
-from kagent_runtime.tools import AgentTool, ToolError, shared_tool
+from kagent_runtime.tools import AgentTool, RefusedCallError, ToolError, escape_name, shared_tool, shorten
 from kagent_runtime.tracing import span
 
+_MAX_REFUSED_LENGTH: Final = 2000
+"""How many characters are kept of a refused call's arguments, and of the explanation that may quote them."""
 _TOO_MANY_CALLS: Final = (
     f"This call and all later ones did not run, because a response may have at most {MAX_CALLS_PER_RESPONSE}."
 )
@@ -136,6 +147,7 @@ class _Conversation:
         self._path = history_path(progress.turn.directory, agent.binding)
         self._history = agent.read_history(self._path)
         self._caller = agent.create_caller(progress.turn, self._show)
+        self._notice_prefix = f"sub-agent `{agent.binding}`: " if agent.binding else ""
         config = agent.config
         instructions = f"{config.instruction}\n\n{notes}" if notes else config.instruction
         # `strict=False`, because in strict mode a provider would allow no keys in a free-form object.
@@ -177,15 +189,40 @@ class _Conversation:
             progress.count_request()
             response = await self._respond()
             reply = response.text or reply
-            if response.tool_calls:
-                await self._run_calls()
-                has_worked = True
-            elif has_worked or reply.strip():
+            if not response.tool_calls:
+                self._check_last_response(response, has_worked=has_worked)
                 return reply
-            else:
-                # The model has neither said nor done anything. Some refusals look like this, for example
-                # because Codex drops the `refusal` part of a response.
-                raise self._error("MODEL_RESPONSE_INVALID", "it has no text or tool calls")
+            await self._run_calls()
+            has_worked = True
+
+    def _check_last_response(self, response: ModelResponse, *, has_worked: bool) -> None:
+        """Tell the user if a response without tool calls may not be the answer that it seems to be.
+
+        If Ollama cannot parse a model's tool call, it discards the call and sends an empty response. The
+        reply is then whatever the model said earlier, such as "I will roll it back."
+
+        Raises:
+            TurnError: The model has neither said nor done anything in this turn.
+        """
+        is_empty = not (response.text or "").strip()
+        if is_empty and not has_worked:
+            raise TurnError(
+                INVALID_RESPONSE,
+                self._error(INVALID_RESPONSE, "it has no text or tool calls").message,
+                "the server may have discarded a malformed tool call, so rephrase the message or use"
+                " another model",
+            )
+        # This is not a failure, because some models have nothing to add once their calls have succeeded.
+        if is_empty:
+            self._progress.turn.notify(
+                f"{self._notice_prefix}the model's last response was empty, so its work may be unfinished;"
+                " the server may have discarded a malformed tool call"
+            )
+        elif response.finish_reason == "tool_call":
+            self._progress.turn.notify(
+                f"{self._notice_prefix}the model tried to call a tool, but the server sent no readable call,"
+                " so its work may be unfinished"
+            )
 
     async def _respond(self) -> ModelResponse:
         """Get and save the model's next response. If it is cut off, save its text and raise TurnError."""
@@ -208,9 +245,11 @@ class _Conversation:
             if extra:
                 dropped = set(map(id, extra[1:]))
                 response.parts = [part for part in response.parts if id(part) not in dropped]
+                turn.refused[Refusal.TOO_MANY_CALLS] += len(extra)
+                names = ", ".join(map(escape_name, sorted({call.tool_name for call in extra})))
                 turn.notify(
-                    f"the model exceeded the limit of {MAX_CALLS_PER_RESPONSE} tool calls in one response;"
-                    " the rest did not run"
+                    f"{self._notice_prefix}the model exceeded the limit of {MAX_CALLS_PER_RESPONSE} tool"
+                    f" calls in one response; the rest did not run ({names})"
                 )
             history.add_response(response)
             turn.has_response |= history.messages[-1] is response  # An empty response is not added.
@@ -254,22 +293,16 @@ class _Conversation:
 
     async def _run_call(self, call: ToolCallPart, decision: Decision | None) -> None:
         """Run one tool call and save its result immediately. Save nothing if the call needs approval."""
-        tool, arguments = self._tools.get(call.tool_name), read_arguments(call)
         outcome: Outcome = "failed"
         self._progress.calls += 1
         if decision and not decision.approved:
             text, outcome = decision.denial, "denied"
-        elif self._progress.calls > MAX_CALLS_PER_TURN:
-            text = f"This call did not run, because the turn reached its limit of {MAX_CALLS_PER_TURN} calls."
-        elif tool is None:
-            text = f"There is no tool named `{call.tool_name}`. Available tools: {', '.join(self._tools)}"
-        elif arguments is None:
-            text = "The arguments must be a valid JSON object."
         else:
             try:
-                binding = self._agent.binding
-                text = await tool.invoke(call.tool_call_id, arguments, self._progress, binding, decision)
-                outcome = "success"
+                text, outcome = await self._invoke(call, decision), "success"
+            except RefusedCallError as refusal:
+                text = shorten(redact(str(refusal)), _MAX_REFUSED_LENGTH)
+                self._record_refusal(call, decision, refusal.reason, text)
             except ToolError as error:
                 text = str(error)
             except ApprovalRequiredError:
@@ -277,6 +310,45 @@ class _Conversation:
         self._history.add_result(call, text, outcome)
         self._history.take_files(text, self._progress.turn.files)
         self._history.write(self._path)
+
+    async def _invoke(self, call: ToolCallPart, approval: Decision | None) -> str:
+        """Pass a call to its tool and return the result. Raise the same errors as `AgentTool.invoke`."""
+        tool, arguments = self._tools.get(call.tool_name), read_arguments(call)
+        if self._progress.calls > MAX_CALLS_PER_TURN:
+            raise RefusedCallError(
+                Refusal.TOO_MANY_CALLS, f"The turn reached its limit of {MAX_CALLS_PER_TURN} calls."
+            )
+        if tool is None:
+            raise RefusedCallError(
+                Refusal.UNKNOWN_TOOL,
+                f"There is no tool named `{escape_name(call.tool_name)}`."
+                f" Available tools: {', '.join(self._tools) or 'none'}",
+            )
+        if arguments is None:
+            raise RefusedCallError(Refusal.UNREADABLE_ARGUMENTS, "The arguments must be a valid JSON object.")
+        return await tool.invoke(call.tool_call_id, arguments, self._progress, self._agent.binding, approval)
+
+    def _record_refusal(
+        self, call: ToolCallPart, approval: Decision | None, reason: Refusal, explanation: str
+    ) -> None:
+        """Record a refused call in the task's events, notices and counts."""
+        turn, tool = self._progress.turn, self._tools.get(call.tool_name)
+        if approval:
+            # The tool changed or disappeared while the call waited. Describe the call as it was approved, so
+            # that the transcript can match the two.
+            name, server = approval.call.name, approval.call.server
+            arguments = json.dumps(approval.call.arguments)
+        else:
+            name, server = (tool.name, tool.server) if tool else (escape_name(call.tool_name), "")
+            arguments = shorten(redact(str(call.args or "{}")), _MAX_REFUSED_LENGTH)
+        activity = Activity(str(uuid4()), "tool", name, "started", arguments, self._agent.binding, server)
+        turn.report(activity)
+        turn.report(replace(activity, phase="refused", detail=explanation))
+        turn.refused[reason] += 1
+        # A client that does not stream sees no events, and neither does the parent of a Dedicated sub-agent.
+        turn.add_notice(
+            f"{self._notice_prefix}the model's call to `{name}` was refused ({reason.replace('_', ' ')})"
+        )
 
     def _error(self, reason: str, detail: str = "") -> TurnError:
         return self._caller.error(self._agent.config.model, reason, detail=detail)

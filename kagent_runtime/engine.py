@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -64,7 +65,8 @@ class Turn:
         conversation: The conversation's ID (A2A's context ID). A forked conversation has a new one.
         usage: The tokens that the task has used so far. The engine adds to it.
         drifted: The names of the MCP servers whose tools differ from the definitions pinned in Git.
-        notices: The messages that `notify` has sent during this task.
+        notices: The problems that did not stop the task, which its metadata will list.
+        refused: How many tool calls the runtime has refused during this task, by `Refusal`.
         files: The images and PDFs, from the user or a tool, that no agent has added to its history yet.
         has_response: Whether the model has responded, even with text that the user was not shown.
     """
@@ -79,6 +81,7 @@ class Turn:
     conversation: str = ""
     usage: Usage = field(default_factory=Usage)
     notices: list[str] = field(default_factory=list)
+    refused: Counter[str] = field(default_factory=Counter)
     drifted: set[str] = field(default_factory=set)
     files: Files = field(default_factory=dict, repr=False)
     has_response: bool = False
@@ -87,8 +90,13 @@ class Turn:
         """Tell the user, once per task, about a problem that does not stop the turn."""
         message = redact(message)[:_MAX_NOTICE_LENGTH].encode(errors="replace").decode()
         if message not in self.notices:
-            self.notices.append(message)
             self.report(Activity("", "notice", "", "completed", message))
+        self.add_notice(message)
+
+    def add_notice(self, message: str) -> None:
+        """List a notice in the task's metadata only, because another event already shows it in the stream."""
+        if message not in self.notices:
+            self.notices.append(message)
 
 
 @dataclass(slots=True)

@@ -26,6 +26,7 @@ from pydantic_ai.messages import (
     ToolReturnPart,
     UserPromptPart,
 )
+from pydantic_core import from_json
 
 from kagent_runtime.engine import TurnError, write_durably
 from kagent_runtime.protocol.attachments import MAX_FILES, Files, find_labels
@@ -167,7 +168,10 @@ class History(BaseModel):
                 part.content = _join_surrogates(part.content)
             elif isinstance(part, ToolCallPart):
                 part.tool_name = _join_surrogates(part.tool_name)
-                part.args = _join_surrogates(part.args) if isinstance(part.args, str) else part.args
+                # Some clients parse the arguments. As text, they can be saved however malformed they are.
+                if not isinstance(part.args, str | None):
+                    part.args = json.dumps(part.args, ensure_ascii=False)
+                part.args = _join_surrogates(part.args or "")
                 if not part.tool_call_id or part.tool_call_id in used:
                     part.tool_call_id = secrets.token_hex(5)[:9]  # Mistral requires nine characters.
                 used.add(part.tool_call_id)
@@ -322,8 +326,14 @@ def transcript(messages: Sequence[ModelMessage]) -> str:
 def read_arguments(call: ToolCallPart) -> dict[str, Any] | None:
     """Return a call's arguments, or None if they are not a JSON object."""
     try:
-        arguments = json.loads(call.args) if isinstance(call.args, str) and call.args else call.args or {}
-    except (ValueError, RecursionError):
+        # Unlike `json.loads`, this rejects what could not be sent on to a tool or back to the provider: NaN,
+        # half of a surrogate pair, and hundreds of levels of nesting.
+        arguments = (
+            from_json(call.args.encode(), allow_inf_nan=False)
+            if isinstance(call.args, str) and call.args
+            else call.args or {}
+        )
+    except ValueError:
         return None
     return arguments if isinstance(arguments, dict) else None
 

@@ -52,7 +52,7 @@ from kagent_runtime.engine import (
     write_durably,
 )
 from kagent_runtime.model_errors import explain_gateway_status, sanitize_error
-from kagent_runtime.pins import Definition, describe_drift, find_invalid, find_undeclared, read_pin
+from kagent_runtime.pins import Definition, check_arguments, describe_drift, read_pin
 from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY, usage
 from kagent_runtime.protocol.attachments import MAX_FILE_BYTES, classify, label
 from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
@@ -216,13 +216,15 @@ class _Server:
                 if is_available and name not in self._offered:
                     problems.append(self._describe_missing(name, definitions, binding))
                 tool = definitions.get(name, {"inputSchema": {"type": "object"}})
-                call = partial(self._call, name, progress, known)
+                check = partial(check_arguments, schema=tool["inputSchema"], is_pinned=bool(binding.pin))
                 tools[name] = AgentTool(
                     "tool",
                     name,
                     tool.get("description", ""),
                     tool["inputSchema"],
-                    partial(_call_pinned, call, tool["inputSchema"]) if binding.pin else call,
+                    partial(self._call, name, progress, known),
+                    # Without a pin to enforce or a person to ask, the server can judge the call by itself.
+                    check=check if binding.pin or binding.require_approval else None,
                     needs_approval=binding.require_approval,
                     server=binding.name,
                     session=self._identity,
@@ -613,17 +615,6 @@ def _parse_definition(listed: Definition) -> Definition:
         definition["annotations"] = hints
     definition["inputSchema"] = tool.input_schema
     return definition
-
-
-async def _call_pinned(
-    call: Callable[[dict[str, Any]], Awaitable[str]], schema: dict[str, Any], arguments: dict[str, Any]
-) -> str:
-    """Call a pinned tool, but only if its pinned schema allows the arguments."""
-    if undeclared := list(find_undeclared(arguments, schema)):
-        raise ToolError(f"The call did not run. The tool has no argument named {', '.join(undeclared)}.")
-    if invalid := find_invalid(arguments, schema):
-        raise ToolError(f"The call did not run. Correct these arguments: {'; '.join(invalid)}")
-    return await call(arguments)
 
 
 async def _read_limited(response: httpx2.Response) -> AsyncIterator[bytes]:

@@ -5,7 +5,8 @@ instructions in a description. If a server is pinned, `mcp.py` shows the model t
 and uses this module in two ways:
 
 - `describe_drift` tells the user how the server's current definitions differ from the pin.
-- `find_undeclared` and `find_invalid` check each call's arguments against the pinned schema.
+- `check_arguments` checks each call against the pinned schema. If a tool needs approval but has no pin, its
+  calls are checked against the server's own schema, so that nobody is asked about a call that cannot run.
 
 See docs/guides/tools.md.
 """
@@ -31,7 +32,7 @@ _ENFORCED: Final = (
     *("type", "enum", "const"),
     *("properties", "additionalProperties", "items", "prefixItems", "allOf", "anyOf", "$ref"),
 )
-"""The JSON Schema keywords that `find_invalid` checks.
+"""The JSON Schema keywords that `find_invalid` checks, in addition to `required`.
 
 The first three restrict a value, and the others lead to nested schemas. Any other keyword, such as `maximum`,
 is left for the server to check.
@@ -88,8 +89,17 @@ def _normalize(definition: Definition) -> str:
     return json.dumps(json.loads(text, parse_int=float, object_hook=sort_lists))
 
 
+def check_arguments(arguments: Mapping[str, Any], schema: Mapping[str, Any], *, is_pinned: bool) -> str:
+    """Return what the model must correct in a call's arguments, or an empty string if they are valid."""
+    if is_pinned and (undeclared := list(find_undeclared(arguments, schema))):
+        return f"The tool has no argument named {', '.join(undeclared)}."
+    if invalid := find_invalid(arguments, schema):
+        return f"Correct these arguments: {'; '.join(invalid)}"
+    return ""
+
+
 def find_invalid(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> list[str]:
-    """Describe each argument whose type or value the pinned schema does not allow.
+    """Describe each argument that is missing, or whose type or value the schema does not allow.
 
     For example, a server may have added `delete` to the enum of an `action` argument since the review. The
     server would accept that value, so the runtime has to refuse it.
@@ -103,6 +113,8 @@ def find_invalid(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> lis
             del node["$schema"]
         if isinstance(node.get("items"), list):
             node["prefixItems"] = node.pop("items")
+        if isinstance(node.get("required"), str):  # Each of its letters would count as a name.
+            del node["required"]
         if node.get("nullable") is True and isinstance(node.get("type"), str):
             node["type"] = [node["type"], "null"]
         return node
@@ -111,18 +123,22 @@ def find_invalid(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> lis
     # Treat `oneOf` as `anyOf`. Its branches may differ only in keywords that are not checked here, and a
     # valid value would then match several of them and be refused.
     keywords["oneOf"] = keywords["anyOf"]
-    create = validators.create({}, keywords, type_checker=Draft202012Validator.TYPE_CHECKER)
-    # With an empty registry, a `$ref` to a URL is never downloaded.
-    validator = create(json.loads(json.dumps(schema), object_hook=translate), registry=Registry())
-    problems: list[str] = []
     # The validator raises an exception when it reaches a malformed part of the schema. That must not block
-    # the tool, nor let the other arguments go unchecked. So check each argument alone, and then all together.
-    subsets: list[Mapping[str, Any]] = [{name: value} for name, value in arguments.items()]
-    subsets.append(arguments)
-    for subset in subsets:
-        with suppress(Exception):
-            for error in validator.iter_errors(subset):
-                problems.append(f"{error.json_path}: {error.message[-300:]}")
+    # the tool, nor let the other arguments go unchecked. So check each argument alone, then only whether one
+    # is missing, and then all together.
+    required = {"required": Draft202012Validator.VALIDATORS["required"]}
+    single_arguments: list[Mapping[str, Any]] = [{name: value} for name, value in arguments.items()]
+    passes = [(keywords, single_arguments), (required, [arguments]), (keywords | required, [arguments])]
+    translated = json.loads(json.dumps(schema), object_hook=translate)
+    problems: list[str] = []
+    for enforced, subsets in passes:
+        create = validators.create({}, enforced, type_checker=Draft202012Validator.TYPE_CHECKER)
+        # With an empty registry, a `$ref` to a URL is never downloaded.
+        validator = create(translated, registry=Registry())
+        for subset in subsets:
+            with suppress(Exception):
+                for error in validator.iter_errors(subset):
+                    problems.append(f"{error.json_path}: {error.message[-300:]}")
     return list(dict.fromkeys(problems))
 
 

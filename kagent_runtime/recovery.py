@@ -187,9 +187,9 @@ class Ladder:
         plain text. `candidate` is None if the conversation cannot be made any smaller.
         """
         cause = reason = first_error.failure.reason
-        larger = self.history
+        larger, error = self.history, first_error
         while candidate is not None:
-            larger_reason = reason
+            larger_error = error
             for plain_turns, form in candidate.forms().items():
                 outcome = await self._attempt(form, retry=cause in (TOO_LARGE, REJECTED))
                 if isinstance(outcome, ModelResponse):
@@ -200,9 +200,9 @@ class Ladder:
                     if is_complete:  # Nothing was left out, so the accepted form can be saved without loss.
                         self.history.messages = form.messages
                     else:
-                        await self._keep_if_needed(form, larger.as_text(plain_turns), larger_reason)
+                        await self._keep_if_needed(form, larger.as_text(plain_turns), larger_error)
                     return outcome
-                reason = outcome.failure.reason
+                error, reason = outcome, outcome.failure.reason
                 if reason == TOO_LARGE:
                     break  # Another form of the same text would not fit either.
                 if reason != cause and not await self._accepts_probe(self.contexts[0]):
@@ -227,12 +227,19 @@ class Ladder:
         message = "the input that the provider refused will not be sent to the model again"
         self.caller.turn.report(Activity("", "notice", WITHDRAWN, "completed", message, self.agent))
 
-    async def _keep_if_needed(self, accepted: History, larger: History, reason: str) -> None:
+    async def _keep_if_needed(self, accepted: History, larger: History, error: TurnError) -> None:
         """Replace the saved conversation with the shorter `accepted` one, but only if size was the problem.
 
-        `larger` is the last conversation that failed, and `reason` is the reason code of its failure.
+        `larger` is the last conversation that failed, and `error` is its failure.
         """
-        if reason == TOO_LARGE or await self._fails_for_size(larger, reason):
+        reason = error.failure.reason
+        # A busy server may answer only short requests in time, although the long one fits its window.
+        if isinstance(error, ModelError) and error.is_timeout:
+            self.caller.turn.notify(
+                "the request with the full history timed out, so the model saw only part of it this time;"
+                " raise the timeout of the ModelConfig or the gateway, or start a new conversation"
+            )
+        elif reason == TOO_LARGE or await self._fails_for_size(larger, reason):
             self.history.messages, self.history.summary = accepted.messages, accepted.summary
             self.caller.turn.notify("the conversation was shortened to fit the model's context window")
         else:

@@ -5,13 +5,13 @@ Nothing here runs a tool or calls a model. See "Catching up" in docs/design/conv
 
 from __future__ import annotations
 
-import json
 import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from a2a.types.a2a_pb2 import StreamResponse
+from pydantic_core import from_json
 
 from kagent_runtime import protocol
 from kagent_runtime.protocol import approvals
@@ -119,7 +119,7 @@ class _Replay:
         elif activity.phase == "started":
             self._running[activity.id] = self._start(activity)
         elif ended := self._running.pop(activity.id, None):
-            ended.result, ended.failed = activity.detail, activity.phase == "failed"
+            ended.result, ended.failed = activity.detail, activity.phase != "completed"
             if (turn := self._delegated.pop(ended, None)) and not ended.failed:
                 turn.reply = activity.detail
 
@@ -173,6 +173,7 @@ def _read_call(activity: protocol.Activity) -> PastCall:
     if activity.kind != "tool":
         return PastCall(activity.name, {"task": activity.detail})
     try:
-        return PastCall(activity.name, json.loads(activity.detail), activity.server)
-    except (ValueError, RecursionError):  # Very long arguments are cut off in an event.
-        return PastCall(activity.name, {}, activity.server)
+        arguments = from_json(activity.detail)
+    except ValueError:  # Very long arguments are cut off, and those of a refused call can be any text.
+        arguments = None
+    return PastCall(activity.name, arguments if isinstance(arguments, dict) else {}, activity.server)

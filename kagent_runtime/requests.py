@@ -35,6 +35,7 @@ from pydantic_ai.messages import (
     UserPromptPart,
 )
 from pydantic_ai.tools import ToolDefinition
+from pydantic_ai.usage import RequestUsage
 
 from kagent_runtime.config import ModelConfig, OutputConfig
 from kagent_runtime.engine import Turn
@@ -46,6 +47,7 @@ from kagent_runtime.providers import endpoint_variables
 from kagent_runtime.rate_limits import QuotaWait, explain_lasting_limit
 from kagent_runtime.replay import INTERRUPTED, NO_REPLY
 from kagent_runtime.tools import legal_name
+from kagent_runtime.truncation import is_truncated
 
 _SUMMARY: Final = "<summary-of-earlier-conversation>\n{}\n</summary-of-earlier-conversation>\n\n"
 _PLAIN_RESULT: Final = (
@@ -120,7 +122,8 @@ class Caller(ABC):
     async def send(self, request: Request, *, retry: bool = True) -> ModelResponse:
         """Return the model's response. If the provider reports a rate limit, wait and send the request again.
 
-        If `retry` is true, the request is also retried during a brief outage of the provider.
+        If `retry` is true, the request is also retried during a brief outage of the provider. If the
+        server seems to have read only part of the request, the user gets a notice.
 
         Raises:
             TurnError: The model failed.
@@ -128,7 +131,8 @@ class Caller(ABC):
         quota = QuotaWait()
         while True:
             try:
-                return await self._send(request, retry=retry)
+                response = await self._send(request, retry=retry)
+                break
             except ModelError as error:
                 # Another attempt would repeat the text that the user has seen.
                 if self.text:
@@ -138,16 +142,32 @@ class Caller(ABC):
                     raise explain_lasting_limit(error, measure(request.messages)) from None
             self.announce_wait(request.context.model, delay)
             await asyncio.sleep(delay)
+        if is_truncated(request, response.usage):
+            self.turn.notify(
+                f"model `{request.context.model.model}` seems to have read only part of the conversation, so"
+                " it may have missed its prompt or your message; raise the server's context window (in"
+                " Ollama, set OLLAMA_CONTEXT_LENGTH, or `num_ctx` if the model has that parameter)"
+            )
+        return response
 
     @abstractmethod
     async def _send(self, request: Request, *, retry: bool) -> ModelResponse:
         """Return the model's response, or raise TurnError."""
 
+    def record_usage(self, model: str, used: RequestUsage) -> None:
+        """Add the tokens of one response to the task's total."""
+        self.turn.usage.add(
+            model,
+            used.input_tokens,
+            used.output_tokens,
+            reasoning=used.output_reasoning_tokens,
+            cached=used.cache_read_tokens,
+        )
+
     def announce_wait(self, model: ModelConfig, seconds: float) -> None:
         """Tell the user about each wait for a rate limit. The task's notices list only the first."""
         message = f"waiting for the rate limit of model `{model.model}`"
-        if message not in self.turn.notices:
-            self.turn.notices.append(message)
+        self.turn.add_notice(message)
         self.turn.report(Activity("", "notice", "", "completed", f"{message}; retrying in {seconds:.0f} s"))
 
     async def close(self) -> None:  # noqa: B027 - optional
@@ -160,8 +180,10 @@ class Caller(ABC):
             self.text += text
 
     def error(self, model: ModelConfig, reason: str, status: int = 0, detail: str = "") -> ModelError:
-        """Return the error for a failed request. `status` is the HTTP status, or 0 if there is none."""
-        return model_error(reason, model.model, model.base_url or model.endpoint, status, detail)
+        """Return the error for a failed request. `model_error` describes the arguments."""
+        return model_error(
+            reason, model.model, model.base_url or model.endpoint, status, detail, provider=model.type
+        )
 
 
 def build_request(history: History, context: Context) -> Request:

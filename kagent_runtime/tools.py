@@ -11,14 +11,14 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final, Literal
-from urllib.parse import unquote
+from urllib.parse import quote, unquote
 from uuid import uuid4
 
 import yaml
 
 from kagent_runtime.config import AgentConfig, SkillConfig
 from kagent_runtime.engine import ApprovalRequiredError, Progress, TurnError, redact, used_session_file
-from kagent_runtime.protocol import Activity
+from kagent_runtime.protocol import Activity, Refusal
 from kagent_runtime.protocol.approvals import Decision, ToolCall
 from kagent_runtime.skills import read_skill
 from kagent_runtime.tracing import span
@@ -46,6 +46,14 @@ class ToolError(Exception):
     """A tool call failed. The model receives the error's text as the result, and the turn continues."""
 
 
+class RefusedCallError(Exception):
+    """The runtime will not run a call. The model receives the error's text, and may correct the call."""
+
+    def __init__(self, reason: Refusal, explanation: str) -> None:
+        super().__init__(f"The call did not run. {explanation}")
+        self.reason = reason
+
+
 @dataclass(frozen=True, slots=True)
 class AgentTool:
     """Something that the model can call: an MCP tool, a sub-agent or the skill loader.
@@ -53,6 +61,7 @@ class AgentTool:
     Attributes:
         name: The tool's real name, which the user sees. The model may know it by another one.
         call: Runs the tool. It raises ToolError to show an error to the model.
+        check: Returns what is wrong with a call's arguments, or an empty string if the call may run.
         server: The name of the tool's MCP server.
         session: Returns the identity of the server's current session, or an empty string if it has none.
         real_names: The real name of each argument that the model knows by another one.
@@ -63,6 +72,7 @@ class AgentTool:
     description: str
     schema: dict[str, Any]
     call: Callable[[dict[str, Any]], Awaitable[str]]
+    check: Callable[[dict[str, Any]], str] | None = None
     needs_approval: bool = False
     server: str = ""
     session: Callable[[], str] = str
@@ -83,11 +93,15 @@ class AgentTool:
             The result, without credentials and cut to `MAX_RESULT_LENGTH`.
 
         Raises:
+            RefusedCallError: The arguments are invalid. No event was recorded.
             ToolError: The call failed. This includes a sub-agent's failed model request.
             ApprovalRequiredError: This call, or a call by a Shared sub-agent, needs approval. The pending
                 call was added to `progress.waiting`.
         """
         arguments = {self.real_names.get(name, name): value for name, value in arguments.items()}
+        # Check first. Being asked about calls that cannot run teaches people to approve without reading.
+        if self.check and (problem := self.check(arguments)):
+            raise RefusedCallError(Refusal.INVALID_ARGUMENTS, problem)
         if self.needs_approval and approval is None:
             call = ToolCall(call_id, self.name, arguments, agent, server=self.server, session=self.session())
             progress.waiting.append(call)
@@ -119,7 +133,7 @@ class AgentTool:
         if self.kind == "tool":
             return self.name, json.dumps(arguments, ensure_ascii=False)
         if self.kind == "skill":
-            return str(arguments.get("name")), str(arguments.get("path") or "")
+            return escape_name(str(arguments.get("name"))), str(arguments.get("path") or "")
         return self.name, str(arguments.get("task", ""))
 
 
@@ -131,6 +145,12 @@ def legal_name(name: str) -> str:
     if len(legal) > MAX_NAME_LENGTH:
         legal = f"{legal[: MAX_NAME_LENGTH - 7]}_{hashlib.sha256(ascii(name).encode()).hexdigest()[:6]}"
     return legal
+
+
+def escape_name(name: str) -> str:
+    """Return a name that a model chose as one short ASCII word, so that it cannot imitate other output."""
+    escaped = quote(redact(name), safe="/:", errors="replace") or "(unnamed)"
+    return escaped if len(escaped) <= MAX_NAME_LENGTH else f"{escaped[:MAX_NAME_LENGTH]}..."
 
 
 def shorten(text: str, length: int) -> str:

@@ -5,7 +5,6 @@ See docs/guides/running-locally.md for the keys.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict
@@ -13,6 +12,7 @@ from typing import Any
 
 from a2a.types import a2a_pb2
 from google.protobuf.json_format import MessageToDict
+from pydantic_core import from_json
 
 from kagent_apply.conversations.log import build_task
 from kagent_apply.store.tasks import StoredTask, TaskStore
@@ -98,8 +98,8 @@ def _record_start(activity: protocol.Activity, calls: list[Json]) -> Json:
     arguments: object = {"path" if activity.kind == "skill" else "task": activity.detail}
     if activity.kind == "tool":
         arguments = activity.detail
-        with suppress(ValueError, RecursionError):
-            arguments = json.loads(activity.detail)
+        with suppress(ValueError):  # Arguments that are malformed or were shortened stay text.
+            arguments = from_json(activity.detail, allow_inf_nan=False)
     new = _describe_call(activity.kind, activity.name, activity.server, activity.agent, arguments)
     same = ("name", "server", "agent", "arguments")
     approved = (

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, fields
+from enum import StrEnum
 from itertools import groupby
 from typing import Any, Final, Literal, TypeVar
 from uuid import uuid4
@@ -18,6 +19,7 @@ from uuid import uuid4
 import grpc
 from a2a.types import a2a_pb2
 from google.protobuf import json_format
+from google.protobuf.struct_pb2 import Value
 from opentelemetry import propagate
 
 from kagent_runtime.protocol import usage, values
@@ -38,6 +40,8 @@ NOTICES_KEY: Final = "kagent.dev/notices"
 """The task metadata key for the list of problems that did not stop the task."""
 DRIFT_KEY: Final = "kagent.dev/drifted-servers"
 """The task metadata key for the list of MCP servers whose tools differ from the definitions in Git."""
+REFUSED_KEY: Final = "kagent.dev/refused-calls"
+"""The task metadata key for the number of tool calls that the runtime refused, by `Refusal`."""
 MAY_RUN_KEY: Final = "kagent.dev/may-still-run"
 """The task metadata key that is set if a task has ended, but its agent is not known to have stopped."""
 SENDER_KEY: Final = "kagent.dev/sender"
@@ -46,7 +50,7 @@ WHOLE_KEY: Final = "kagent.dev/whole"
 """The event metadata key that marks the whole reply so far, which an answer to the task will extend."""
 TRANSCRIPT_EXTENSION: Final = "https://kagent.dev/extensions/transcript/v1"
 """The URI of the A2A extension that makes GetTask return a task's transcript. Also its metadata key."""
-TASK_METADATA_KEYS: Final = frozenset({usage.EXTENSION, NOTICES_KEY, DRIFT_KEY, MAY_RUN_KEY})
+TASK_METADATA_KEYS: Final = frozenset({usage.EXTENSION, NOTICES_KEY, DRIFT_KEY, REFUSED_KEY, MAY_RUN_KEY})
 """The metadata keys that a task takes over from its status updates."""
 REPLY_ARTIFACT: Final = "reply"
 SKILL_SERVICE: Final = "kagent.runtime.v1alpha1.Skills"
@@ -71,12 +75,22 @@ _RPC_SECONDS: Final = 30.0
 _RESTORE_SECONDS: Final = 240.0
 
 
+class Refusal(StrEnum):
+    """Why the runtime did not run a tool call that the model asked for."""
+
+    UNKNOWN_TOOL = "unknown_tool"
+    UNREADABLE_ARGUMENTS = "unreadable_arguments"
+    INVALID_ARGUMENTS = "invalid_arguments"
+    TOO_MANY_CALLS = "too_many_calls"
+
+
 @dataclass(frozen=True, slots=True)
 class Activity:
     """A progress event: a notice for the user, or the start or end of a call to a tool, skill or sub-agent.
 
     Attributes:
         id: The same for the start and the end of one call.
+        phase: A call ends as `refused` if the runtime did not let it run.
         detail: A call's arguments (at the start), its result (at the end), or a notice's text.
         agent: The sub-agent that made the call, or empty if the sandbox's main agent made it.
         server: The name of a tool's MCP server.
@@ -85,7 +99,7 @@ class Activity:
     id: str
     kind: Literal["tool", "skill", "shared", "dedicated", "notice"]
     name: str
-    phase: Literal["started", "completed", "failed"]
+    phase: Literal["started", "completed", "failed", "refused"]
     detail: str = ""
     agent: str = ""
     server: str = ""
@@ -272,6 +286,13 @@ def read_activity(status: a2a_pb2.TaskStatus) -> Activity | None:
 def read_failure(status: a2a_pb2.TaskStatus) -> Failure | None:
     """Return the reason, message and hint in a failed task's status, or None if it has none."""
     return _read_record(status, _FAILURE_KEY, Failure)
+
+
+def read_refusals(task: a2a_pb2.Task) -> dict[str, int]:
+    """Return how many of a task's calls were refused, by `Refusal`. Ignore any other key or invalid count."""
+    reported = task.metadata.fields.get(REFUSED_KEY, Value()).struct_value.fields
+    counts = {reason.value: reported.get(reason, Value()).number_value for reason in Refusal}
+    return {reason: int(count) for reason, count in counts.items() if 0 < count < 2**53}
 
 
 def is_outcome_unknown(status: a2a_pb2.TaskStatus) -> bool:

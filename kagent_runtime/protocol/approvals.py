@@ -16,11 +16,15 @@ from a2a.types import a2a_pb2
 from a2a.types.a2a_pb2 import Message, Part
 from google.protobuf import json_format, struct_pb2
 
+from kagent_runtime.protocol import values
+
 EXTENSION: Final = "https://kagent.dev/extensions/hitl/v1"
 
 _REQUEST: Final = "tool_approval_request"
 _RESPONSE: Final = "tool_approval_response"
 _USER_INPUT: Final = "is_user_input"
+_MAX_STRUCT_VALUES: Final = 1000
+_MAX_STRUCT_DEPTH: Final = 24
 _TRUE: Final = struct_pb2.Value(bool_value=True)
 
 
@@ -166,12 +170,14 @@ def read_decisions(message: Message, calls: Sequence[ToolCall]) -> list[Decision
 
 
 def _struct_arguments(arguments: dict[str, Any]) -> dict[str, Any]:
-    """Return `arguments`, or their JSON text if protobuf cannot represent a value, such as infinity."""
-    struct = struct_pb2.Struct()
+    """Return `arguments`, or their JSON text if a protobuf message could not carry them.
+
+    That is so for a value such as infinity, and for arguments that are too deep or too many to decode.
+    """
     try:
-        struct.update(arguments)
-        json_format.MessageToDict(struct)
-    except (OverflowError, ValueError):
+        values.check_json(json.dumps(arguments, allow_nan=False).encode(), _MAX_STRUCT_VALUES)
+        json_format.ParseDict(arguments, struct_pb2.Struct(), max_recursion_depth=_MAX_STRUCT_DEPTH)
+    except (OverflowError, ValueError, json_format.ParseError, values.TooManyValuesError):
         return {"json": json.dumps(arguments)}
     return arguments
 

@@ -47,11 +47,12 @@ from pydantic_ai.messages import (
     ToolCallPart,
     ToolReturnPart,
 )
+from pydantic_ai.usage import RequestUsage
 
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import is_prompt, part_files, part_text, read_arguments
-from kagent_runtime.model_errors import REJECTED, TOO_LARGE, reason_for_status
+from kagent_runtime.model_errors import REJECTED, TOO_LARGE, UNAVAILABLE
 from kagent_runtime.providers import DEFAULT_CLAUDE_TOKENS, api_key
 from kagent_runtime.requests import Context, Request
 from kagent_runtime.sdk.session import Exchange, Session, cli_environment, system_prompt
@@ -103,7 +104,15 @@ class _Reply:
 
     def response(self) -> ModelResponse:
         parts = [_decode(block) for block in self.blocks]
-        return ModelResponse(parts, finish_reason=_INCOMPLETE.get(self.stop_reason))
+        reason = "tool_call" if self.stop_reason == "tool_use" else _INCOMPLETE.get(self.stop_reason)
+        return ModelResponse(parts, usage=self.count_tokens(), finish_reason=reason)
+
+    def count_tokens(self) -> RequestUsage:
+        names = "input_tokens", "cache_creation_input_tokens", "cache_read_input_tokens", "output_tokens"
+        new, written, cached, output = (self.usage.get(name) or 0 for name in names)
+        return RequestUsage(
+            input_tokens=new + written + cached, cache_read_tokens=cached, output_tokens=output
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +127,7 @@ class _Failure:
     def of(cls, result: ResultMessage) -> _Failure:
         status = result.api_error_status or 0
         too_long = result.terminal_reason in ("prompt_too_long", "blocking_limit")
-        reason = TOO_LARGE if too_long else reason_for_status(status)
+        reason = TOO_LARGE if too_long else UNAVAILABLE
         return cls(reason, status, result.result or "; ".join(result.errors or ()))
 
 
@@ -231,6 +240,11 @@ class ClaudeSession(Session):
             case {"type": "message_start", "message": start}:
                 # If an earlier message had begun, Claude Code has sent a request that we did not ask for.
                 self.has_diverged |= bool(reply.usage)
+                # It asks again after a response that it cannot use, which the agent loop then never sees.
+                if reply.stop_reason in ("end_turn", "tool_use"):
+                    self.turn.notify(
+                        "the model's response was empty or lacked its tool call, so Claude Code asked again"
+                    )
                 # It either continues a reply that ran out of tokens, so the text so far is kept, or retries.
                 texts = [block for block in reply.blocks if "text" in block]
                 reply.blocks = texts if reply.stop_reason == "max_tokens" else []
@@ -243,12 +257,8 @@ class ClaudeSession(Session):
                     reply.blocks[-1][key] = reply.blocks[-1].get(key, "") + delta[key]
             case {"type": "message_delta", "delta": delta}:
                 reply.stop_reason = delta.get("stop_reason")
-                self._count_tokens(reply.usage, event.get("usage") or {})
-
-    def _count_tokens(self, at_start: dict[str, Any], at_end: dict[str, Any]) -> None:
-        names = "input_tokens", "cache_creation_input_tokens", "cache_read_input_tokens", "output_tokens"
-        new, written, cached, output = (at_end.get(name) or at_start.get(name) or 0 for name in names)
-        self.turn.usage.add(self._context.model.model, new + written + cached, output, cached=cached)
+                reply.usage |= {name: count for name, count in (event.get("usage") or {}).items() if count}
+                self.record_usage(self._context.model.model, reply.count_tokens())
 
     async def _list_tools(self, _context: object, _params: object) -> types.ListToolsResult:
         meta = {"anthropic/maxResultSizeChars": 500_000}

@@ -5,6 +5,8 @@ response. Without them, a request that is too large ever to fit a quota would lo
 limit, and a refusal would look like success. `codex.py` therefore points Codex at this relay, and reads those
 details from `Relay.latest`.
 
+The relay makes one change to a request: `_move_prompt` puts the prompt where every server reads it.
+
 The relay listens on the loopback interface while Codex runs. It contacts only the origin (scheme, host and
 port) of the configured model, and holds no API key of its own.
 """
@@ -84,7 +86,9 @@ class Relay:
             if headers.get("host", "").startswith(HOST):  # Any other value is from the ModelConfig.
                 del headers["host"]
             try:
-                forwarded = provider.build_request("POST", self._url.geturl(), headers=headers, content=body)
+                forwarded = provider.build_request(
+                    "POST", self._url.geturl(), headers=headers, content=_move_prompt(body)
+                )
                 async with contextlib.aclosing(await _send(provider, forwarded)) as response:
                     if response.is_success:
                         await _pass_back(response, codex, outcome)
@@ -93,6 +97,21 @@ class Relay:
             except (httpx2.HTTPError, httpx2.InvalidURL) as error:
                 # Codex sees its own connection break, and retries as it would without the relay.
                 outcome.network_error = str(error) or type(error).__name__
+
+
+def _move_prompt(body: bytes) -> bytes:
+    """Return a request with the agent's prompt in `instructions`, the Responses API's own field for it.
+
+    Codex sends the prompt as a first message with the role `developer`. Ollama passes that role on to the
+    model's chat template, and a template that does not know the role drops the message without an error.
+    """
+    with contextlib.suppress(ValueError):  # The provider will explain what is wrong with such a request.
+        match request := json.loads(body):
+            case {"input": [{"role": "developer", "content": list(blocks)}, *conversation]}:
+                texts = [request.get("instructions"), *(block.get("text") for block in blocks)]
+                request |= {"instructions": "\n\n".join(filter(None, texts)), "input": conversation}
+                return json.dumps(request, ensure_ascii=False, separators=(",", ":")).encode()
+    return body
 
 
 async def _send(provider: httpx2.AsyncClient, request: httpx2.Request) -> httpx2.Response:

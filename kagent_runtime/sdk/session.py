@@ -23,7 +23,7 @@ from typing import ClassVar, Final, cast
 from pydantic_ai.messages import ModelResponse, ToolReturnPart
 
 from kagent_runtime.engine import TurnError
-from kagent_runtime.history import part_files
+from kagent_runtime.history import part_files, read_arguments
 from kagent_runtime.requests import Caller, Context, Request
 
 Exchange = AsyncGenerator[ModelResponse, Sequence[ToolReturnPart]]
@@ -84,9 +84,10 @@ class Session(Caller):
                 f"{self.program} stopped unexpectedly: {cause}",
                 "check the sandbox's log and memory limit, then send the message again",
             ) from None
-        # If the model calls an unknown tool, the CLI answers with a result of its own instead of ours.
+        # The CLI answers an unknown tool or unreadable arguments with a result of its own instead of ours.
         names = {tool.name for tool in request.context.tools}
-        self.has_diverged |= any(call.tool_name not in names for call in response.tool_calls)
+        for call in response.tool_calls:
+            self.has_diverged |= call.tool_name not in names or read_arguments(call) is None
         self._prefix = request.prefix_with(response) if response.tool_calls else ""
         return response
 

@@ -23,6 +23,8 @@ from tests.render.artifacts.git.backend import git_backend
 from tests.render.artifacts.oci.documents import CONFIG, RUNTIME_LABELS, Library
 from tests.render.artifacts.oci.registry import serving_registry
 from tests.servers import Request, serving, tunnel
+from tests.support import TESTS
+from tests.venvs import venv_install
 
 
 def _serve_local_model(shell: Shell, script: Script) -> None:
@@ -66,6 +68,29 @@ def _provide_cluster_and_mcp_server(shell: Shell) -> None:
     assert cluster.kubectl("create", "serviceaccount", "default").status == 0
     shell.environment["KUBECONFIG"] = str(cluster.kubeconfig)
     _serve_local_model(shell, _answer_as_oncall_assistant)
+
+
+def _answer_as_git_assistant(request: ModelRequest) -> Reply:
+    if "Switch" in request.prompt:
+        call, reply = Call("git_checkout", {"repo_path": ".", "branch_name": "fix"}), "I switched to fix."
+    else:
+        call, reply = (
+            Call("git_create_branch", {"repo_path": ".", "branch_name": "fix"}),
+            "I created the branch fix.",
+        )
+    if not request.results:
+        return call
+    return "I cannot do that with my tools." if "did not run" in request.results[0] else reply
+
+
+def _provide_git_server(shell: Shell) -> None:
+    """Provide the real mcp-server-git and a scripted model."""
+    python = venv_install(TESTS / "oracles/mcp-servers", "mcp-server-git")
+    programs = shell.home / ".programs"
+    programs.mkdir()
+    (programs / "mcp-server-git").symlink_to(python.with_name("mcp-server-git"))
+    shell.environment["PATH"] = f"{programs}{os.pathsep}{shell.environment['PATH']}"
+    _serve_local_model(shell, _answer_as_git_assistant)
 
 
 def _skill_file(name: str, description: str, text: str) -> dict[str, bytes]:
@@ -142,6 +167,7 @@ def _provide_tokens(shell: Shell) -> None:
 
 SERVICES: dict[str, Callable[[Shell], None]] = {
     "docs/guides/access-control.md": _provide_tokens,
+    "docs/guides/ollama.md": _provide_git_server,
     "docs/guides/running-locally.md": lambda shell: _serve_local_model(shell, _answer_as_assistant),
     "docs/guides/skills.md": _serve_skill_repository,
     "docs/guides/tools.md": _provide_cluster_and_mcp_server,

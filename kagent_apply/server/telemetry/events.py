@@ -15,7 +15,7 @@ from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.model.instance import Instance
 from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.telemetry.metrics import Metrics
-from kagent_runtime.protocol import DRIFT_KEY, NOTICES_KEY, read_failure
+from kagent_runtime.protocol import DRIFT_KEY, NOTICES_KEY, read_failure, read_refusals
 from kagent_runtime.protocol.usage import read_usage
 
 CONTROLLER_MESSAGES: Final = {
@@ -71,6 +71,7 @@ class EventReporter:
         if not path:  # A task's usage includes that of its Dedicated agents.
             for model, counts in read_usage(task.metadata).models.items():
                 self._metrics.record_tokens(instance.agent, model, counts)
+        self._metrics.record_refusals(instance.agent, read_refusals(task))
         fields = asdict(instance.agent) | {"instance": instance.id, "sandbox": path, "task": task.id}
         for notice in task.metadata.fields.get(NOTICES_KEY, Value()).list_value.values:
             _TASK_LOG.info("task notice", extra=fields | {"notice": notice.string_value})

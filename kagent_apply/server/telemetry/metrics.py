@@ -123,6 +123,12 @@ class Metrics:
         self._drift = self._counter(
             "tool_drift", "Tasks whose MCP server differed from its pin.", *agent, "server"
         )
+        self._refused = self._counter(
+            "refused_tool_calls",
+            "Tool calls that a model asked for and the runtime refused.",
+            *agent,
+            "reason",
+        )
         self._reported: set[str] = set()
 
     def record_rpc_start(self) -> None:
@@ -170,6 +176,11 @@ class Metrics:
     def record_drift(self, agent: AgentName, server: str) -> None:
         """Count a task during which an MCP server's tools differed from the definitions pinned in Git."""
         self._get_series(self._drift, agent.namespace, agent.agent_template, self._limit_label(server)).inc()
+
+    def record_refusals(self, agent: AgentName, counts: Mapping[str, int]) -> None:
+        """Count the tool calls that were refused during a task. The keys are values of `Refusal`."""
+        for reason, count in counts.items():
+            self._get_series(self._refused, agent.namespace, agent.agent_template, reason).inc(count)
 
     def _limit_label(self, value: str) -> str:
         """Return `value` for use as a metric label, or `other` if there are too many distinct values."""

@@ -15,7 +15,7 @@ from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.model.instance import InstanceName, Operation
 from kagent_apply.server.auth.audit import RpcRecord
 from kagent_apply.server.telemetry.events import CONTROLLER_MESSAGES, EventReporter
-from kagent_runtime.protocol import DRIFT_KEY
+from kagent_runtime.protocol import DRIFT_KEY, REFUSED_KEY
 from tests.apply.server.fakes import instance
 from tests.apply.server.telemetry.scraping import new_metrics
 
@@ -93,6 +93,21 @@ def test_controller_warns_once_until_recovery(
 
 def test_every_controller_event_has_a_message() -> None:
     assert set(CONTROLLER_MESSAGES) == set(EventKind)
+
+
+@pytest.mark.parametrize("sandbox", ["", "reviewer"])
+def test_refused_calls_are_counted_only_under_known_reasons(sandbox: str) -> None:
+    metrics, task = new_metrics(), Task()
+    task.metadata[REFUSED_KEY] = {
+        "unknown_tool": 2,
+        "drop_ledger": 1,
+        "too_many_calls": -1,
+        "invalid_arguments": "x",
+    }
+    EventReporter(metrics).on_task(instance(), sandbox, task)
+    samples = [sample for family in metrics.registry.collect() for sample in family.samples]
+    (refused,) = [sample for sample in samples if sample.name == "kagent_apply_refused_tool_calls_total"]
+    assert (refused.labels["reason"], refused.value) == ("unknown_tool", 2)
 
 
 def test_tool_drift_is_counted_and_logged(caplog: pytest.LogCaptureFixture) -> None:

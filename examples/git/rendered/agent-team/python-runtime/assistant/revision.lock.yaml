@@ -1,0 +1,55 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: PreparedRevision
+metadata:
+  namespace: agent-team
+  name: assistant-python-runtime
+spec:
+  format: 1
+  target: ateapi/v1
+  labels:
+    example.com/runtime: python
+  harness:
+    name: python-runtime
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
+    workload.image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+    allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
+  settings:
+    substrate.workerPool: default
+    substrate.previewGates: []
+  runtime: kagent-runtime
+  agents:
+    /:
+      template: assistant
+      description: Explains a Git repository, and creates branches in it.
+      modelConfig.name: default-model
+      systemPrompt: |
+        You help with the Git repository in the current directory.
+        Always pass "." as repo_path.
+      tools:
+        - git/git_log: allowed
+          git/git_status: allowed
+        - git/git_create_branch: needs approval
+  models:
+    default-model:
+      provider: OpenAI
+      model: gpt-6.1-terra
+      apiKeySecret: model-credentials # pragma: allowlist secret
+      apiKeySecretKey: token # pragma: allowlist secret
+  servers:
+    git:
+      description: Reads and changes a Git repository.
+      url: http://mcp-server-git.tools.svc.cluster.local:8080/mcp
+  sandboxes:
+    /:
+      reaches:
+        http://mcp-server-git.tools.svc.cluster.local:8080: {}
+        https://api.openai.com:443:
+          authorization:
+            prefix: "Bearer "
+            secret: model-credentials/token # pragma: allowlist secret
+            env: OPENAI_API_KEY
+  digests:
+    /:
+      actorTemplate: assistant-python-runtime-3c939b9e23a3@sha256:58cc9ae0dda2f6be0140c04515b88d9fd891fe687bba9bd8496bb6f69d5d9279
+  revision: sha256:92c874efd0d33316ddb2d628e6176e669a0beeabda0201670b9ec45457475c09

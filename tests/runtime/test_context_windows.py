@@ -1,0 +1,152 @@
+"""Test how a full context window is told from cached tokens and timeouts. See also `test_ollama.py`."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kagent_local.conformance.model import Raw
+from kagent_runtime.model_errors import REJECTED, TOO_LARGE, UNAVAILABLE, model_error
+from tests.runtime.replies import answering
+from tests.runtime.strict import (
+    CLIS,
+    Ends,
+    World,
+    _aws_stream,
+    _bedrock_events,
+    encode_answer,
+    error,
+    open_world,
+)
+
+ON_CLIS = [pytest.param(engine, marks=pytest.mark.process) for engine in CLIS]
+LONG = "The pool is full. " * 200  # 1,000 tokens
+LLAMA_CPP_OVERFLOW = (
+    "request (3964 tokens) exceeds the available context size (2048 tokens), try increasing it"
+)
+
+
+@pytest.fixture
+def world() -> Iterator[World]:
+    with open_world() as opened:
+        yield opened
+
+
+def counted(api: str, new: int, read: int = 0, written: int = 0, seal: str = "") -> Raw:
+    """Return a response that reports new input tokens, and those read from and written to the cache."""
+    api, total = CLIS.get(api, api), new + read + written
+    usage: dict[str, Any]
+    if api == "bedrock":
+        usage = {"inputTokens": new, "cacheReadInputTokens": read, "cacheWriteInputTokens": written}
+        usage |= {"outputTokens": 1, "totalTokens": total + 1}
+        return _aws_stream([*_bedrock_events(Ends("", ["Hi"]), ""), ("metadata", {"usage": usage})])
+    response = encode_answer(api, "Hi", seal)
+    if api == "gemini":
+        usage = {"promptTokenCount": total, "cachedContentTokenCount": read}
+        old, field = '(?="candidates")', '"usageMetadata": {}, '
+    elif api == "chat":
+        usage = {"prompt_tokens": total, "prompt_tokens_details": {"cached_tokens": read}}
+        usage |= {"completion_tokens": 1, "total_tokens": total + 1}
+        old, field = '(?="choices")', '"usage": {}, '
+    else:
+        usage = {"input_tokens": total, "input_tokens_details": {"cached_tokens": read}}
+        if api == "anthropic":
+            usage = {
+                "input_tokens": new,
+                "cache_read_input_tokens": read,
+                "cache_creation_input_tokens": written,
+            }
+        usage |= {"output_tokens": 1, "total_tokens": total + 1}
+        old, field = '"usage": {.*?}', '"usage": {}'
+    return replace(response, body=re.sub(old, field.format(json.dumps(usage)), str(response.body)))
+
+
+@pytest.mark.parametrize("api", ["chat", "responses", "anthropic", "gemini", "bedrock", *ON_CLIS])
+def test_cached_tokens_count_as_read(world: World, tmp_path: Path, api: str) -> None:
+    world.provider.script = answering(
+        counted(api, 50, written=1000), counted(api, 60, read=1000), counted(api, 70)
+    )
+    with world.run(tmp_path, api) as actor:
+        assert [len(actor.ask(text).notices) for text in (LONG, "Hi", "Hi")] == [0, 0, 1]
+
+
+@pytest.mark.parametrize(
+    ("text", "counts", "is_reported"),
+    [
+        pytest.param(LONG, [1], False, id="placeholder"),
+        pytest.param("Hi", [4096], False, id="round count by chance"),
+        pytest.param(LONG, [2048], True, id="exactly a window"),
+        pytest.param(LONG, [3900, 3900], True, id="count stops growing"),
+        pytest.param(LONG, [3900, 4900], False, id="count grows"),
+        pytest.param("连接池已经满了" * 500, [500], True, id="text without spaces"),
+        pytest.param("=" * 4000 + " " * 4000, [150], False, id="long tokens"),
+    ],
+)
+def test_token_counts(world: World, tmp_path: Path, text: str, counts: list[int], is_reported: bool) -> None:
+    world.provider.script = answering(*(counted("chat", count) for count in counts))
+    with world.run(tmp_path) as actor:
+        outcomes = [actor.ask(text) for _ in counts]
+    assert (outcomes[-1].text, bool(outcomes[-1].notices)) == ("Hi", is_reported)
+
+
+def test_reasoning_that_the_provider_discards_is_not_missed(world: World, tmp_path: Path) -> None:
+    counts = iter([100, 5000, 150])
+    world.provider.script = lambda prompt: counted("responses", next(counts), seal=prompt.seal)
+    with world.run(tmp_path, "responses") as actor:
+        assert [actor.ask().notices for _ in range(3)] == [[], [], []]
+
+
+@pytest.mark.parametrize("api", ["chat", *ON_CLIS])
+def test_every_engine_recognizes_the_overflow_of_llama_cpp(world: World, tmp_path: Path, api: str) -> None:
+    world.provider.script = lambda _: error(400, LLAMA_CPP_OVERFLOW)
+    with world.run(tmp_path, api) as actor:
+        assert actor.ask().failure.reason == TOO_LARGE
+
+
+@pytest.mark.parametrize(
+    ("suggested", "status", "message", "reason"),
+    [
+        (REJECTED, 408, "Please reduce the length of the prompt.", UNAVAILABLE),
+        (REJECTED, 400, "The request took too long.", UNAVAILABLE),
+        (REJECTED, 499, "context deadline exceeded", UNAVAILABLE),
+        (TOO_LARGE, 400, "litellm.Timeout: no fallback with a larger context window", UNAVAILABLE),
+        (UNAVAILABLE, 400, "Unknown parameter: timeout", REJECTED),
+        (UNAVAILABLE, 400, "Prompt is too long. {'input': 'The pod timed out'}", TOO_LARGE),
+        (UNAVAILABLE, 400, "Invalid role. {'input': 'What is a context window?'}", REJECTED),
+        (UNAVAILABLE, 503, "Too many tokens", UNAVAILABLE),
+    ],
+)
+def test_classification(suggested: str, status: int, message: str, reason: str) -> None:
+    assert model_error(suggested, "m", "", status, message).failure.reason == reason
+
+
+def test_timeouts_do_not_make_the_agent_forget(world: World, tmp_path: Path) -> None:
+    with world.run(tmp_path) as actor:
+        actor.reply(LONG)
+        world.provider.window, world.provider.overflow = len(LONG), error(504)
+        assert "timed out" in actor.ask().notices[-1]
+        world.provider.window = 1 << 30
+        actor.reply()
+    assert world.last.texts("user")[0] == LONG
+
+
+@pytest.mark.parametrize(
+    ("api", "path", "advice"),
+    [
+        ("chat", "", "need `/v1`"),
+        ("anthropic", "", "Messages API"),
+        pytest.param("claude", "/v1", "remove `/v1`", marks=pytest.mark.process),
+    ],
+)
+def test_hint_for_a_wrong_path_fits_the_api(
+    world: World, tmp_path: Path, api: str, path: str, advice: str
+) -> None:
+    world.provider.script = lambda _: Raw(404, "404 page not found", "text/plain")
+    with world.run(tmp_path, api, model=world.model(api) | {"base_url": world.origin + path}) as actor:
+        assert advice in actor.ask().failure.hint
