@@ -162,7 +162,7 @@ EOF
 kagent-render render >"$workdir/render.log" 2>&1
 commit "Add an operator"
 wait_for_log "serving new revision.*commit=$(git rev-parse --short=12 HEAD)"
-create create operator
+create create operator --request-id rollback
 # With its output redirected, `send` cannot ask. It prints the waiting call after a `?`, and exits with status 1.
 send "$id" "Roll back checkout." 2>"$workdir/waiting" || true
 grep '^? ' "$workdir/waiting"

@@ -167,7 +167,7 @@ class History(BaseModel):
             if isinstance(part, TextPart | ThinkingPart):
                 part.content = _join_surrogates(part.content)
             elif isinstance(part, ToolCallPart):
-                part.tool_name = _join_surrogates(part.tool_name)
+                part.tool_name = _join_surrogates(str(part.tool_name))
                 # Some clients parse the arguments. As text, they can be saved however malformed they are.
                 if not isinstance(part.args, str | None):
                     part.args = json.dumps(part.args, ensure_ascii=False)

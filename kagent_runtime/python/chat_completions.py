@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from openai import omit
 from openai.types.chat import ChatCompletion, ChatCompletionMessage
-from openai.types.chat.chat_completion_chunk import ChatCompletionChunk, Choice
+from openai.types.chat.chat_completion_chunk import ChatCompletionChunk, Choice, ChoiceDeltaToolCallFunction
 from pydantic_ai.messages import ModelResponse, ModelResponseStreamEvent, ThinkingPart
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIStreamedResponse
 from pydantic_ai.profiles.openai import OpenAIModelProfile
@@ -55,7 +55,9 @@ class _Stream(OpenAIStreamedResponse):
 
     def _map_tool_call_delta(self, choice: Choice) -> Iterable[ModelResponseStreamEvent]:
         for delta in choice.delta.tool_calls or ():
-            name = (delta.function and delta.function.name) or ""
+            # pydantic-ai would silently drop a call whose name is None. With an empty name, it is refused.
+            delta.function = delta.function or ChoiceDeltaToolCallFunction()
+            name = delta.function.name = delta.function.name or ""
             known = self._calls.get(delta.index)
             # A piece starts a new call if its index is new, or if it has a name and another ID.
             if known is None or (name and delta.id and delta.id != known.id):
@@ -65,7 +67,7 @@ class _Stream(OpenAIStreamedResponse):
             else:
                 delta.id = None
                 # Some servers repeat the name in every piece, and pydantic-ai would join the repetitions.
-                if delta.function and name == known.name:
+                if name == known.name:
                     delta.function.name = None
             delta.index = known.number
         return super()._map_tool_call_delta(choice)

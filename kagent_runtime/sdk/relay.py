@@ -41,11 +41,13 @@ class Outcome:
         failure: The provider's response, if it is an error or a redirect that was not followed.
         network_error: Why the connection to the provider failed, or empty.
         refusal: The model's explanation, if it refused to answer.
+        has_calls: Whether the response has a tool call. Codex silently drops one that it cannot parse.
     """
 
     failure: httpx2.Response | None = None
     network_error: str = ""
     refusal: str | None = None
+    has_calls: bool = False
 
 
 class Relay:
@@ -159,28 +161,27 @@ async def _pass_back(response: httpx2.Response, codex: _Connection, outcome: Out
     async for chunk in response.aiter_bytes():
         *lines, unfinished = (unfinished + chunk).split(b"\n")
         for line in lines:
-            refusal = _read_refusal(line)
-            if refusal is not None:
-                outcome.refusal = refusal
+            _record_event(line, outcome)
         await codex.send(h11.Data(chunk))
     await codex.send(h11.EndOfMessage())
 
 
-def _read_refusal(line: bytes) -> str | None:
-    """Return the text of a refusal, if this line of an event stream completes one."""
+def _record_event(line: bytes, outcome: Outcome) -> None:
+    """Update `outcome` if this line of an event stream completes a refusal or a tool call."""
     try:
         event = json.loads(line.removeprefix(b"data:"))
     except ValueError:
-        return None
+        return
     match event:
         case {"type": "response.refusal.done", "refusal": str(text)}:
-            return text
+            outcome.refusal = text
         case {
             "type": "response.output_item.done",
             "item": {"content": [*_, {"type": "refusal", "refusal": str(text)}]},
         }:
-            return text
-    return None
+            outcome.refusal = text
+        case {"type": "response.output_item.done", "item": {"type": str(kind)}} if kind.endswith("_call"):
+            outcome.has_calls = True
 
 
 def _end_to_end(headers: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
