@@ -326,13 +326,13 @@ def transcript(messages: Sequence[ModelMessage]) -> str:
 def read_arguments(call: ToolCallPart) -> dict[str, Any] | None:
     """Return a call's arguments, or None if they are not a JSON object."""
     try:
-        # Unlike `json.loads`, this rejects what could not be sent on to a tool or back to the provider: NaN,
-        # half of a surrogate pair, and hundreds of levels of nesting.
+        # Refuse what could not be sent on to a tool or back to the provider. Unlike `json.loads`, `from_json`
+        # rejects half of a surrogate pair and hundreds of levels of nesting. `dumps` rejects NaN and 1e999,
+        # which the MCP SDK would send as null.
         arguments = (
-            from_json(call.args.encode(), allow_inf_nan=False)
-            if isinstance(call.args, str) and call.args
-            else call.args or {}
+            from_json(call.args.encode()) if isinstance(call.args, str) and call.args else call.args or {}
         )
+        json.dumps(arguments, allow_nan=False)
     except ValueError:
         return None
     return arguments if isinstance(arguments, dict) else None

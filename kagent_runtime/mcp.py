@@ -433,10 +433,6 @@ class _Session:
 
     async def call(self, name: str, arguments: dict[str, Any], meta: Any = None) -> types.CallToolResult:
         """Call a tool once. Raise ToolError, with a message for the model, if there is no result."""
-        try:
-            json.dumps(arguments, allow_nan=False)  # The MCP SDK would send NaN and infinity as null.
-        except ValueError:
-            raise ToolError("Numbers in the arguments must be finite.") from None
         statuses: list[int] = []
         _STATUSES.set(statuses)
         try:

@@ -24,8 +24,9 @@ if TYPE_CHECKING:
 
 _TOKEN: Final = re.compile(
     r"""
-      [\u3040-\ud7ff]{1,3}              # Chinese, Japanese or Korean, where words are short or have no spaces
-    | [A-Za-z'\u00c0-\u1fff]+           # a word in an alphabet
+      [A-Za-z'\u00c0-\u1fff]+           # a word in an alphabet
+    | [\u3040-\u30ff]{1,10}             # Japanese kana, in which a whole phrase can be one token
+    | [\u3400-\ud7ff]{1,3}              # Chinese or Korean characters
     | [0-9]{1,3}
     | [!-/:-@\[-`{-~](?=[\s0-9])        # the end of punctuation that cannot share a token with a word
     """,
@@ -37,7 +38,7 @@ _MIN_REAL_COUNT: Final = 16
 """A server that does not count tokens reports a placeholder below this number, such as 0 or 1."""
 _TOLERATED_SHARE: Final = 0.1
 _TOLERATED_TOKENS: Final = 32
-_USUAL_WINDOWS: Final = frozenset(2**power for power in range(9, 19))
+_USUAL_WINDOWS: Final = frozenset(2**power for power in range(11, 19))
 
 
 def is_truncated(request: Request, usage: RequestUsage) -> bool:
@@ -55,8 +56,12 @@ def is_truncated(request: Request, usage: RequestUsage) -> bool:
         return True
 
     # A log full of numbers can have three times as many tokens as we expect, which would hide a large loss.
-    # But when Ollama cuts within a message, what remains fills the window exactly.
-    return not cached and usage.input_tokens in _USUAL_WINDOWS and usage.input_tokens < 3 * expected
+    # But when Ollama cuts within a message, what remains fills the window exactly. A few counts are such a
+    # number by chance, so this rule is not applied to a provider's own host.
+    model = request.context.model
+    may_be_ollama = model.type == "ollama" or bool(model.base_url)
+    fills_window = usage.input_tokens in _USUAL_WINDOWS and usage.input_tokens < 3 * expected
+    return may_be_ollama and fills_window and not cached
 
 
 def _count_fewest_tokens(request: Request) -> int:

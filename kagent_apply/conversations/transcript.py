@@ -5,6 +5,7 @@ See docs/guides/running-locally.md for the keys.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict
@@ -99,7 +100,9 @@ def _record_start(activity: protocol.Activity, calls: list[Json]) -> Json:
     if activity.kind == "tool":
         arguments = activity.detail
         with suppress(ValueError):  # Arguments that are malformed or were shortened stay text.
-            arguments = from_json(activity.detail, allow_inf_nan=False)
+            parsed = from_json(activity.detail)
+            json.dumps(parsed, allow_nan=False)  # NaN would make the whole transcript invalid JSON.
+            arguments = parsed
     new = _describe_call(activity.kind, activity.name, activity.server, activity.agent, arguments)
     same = ("name", "server", "agent", "arguments")
     approved = (

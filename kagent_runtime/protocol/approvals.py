@@ -172,7 +172,7 @@ def read_decisions(message: Message, calls: Sequence[ToolCall]) -> list[Decision
 def _struct_arguments(arguments: dict[str, Any]) -> dict[str, Any]:
     """Return `arguments`, or their JSON text if a protobuf message could not carry them.
 
-    That is so for a value such as infinity, and for arguments that are too deep or too many to decode.
+    That is so for a number such as 10**400, and for arguments that are too deep or too many to decode.
     """
     try:
         values.check_json(json.dumps(arguments, allow_nan=False).encode(), _MAX_STRUCT_VALUES)

@@ -95,6 +95,25 @@ def test_token_counts(world: World, tmp_path: Path, text: str, counts: list[int]
     assert (outcomes[-1].text, bool(outcomes[-1].notices)) == ("Hi", is_reported)
 
 
+@pytest.mark.parametrize(("api", "cached"), [("gemini", 0), ("chat", 1024)])
+def test_round_count_of_a_hosted_model_is_chance(world: World, tmp_path: Path, api: str, cached: int) -> None:
+    world.provider.script = answering(counted(api, 2048 - cached, read=cached))
+    with world.run(tmp_path, api) as actor:
+        assert not actor.ask(LONG).notices
+
+
+@pytest.mark.parametrize(
+    "field", ['"prompt_tokens_details": {"cached_tokens": 1000}', '"cache_read_input_tokens": 1000']
+)
+def test_gateway_may_report_cached_tokens_separately(world: World, tmp_path: Path, field: str) -> None:
+    response = counted("chat", 50)
+    body = re.sub('"prompt_tokens_details": {.*?}', field, str(response.body))
+    world.provider.script = answering(replace(response, body=body))
+    with world.run(tmp_path) as actor:
+        outcome = actor.ask(LONG)
+    assert (outcome.text, outcome.notices) == ("Hi", [])
+
+
 def test_reasoning_that_the_provider_discards_is_not_missed(world: World, tmp_path: Path) -> None:
     counts = iter([100, 5000, 150])
     world.provider.script = lambda prompt: counted("responses", next(counts), seal=prompt.seal)
