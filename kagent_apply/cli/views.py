@@ -69,7 +69,8 @@ class PlainView:
 
     def note(self, line: str, style: str, *, wrap: bool = False) -> None:  # noqa: ARG002
         """Print a progress line, such as a tool call, to stderr."""
-        click.echo(line, err=True)
+        # A notice often follows the reply's last word. Start a line, in case both streams go to one log.
+        click.echo(f"\n{line}" if wrap and self._in_line else line, err=True)
 
     def close(self) -> None:
         """Print a newline if the reply did not end with one."""

@@ -17,6 +17,7 @@ _FLAGS_OF_OTHER_PROGRAMS = {
     "--read-only",
     "--disable-write",
     "--agents",
+    "--repository",
     "--all-files",
     "--filter",
     "--force-conflicts",

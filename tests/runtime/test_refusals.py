@@ -16,7 +16,7 @@ from kagent_runtime.protocol import NOTICES_KEY, Activity, read_activity, read_r
 from kagent_runtime.protocol.approvals import pending_calls
 from tests.runtime.actors import Outcome
 from tests.runtime.replies import answering, chunks
-from tests.runtime.strict import CLIS, World, encode_answer, open_world
+from tests.runtime.strict import CLIS, Answer, World, encode_answer, open_world
 
 ENGINES = ["chat", *(pytest.param(engine, marks=pytest.mark.process) for engine in CLIS)]
 SCHEMA = {"type": "object", "properties": {"task": {"type": "string"}}, "required": ["task"]}
@@ -56,13 +56,17 @@ def activities(outcome: Outcome, phase: str) -> list[Activity]:
 
 @pytest.mark.parametrize("api", [*ENGINES, "responses", "anthropic"])
 def test_malformed_calls_are_recorded_and_can_be_restored(world: World, tmp_path: Path, api: str) -> None:
-    world.provider.script = answering(calls_with_text(api, *UNREADABLE), list(map(Call, UNKNOWN)), "Done.")
+    # A CLI answers such calls itself, and may send another request before the runtime restarts it. So the
+    # script must not count requests.
+    steps: dict[int, Answer] = {
+        0: calls_with_text(api, *UNREADABLE),
+        len(UNREADABLE): list(map(Call, UNKNOWN)),
+    }
+    world.provider.script = lambda prompt: steps.get(len(prompt.texts("call")), "Done.")
     with world.run(tmp_path / "first", api) as actor:
         outcome = actor.ask()
     assert (outcome.text, outcome.failure.message) == ("Done.", "")
-    if (
-        api == "claude"
-    ):  # It sends the illegal names back. The provider rejects that, and the runtime recovers.
+    if api in CLIS:  # That request repeats the malformed calls, so the provider rejects it.
         world.provider.violations.clear()
     assert read_refusals(outcome.task) == {
         "unreadable_arguments": len(UNREADABLE),
@@ -77,7 +81,7 @@ def test_malformed_calls_are_recorded_and_can_be_restored(world: World, tmp_path
     assert "drop_ledger" in str(outcome.task.metadata[NOTICES_KEY])
     with world.run(tmp_path / "second") as actor:
         run_on_loop(actor.restore([event.SerializeToString() for event in outcome.events]))
-        assert actor.reply() == "Hi"
+        assert actor.reply() == "Done."
     assert not world.server.calls
 
 
@@ -146,9 +150,10 @@ def test_call_of_the_wrong_shape_is_recorded(world: World, tmp_path: Path, funct
 def test_other_kind_of_call_on_codex_is_recorded(world: World, tmp_path: Path, name: str) -> None:
     response = encode_answer("responses", Call(name))
     body = str(response.body).replace("function_call", "custom_tool_call").replace('"arguments"', '"input"')
-    world.provider.script = answering(replace(response, body=body), "Done.")
+    world.provider.script = lambda prompt: "Done." if prompt.results else replace(response, body=body)
     with world.run(tmp_path, "codex") as actor:
         outcome = actor.ask()
+    world.provider.violations.clear()  # Codex may have sent the call back before the runtime restarted it.
     assert [activity.name for activity in activities(outcome, "refused")] == [name]
     assert (outcome.text, world.server.calls) == ("Done.", [])
 
