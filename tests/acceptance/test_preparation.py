@@ -304,9 +304,9 @@ def test_binding_of_kagents_own_server(project: Project, name: str, severities: 
     assert project.severities("spec.tools[0].mcp.server.name") == severities
 
 
-def test_template_without_a_harness_gets_a_note(project: Project) -> None:
+def test_template_without_a_harness_gets_a_warning(project: Project) -> None:
     project.edit(COORDINATOR, "spec.harnesses", None)
-    assert project.severities("metadata.name") == ["info"]
+    assert project.severities("metadata.name") == ["warning"]
 
 
 def test_hint_names_the_namespace_that_has_the_template(project: Project) -> None:

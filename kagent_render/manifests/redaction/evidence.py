@@ -89,7 +89,10 @@ def _find_inner_credentials(value: str) -> Iterator[tuple[str, int]]:
             yield value[span[0] : span[1]], span[0]
     for line in re.finditer(".+", value):
         for setting in list_assignments(line[0], ()):
-            if not setting.is_code:
+            # In a script, several words after `NAME=` may be a command that a later line runs.
+            is_assigned = line[0][: setting.span[0]].rstrip("\"'").endswith("=")
+            may_be_command = is_assigned and find_single_token(line[0], *setting.span) is None
+            if not setting.is_code and not may_be_command:
                 position = line.start() + setting.span[0]
                 yield from ((text, position) for text in _judge(setting.name, setting.value))
 
@@ -109,8 +112,8 @@ def _judge(name: str, value: str) -> Iterator[str]:
         yield value
     elif rest and " " not in rest and _is_scheme(scheme, rest, is_authorization=is_authorization):
         yield rest
-    elif has_telling_name and "public" not in words:
-        yield from (word for word in value.split() if _looks_generated(word))
+    elif has_telling_name and "public" not in words and not value.startswith("ssh-"):
+        yield from filter(_looks_generated, value.split())
 
 
 def _is_password(words: str, value: str) -> bool:

@@ -54,14 +54,14 @@ def test_each_setting_is_a_line(platform: Path, spec: dict[str, Any], lines: dic
     assert describe(platform, **spec) == lines
 
 
-def test_credentials_are_hidden_but_their_lines_change(platform: Path) -> None:
-    versions = []
-    for token in (fake_token("sk-", 30), "plain-words"):
-        config = f"platforms: {{slack: {{token: {token}}}}}"
-        versions.append(describe(platform, env=[{"name": "API_TOKEN", "value": token}], config=config))
-        assert token not in (platform / LOCK).read_text()
-    assert list(versions[0]) == list(versions[1]) == ["env.API_TOKEN", "config.platforms.slack.token"]
-    assert not versions[0].items() & versions[1].items()
+def test_values_are_not_masked_so_a_key_is_refused(platform: Path) -> None:
+    lines = describe(
+        platform, env=[{"name": "API_TOKEN", "value": "a"}], config="platforms: {slack: {token: b}}"
+    )
+    assert lines == {"env.API_TOKEN": "a", "config.platforms.slack.token": "b"}
+    with pytest.raises(AssertionError):
+        describe(platform, env=[{"name": "API_TOKEN", "value": fake_token("sk-", 30)}])
+    assert [error["reason"] for error in render(platform).errors] == ["CredentialLiteral"]
 
 
 def test_long_key_is_not_repeated_for_each_value(platform: Path) -> None:

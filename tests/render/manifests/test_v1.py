@@ -8,8 +8,9 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.manifests.decoding import decode_document
 from kagent_render.manifests.hub import KAGENT_V1
+from kagent_render.manifests.redaction.literals import check_literals
 from tests.render.manifests.manifests import DIGEST, documents
-from tests.sample_manifests import format_manifest
+from tests.sample_manifests import documents, format_manifest
 from tests.tokens import fake_token
 
 _REQUIRED = {
@@ -151,7 +152,13 @@ def test_invalid_origin(host: str) -> None:
 
 @pytest.mark.parametrize("arguments", ["--api-key=" + fake_token("", 20), "--token, " + fake_token("", 20)])
 def test_credential_in_arguments_is_reported_without_showing_it(arguments: str) -> None:
-    (warning,) = _validate("Harness", f"kagent: {{}}, workload: {{args: [{arguments}]}}")
+    (warning,) = check_literals(
+        documents(
+            format_manifest(
+                "api.kagent.dev/v1alpha3", "Harness", "h", f"{{workload: {{args: [{arguments}]}}}}"
+            )
+        )
+    )
     assert (warning.reason, warning.sensitive) == ("CredentialLiteral", True)
 
 

@@ -168,7 +168,7 @@ def test_reports_edit_that_made_lock_stale(
     assert result.errors[0]["source"]["path"] == file
     assert stale(result) == templates
     assert all(prepared(result)[name] == ("False", "LockStale") for name in templates)
-    assert {path for path in result.json["changed"] if path.endswith("lock.yaml")} == {
+    assert {path for path in result.json["changed"] if path.endswith("revision.lock.yaml")} == {
         f"rendered/team/runtime/{name}/revision.lock.yaml" for name in templates
     }
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from pathlib import Path
 
@@ -80,6 +81,8 @@ def test_failure_of_git_is_no_answer(tmp_path: Path, env: dict[str, str], cause:
         run(command, "--offline", cwd=tmp_path / "incident", env=env) for command in ("render", "diff")
     ]
     # Only Git knows which files of a skill in the repository would be committed.
+    for file in (tmp_path / "oncall").glob("agents/*.yaml"):
+        file.write_text(re.sub(r"commit: \w{40}", f"commit: '{'0' * 40}'", file.read_text()))
     results.append(run("check", "--frozen", cwd=tmp_path / "oncall", env=env))
     for result in results:
         assert (result.status in (1, 2), cause in result.err) == (True, True), result.err
@@ -88,7 +91,7 @@ def test_failure_of_git_is_no_answer(tmp_path: Path, env: dict[str, str], cause:
 def test_error_about_a_discovered_deployer_names_its_exclusion(tmp_path: Path) -> None:
     write_fleet_team(tmp_path, "shop", ["clerk"])
     repo, settings = Repository(tmp_path), (tmp_path / "kagent-render.yaml").read_text()
-    repo.write({"tests/flux.yaml": flux("./"), "lint.yaml": "linters: []"})
+    repo.write({"tests/flux.yaml": flux("./", components=["missing"])})
     commit_all(tmp_path)
     assert '"!tests/flux.yaml"' in repo.run("render").errors[0]["hint"]
     repo.write({"kagent-render.yaml": None})

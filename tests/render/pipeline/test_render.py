@@ -289,10 +289,10 @@ def test_prints_agent_trees_and_summary(tmp_path: Path) -> None:
     drawing = result.err.splitlines()[-6:]
     revision = lock_spec(directory)["revision"][:19]
     assert drawing[-4:] == [
-        f"team/lead    {revision}",
+        f"team/lead    {revision}  new",
         "├─ helper    Shared     helper, same sandbox",
         "└─ critic    Dedicated  critic, own sandbox",
-        "✓ 3 agents prepared, wrote 13 files",
+        "✓ 3 agents prepared, wrote 14 files",
     ]
     assert run("render", cwd=directory).err.splitlines()[-1] == ("✓ 3 agents prepared, nothing to write")
 
@@ -313,6 +313,7 @@ def test_many_pairs_are_listed_only_with_verbose(tmp_path: Path) -> None:
     member = (directory / "helper.yaml").read_text()
     for number in range(12):
         (directory / f"m{number}.yaml").write_text(member.replace("helper", f"m{number}"))
+    run("render", cwd=directory)
     text = run("render", cwd=directory).err
     assert "team/m1 " not in text
     assert "15 agents prepared" in text
@@ -325,7 +326,7 @@ def test_root_without_pairs_succeeds(tmp_path: Path) -> None:
         (directory / f"{name}.yaml").unlink()
     result = run("render", cwd=directory)
     assert result.status == 0
-    assert result.err == "✓ no agents prepared, nothing to write\n"
+    assert result.err == "✓ no agents prepared, wrote 4 files\n"
     assert run("check", cwd=directory).err == "✓ no agents\n"
 
 

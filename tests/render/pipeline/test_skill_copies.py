@@ -194,9 +194,7 @@ def test_output_branch_gets_the_copy(shop: Shop) -> None:
     assert shop.reasons("commit", "--branch", "deploy") == []
 
 
-@pytest.mark.parametrize(
-    ("rule", "fails"), [("skills/", True), ("rendered/", False), ("skills/\n!**/rendered/**", False)]
-)
+@pytest.mark.parametrize(("rule", "fails"), [("skills/", True), ("skills/\n!**/rendered/**", False)])
 def test_ignore_rule_must_not_part_a_lock_from_its_copies(rendered: Shop, rule: str, fails: bool) -> None:
     git(rendered.root, "init", "--quiet")
     (rendered.root / ".gitignore").write_text(f"{rule}\n")

@@ -220,14 +220,15 @@ def test_another_target_cannot_end_the_review(repo: Repository) -> None:
     assert changes(review(repo, harness, clerk(shareTools=True))) == ["spec declarative shareTools"]
 
 
-def test_lock_has_mutable_sources_as_written_and_no_literal_value(repo: Repository) -> None:
+def test_lock_has_mutable_sources_as_written_and_no_key(repo: Repository) -> None:
     skills = {"skills": {"refs": ["ghcr.io/a/triage:latest"]}}
     repo.write(clerk(skills, deployment={"env": [{"name": "A", "value": KEY}]}))
     run("init", cwd=repo.path)
     assert ("SourceNotImmutable", "clerk.yaml") in repo.findings("warning")
-    lock = repo.render()
-    assert ("- ghcr.io/a/triage:latest" in lock, KEY in lock) == (True, False)
+    assert repo.findings() == [("CredentialLiteral", "clerk.yaml")]
     assert KEY not in repo.run("show").out + repo.run("graph").out
+    repo.write(clerk(skills, deployment={"env": [{"name": "A", "value": "b"}]}))
+    assert "- ghcr.io/a/triage:latest" in repo.render()
     repo.write(clerk(skills))
     (stale,) = repo.run("check").errors
     assert stale["reason"] == "LockStale"

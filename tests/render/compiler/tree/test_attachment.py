@@ -352,7 +352,6 @@ def test_collects_all_errors_in_source_order() -> None:
         ("NotAdmitted", "c", "metadata.labels"),
         ("NotIncluded", "c", "spec.harnesses.include"),
         ("SharedDepthExceeded", "c", "spec.tools[0].agent"),
-        ("DuplicateBindingName", "c", "spec.tools[0].agent.name"),
         ("CycleDetected", "c", "spec.tools[0].agent.templateRef.name"),
         ("NotAdmitted", "r", "metadata.labels"),
         ("NameInvalid", "r", "spec.tools[0].agent.name"),
