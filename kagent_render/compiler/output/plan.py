@@ -93,7 +93,8 @@ def plan_output(
     deployed: list[AgentRef] = [] if locks_only else list(pairs)
     deployed += {*by_agent, *kept} - pairs if deploys_plugins else ()
     if pairs or deployed or namespaces:
-        for path, listed in _list_resources(deployed, () if locks_only else namespaces).items():
+        resources = _list_resources(deployed, () if locks_only else namespaces)
+        for path, listed in resources.items():
             files[path] = kustomization_text(listed).encode()
     if files or kept:
         files[ATTRIBUTES] = ATTRIBUTES_TEXT.encode()

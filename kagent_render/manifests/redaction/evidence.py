@@ -38,9 +38,14 @@ _KAGENTS_PLACEHOLDER: Final = "kagent-credential-injected"
 
 _PASSWORD_NAME: Final = re.compile(r"passw(or)?d|passphrase|_pass$|_pwd?$")
 _AUTHORIZATION_NAME: Final = re.compile(r"(^|_)auth(orization)?(_header|_value)?$")
+_KEY_NAME: Final = re.compile(r"(^|_)(key|headers)$")
+_PUBLIC_NAME: Final = re.compile(r"public|publishable|idempotency|partition|(^|_)(cache|sort)_key$")
+"""Matches the names of keys that are often random, but are no secret."""
 _ADDRESS_NAME: Final = re.compile(r"webhook|(^|_)dsn$")
 """Matches the name of a URL that is itself a credential, because it has a key in it."""
 _SCHEME: Final = re.compile(r"(?i)\b(bearer|basic|token|api-?key|bot|splunk|ssws)(?: |%20)([\w.~+/=:-]+)")
+_SENTENCE: Final = re.compile(r"(?i)\b(?:key|token|password|secret)(?: is)? [`\"']?([\w+/=-]+)")
+"""Matches how a prompt would hand over a credential, as in `The API key is ...`."""
 _HEXADECIMAL: Final = re.compile(r"(?i)(?!\d{16})[\da-f]{16}|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}")
 _MIN_MIXED_LENGTH: Final = 10
 _COMMAND: Final = re.compile(r"\$\(|`.+`")
@@ -68,6 +73,9 @@ def locate_evidence(name: str, value: str) -> tuple[Span, ...]:
     found = [(token, 0) for token, _ in list_keys(value)]
     found += ((match[2], match.start(2)) for match in _SCHEME.finditer(value) if _looks_generated(match[2]))
     if name in PROSE:
+        found += (
+            (match[1], match.start(1)) for match in _SENTENCE.finditer(value) if _looks_generated(match[1])
+        )
         # In a prompt, `Password: ask the user` is an instruction, and `user:password@host` is an example.
         for text, position in _find_inner_credentials(value):
             found += ((word, position) for word in text.split()[:1] if _looks_generated(word))
@@ -106,14 +114,14 @@ def _judge(name: str, value: str) -> Iterator[str]:
     if not is_literal(value) or _COMMAND.search(value):
         return
     is_authorization = _AUTHORIZATION_NAME.search(words) is not None
-    has_telling_name = is_authorization or words == "key" or is_credential_name(name)
+    has_telling_name = is_authorization or _KEY_NAME.search(words) or is_credential_name(name)
     scheme, _, rest = value.partition(" ")
     if has_telling_name and _is_password(words, value):
         yield value
     elif rest and " " not in rest and _is_scheme(scheme, rest, is_authorization=is_authorization):
         yield rest
-    elif has_telling_name and "public" not in words and not value.startswith("ssh-"):
-        yield from filter(_looks_generated, value.split())
+    elif has_telling_name and not _PUBLIC_NAME.search(words) and not value.startswith("ssh-"):
+        yield from filter(_looks_generated, re.split(r"[\s,]+", value))
 
 
 def _is_password(words: str, value: str) -> bool:

@@ -161,4 +161,4 @@ def test_accepts_ordinary_query(query: str) -> None:
     diagnostics = check_literals(
         documents(server(f"{{description: d, url: 'https://mcp.example.com/mcp{query}'}}"))
     )
-    assert not diagnostics
+    assert not list(diagnostics)

@@ -211,6 +211,10 @@ def test_warning_suggests_secret_reference(kind: str) -> None:
         ("TOKEN_REFRESH_SECONDS", "300", "harmless"),
         ("PASSWORD_MAX_AGE", "90d", "harmless"),
         ("DB_PASSWORD", "x$(cat password)", "harmless"),
+        ("systemPrompt", f"The API key is {PASSWORD}.", "suspicious"),
+        ("OTEL_EXPORTER_OTLP_HEADERS", f"x-team={PASSWORD}", "suspicious"),
+        ("STORAGE", f"AccountName=a;AccountKey={PASSWORD}", "suspicious"),
+        ("Idempotency-Key", PASSWORD, "harmless"),
         ("TIER", "Basic plan", "harmless"),
     ],
 )

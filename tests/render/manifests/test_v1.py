@@ -10,7 +10,7 @@ from kagent_render.manifests.decoding import decode_document
 from kagent_render.manifests.hub import KAGENT_V1
 from kagent_render.manifests.redaction.literals import check_literals
 from tests.render.manifests.manifests import DIGEST, documents
-from tests.sample_manifests import documents, format_manifest
+from tests.sample_manifests import format_manifest
 from tests.tokens import fake_token
 
 _REQUIRED = {

@@ -94,7 +94,7 @@ def make_harness(control: FakeControl, *, probed: bool = True) -> DriverHarness:
     """Create a driver for a fake server, by default with the version check already done."""
     clock = FakeClock()
     transport = FakeTransport(control, clock)
-    driver = V1Driver(transport, clock, shared_pools=("workers/a", "workers/b"))
+    driver = V1Driver(transport, clock, shared_pools=("workers/a", "workers/b", "team/a"))
     if probed:
         driver.ping(1)
         control.calls.clear()
