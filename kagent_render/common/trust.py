@@ -10,18 +10,12 @@ import ipaddress
 import os
 from typing import Final
 
-from kagent_render.common.urls import parse_url
+from kagent_render.common.urls import parse_origin, parse_url
 
 TRUST_VARIABLE: Final = "KAGENT_TRUSTED_ORIGINS"
 
 PROBE_HOST: Final = "kagent-render.invalid"
 """A nonexistent host, used to detect credential helpers that return credentials for any host."""
-
-
-def parse_origin(url: str) -> str | None:
-    """Return a URL's lowercase `scheme://host[:port]`, or None if `parse_url` refuses the URL."""
-    parsed = parse_url(url)
-    return parsed.short_origin if parsed else None
 
 
 def is_trusted(url: str, *configured: str) -> bool:

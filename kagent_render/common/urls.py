@@ -82,3 +82,9 @@ def parse_url(text: str) -> Url | None:
     if not 0 < port <= _MAX_PORT or _PARENT_SEGMENT.search(parts["path"]):
         return None
     return Url(scheme, host, port, parts["path"], parts["query"], parts["fragment"])
+
+
+def parse_origin(url: str) -> str | None:
+    """Return a URL's lowercase `scheme://host[:port]`, or None if `parse_url` refuses the URL."""
+    parsed = parse_url(url)
+    return parsed.short_origin if parsed else None

@@ -21,7 +21,8 @@ from kagent_render.artifacts.oci.credentials import Keychain
 from kagent_render.artifacts.oci.registry import Registry
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.net import MIB, FetchContext, SizeLimits, Timeouts, run_with_timeout
-from kagent_render.common.trust import is_confidential, parse_origin
+from kagent_render.common.trust import is_confidential
+from kagent_render.common.urls import parse_origin
 from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.packages.oci_errors import OciError, fetch_error

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from typing import Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.trust import parse_origin
+from kagent_render.common.urls import parse_origin
 from kagent_render.common.values import value_class
 from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
 

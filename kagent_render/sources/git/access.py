@@ -17,7 +17,8 @@ from typing import Final
 from urllib.parse import unquote, urlsplit
 
 from kagent_render.common.process import run_unattended
-from kagent_render.common.trust import PROBE_HOST, is_confidential, is_trusted, parse_origin, trust_hint
+from kagent_render.common.trust import PROBE_HOST, is_confidential, is_trusted, trust_hint
+from kagent_render.common.urls import parse_origin
 from kagent_render.sources.git.errors import GitFetchError
 
 Settings = Sequence[tuple[str, str]]
