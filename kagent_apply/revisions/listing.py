@@ -160,7 +160,8 @@ class Listing:
         locations: The directories of each agent's rendered files, one per project that renders the agent.
         broken: The error for each project or namespace whose list of agents could not be read.
         transient: Whether an error came from an unreadable Git object, so that a retry may succeed.
-        skipped: A message for each project that was ignored because kagent's controller runs its agents.
+        skipped: A message for each project that was ignored, as when kagent's controller runs its agents.
+        source_projects: The directories that have a `kagent-render.yaml`. An output branch has none.
     """
 
     tree: str
@@ -168,6 +169,7 @@ class Listing:
     broken: dict[Scope, str] = field(default_factory=dict)
     transient: bool = False
     skipped: list[str] = field(default_factory=list)
+    source_projects: set[str] = field(default_factory=set)
 
     def problem(self, agent: AgentName, root: str) -> str | None:
         """Return the error that prevented listing the agent's project or namespace, if any."""
@@ -201,6 +203,14 @@ class PairLister:
         """List the agents in a commit. Raise RefError if the repository is unreachable."""
         listing = Listing(commit.tree)
         outputs = list(self._find_outputs(commit, listing))
+        # A branch has either sources or the copies of their settings. Beside sources, such a copy would let
+        # anyone add a project that `kagent-render check` never sees, and that CODEOWNERS does not guard.
+        if listing.source_projects:
+            for output in outputs:
+                if output.root not in listing.source_projects:
+                    location = sanitize_text(posixpath.join(output.root, BRANCH_CONFIG))
+                    listing.skipped.append(f"`{location}` is ignored, because this is not an output branch")
+            outputs = [output for output in outputs if output.root in listing.source_projects]
         self._prefetch((output.tree, KUSTOMIZATION) for output in outputs)
         namespaces = [found for output in outputs for found in self._namespaces(output, listing)]
         self._prefetch((tree, KUSTOMIZATION) for _, _, tree in namespaces)
@@ -253,6 +263,8 @@ class PairLister:
     def _read_output_setting(self, path: str, tree: str, listing: Listing) -> str | None:
         """Return the output directory of the project at `path`, or None if there is no project there."""
         name = self._trees.config_path(tree)
+        if name == CONFIG_FILE:
+            listing.source_projects.add(path)
         blob = self._trees.file(tree, name)
         if blob is None:
             return None

@@ -228,3 +228,15 @@ def test_host_header_cannot_redirect_the_key(project: Project) -> None:
 def test_ambiguous_url_is_refused(project: Project) -> None:
     project.edit(MODEL, "spec", call("https://mine.example.net\\@api.openai.com"))
     assert project.refuse()["field"] == "spec.openAI.baseUrl"
+
+
+def test_secret_of_a_harness_stays_in_its_header(project: Project) -> None:
+    refer(project, "TOKEN", **DESTINATION)
+    headers = [{"name": DESTINATION["header"], "valueFrom": {"type": "Secret", **SECRET}}]
+    spec = {"description": "", "url": DESTINATION["url"], "headersFrom": headers}
+    project.add(PROPOSAL_API, "RemoteMCPServer", "mine", spec=spec)
+    server = {"kind": "RemoteMCPServer", "name": "mine"}
+    project.edit(REVIEWER, "spec.tools", [{"mcp": {"server": server, "tools": ["find"]}}])
+    project.render()
+    project.edit("mine", "spec.headersFrom.0.name", "X-Organization")
+    assert project.refuse()["reason"] == "CredentialDestination"

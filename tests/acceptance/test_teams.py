@@ -10,8 +10,12 @@ import pytest
 import yaml
 from codeowners import CodeOwners
 
+from kagent_render.manifests.paths import BRANCH_CONFIG
+from tests.apply.revisions.harness import IndexHarness
+from tests.apply.revisions.memory import MemoryRepository
 from tests.git_repositories import commit_all, git
 from tests.review.inventory.repository import Repository, config, patch
+from tests.running import tree
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.oracle
@@ -107,3 +111,14 @@ def test_team_cannot_patch_its_output(repo: Repository) -> None:
 def test_workflow_is_the_one_that_the_guide_tests() -> None:
     workflow = (EXAMPLE / ".github/workflows/agents.yaml").read_text()
     assert workflow in (REPOSITORY / "docs/guides/reviewing.md").read_text()
+
+
+def test_server_ignores_a_directory_that_poses_as_an_output_branch(tmp_path: Path) -> None:
+    files = {
+        f"teams/support/mine/{path}": data for path, data in tree(REPOSITORY / "examples/incident").items()
+    }
+    files[f"teams/support/mine/{BRANCH_CONFIG}"] = files.pop("teams/support/mine/kagent-render.yaml")
+    repository = MemoryRepository()
+    repository.commit(tree(EXAMPLE) | files)
+    served = IndexHarness(repository, tmp_path).refresh().index.pairs()
+    assert {pair.agent.namespace for pair in served} == {"billing", "support"}

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.acceptance.project import CONFIG, HARNESS, NAMESPACE, PROPOSAL_API, Project
+from tests.acceptance.project import CONFIG, HARNESS, NAMESPACE, PROPOSAL_API, Project, bind
 from tests.git_repositories import commit_all
 from tests.running import run, tree
 from tests.tokens import fake_token
@@ -112,3 +112,17 @@ def test_review_hides_a_credential_from_a_config_map(project: Project, header: s
 def test_image_that_substrate_would_refuse(project: Project, name: str) -> None:
     project.edit(HARNESS, "spec.workload.image", f"{name}@sha256:{'1' * 64}")
     assert project.refuse()["field"] == "spec.workload.image"
+
+
+def test_stale_lock_does_not_quote_a_credential(project: Project) -> None:
+    project.render()
+    with (project.root / f"agents/{HARNESS}.yaml").open("a") as harness:
+        harness.write("  env: [{name: A, value: Bearer otter}]\n")
+    printed = run("check", "--offline", cwd=project.root).err
+    assert ("LockStale" in printed, "otter" in printed) == (True, False)
+
+
+def test_template_that_only_binds_itself_does_not_run(project: Project) -> None:
+    project.edit("assistant", "spec.harnesses", None)
+    project.edit("assistant", "spec.tools", [bind("me", "assistant")])
+    assert project.refuse("--strict")["reason"] == "TemplateUnused"

@@ -136,8 +136,8 @@ ENVIRONMENT = {
         "EnvValueTooLong", base=SINGLE,
     ),
     "a literal that is a credential, under --strict": _env(
-        "spec.env[0].value", "value: ghp_",
-        f"  - name: GITHUB_TOKEN\n    value: {fake_token('ghp_', 36)}\n",
+        "spec.env[0].value", "value: own_",
+        f"  - name: GITHUB_TOKEN\n    value: {fake_token('own_', 36)}\n",
         "CredentialLiteral", base=SINGLE, args=("--strict",),
     ),
 }  # fmt: skip

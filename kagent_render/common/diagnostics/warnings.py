@@ -48,7 +48,11 @@ class AcceptedWarning:
         """Return whether this entry is about a diagnostic, whatever that diagnostic's severity is."""
         if diagnostic.reason != self.reason or self.field not in (None, diagnostic.field):
             return False
-        return self.object == _name_object(diagnostic) if self.object else self.file == _name_file(diagnostic)
+        return (
+            self.object == _name_object(diagnostic)
+            if self.object
+            else (self.file or "").removeprefix("./") == _name_file(diagnostic)
+        )
 
 
 def settle_warnings(

@@ -20,8 +20,10 @@ from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.urls import DEFAULT_PORTS
 from kagent_render.compiler.adapters import get_adapter
+from kagent_render.compiler.adapters.python import KEY_HEADERS
 from kagent_render.compiler.bundles.credentials import (
     LiteralHeader,
+    SecretHeader,
     literal_headers,
     policy_headers,
     secret_headers,
@@ -102,6 +104,7 @@ def check_destinations(
             yield from _check_host_header(literal_headers(bundle, adapter, variables), header.destination)
         if header.origin.document is not bundle.harness.document:
             yield from _check_destination(header.destination, rules, header.origin, "use your own Secret")
+            yield from _check_header_name(header, rules)
 
     # All the models of one provider read the same variable. A model therefore sends the key that is there,
     # even if the Harness or another agent's ModelConfig put it there.
@@ -113,6 +116,26 @@ def check_destinations(
         if variable.origin and variable.origin.document is bundle.harness.document:
             rules = own_rules[name]
         yield from _check_shared_variable(bundle, variable, rules)
+
+
+def _check_header_name(header: SecretHeader, rules: Sequence[_Rule]) -> Iterator[Diagnostic]:
+    """Report a Harness's Secret that goes to the right server, but in a header of somebody else's choice.
+
+    A server quotes an ordinary header in its errors, as in "no such organization: VALUE". The agent's author
+    could then read the Secret there.
+    """
+    allowed = set()
+    for _, entry in rules:
+        if _may_receive(entry, header.destination):
+            allowed.update([entry.header] if entry.header else dict(KEY_HEADERS.get(entry.name, ())))
+    if allowed and header.header not in allowed:
+        yield header.origin.diagnostic(
+            Reason.CREDENTIAL_DESTINATION,
+            f"a Harness sends this Secret in the header `{min(allowed)}`, so it cannot go into another one",
+            hint=f"use that header or your own Secret, or ask the owner of `{rules[0][0].document.path}`"
+            f" to add a `credentialRef` with `header: {header.header}`",
+            sensitive=True,
+        )
 
 
 def _check_host_header(literals: Iterable[LiteralHeader], destination: Destination) -> Iterator[Diagnostic]:

@@ -36,10 +36,10 @@ from kagent_render.manifests.redaction.detection import (
 _KAGENTS_PLACEHOLDER: Final = "kagent-credential-injected"
 """What a program sends in a header, so that the egress gateway puts the real credential there."""
 
-_PASSWORD_NAME: Final = re.compile(r"passw(or)?d|passphrase|_pass$|_pwd?$")
+_PASSWORD_NAME: Final = re.compile(r"passw(or)?d|passphrase|(^|_)(pass|pwd?)$")
 _AUTHORIZATION_NAME: Final = re.compile(r"(^|_)auth(orization)?(_header|_value)?$")
 _KEY_NAME: Final = re.compile(r"(^|_)(key|headers)$")
-_PUBLIC_NAME: Final = re.compile(r"public|publishable|idempotency|partition|(^|_)(cache|sort)_key$")
+_PUBLIC_NAME: Final = re.compile(r"(^|_)(public|publishable|idempotency|partition|cache|sort)(_api)?_key$")
 """Matches the names of keys that are often random, but are no secret."""
 _ADDRESS_NAME: Final = re.compile(r"webhook|(^|_)dsn$")
 """Matches the name of a URL that is itself a credential, because it has a key in it."""
@@ -115,7 +115,7 @@ def _judge(name: str, value: str) -> Iterator[str]:
         return
     is_authorization = _AUTHORIZATION_NAME.search(words) is not None
     has_telling_name = is_authorization or _KEY_NAME.search(words) or is_credential_name(name)
-    scheme, _, rest = value.partition(" ")
+    scheme, _, rest = " ".join(value.split()).partition(" ")
     if has_telling_name and _is_password(words, value):
         yield value
     elif rest and " " not in rest and _is_scheme(scheme, rest, is_authorization=is_authorization):
@@ -126,8 +126,9 @@ def _judge(name: str, value: str) -> Iterator[str]:
 
 def _is_password(words: str, value: str) -> bool:
     match = _PASSWORD_NAME.search(words)
-    # `PASSWORD_MAX_AGE: 90d` is a setting about passwords, while `PASSWORD: 1234` is one.
-    return match is not None and (match.end() == len(words) or not re.fullmatch(r"\d{1,4}[a-z]?", value))
+    # `PASSWORD_MAX_AGE: 90d` is a setting about passwords, while `PASSWORD_FOR_ADMIN: otter` is one.
+    is_setting = re.fullmatch(r"\d{1,4}[a-z]?", value) or words.endswith(("algorithm", "encryption"))
+    return match is not None and (match.end() == len(words) or not is_setting)
 
 
 def _is_scheme(word: str, rest: str, *, is_authorization: bool) -> bool:

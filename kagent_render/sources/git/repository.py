@@ -12,6 +12,8 @@ from kagent_render.sources.git.objects import is_object_id
 if TYPE_CHECKING:
     from dulwich.repo import Repo
 
+_FATAL = 128
+
 
 class RepositoryError(RenderError):
     """A Git repository cannot be opened, or a requested branch, tag or commit does not exist."""
@@ -42,16 +44,20 @@ def open_repository(path: Path) -> Repo:
 
 
 def query(path: Path, *arguments: str) -> str:
-    """Return the output of a `git` command, or "" if it fails.
+    """Return the output of a `git` command, or "" if it does not find what it was asked for.
 
     Raises:
-        RepositoryError: `path` is not in a repository that Git accepts.
+        RepositoryError: `path` is not in a repository.
+        GitCommandError: Git is missing, or cannot read the repository.
     """
     # A branch can commit a bare repository into a subdirectory, with a configuration that runs a program.
     top = find_work_tree_root(path) or path
     result = GitRunner(top).run(*arguments, accept=None)
     if b"not a git repository" in result.stderr or not top.is_dir():
         raise RepositoryError(f"`{path}` is not in a Git repository")
+    # Git has the same status for a missing commit as for a broken configuration, so ask something simpler.
+    if result.status == _FATAL:
+        GitRunner(top).run("rev-parse", "--git-dir", failure=f"Git cannot read the repository at `{top}`")
     return "" if result.status else result.text
 
 

@@ -215,6 +215,9 @@ def test_warning_suggests_secret_reference(kind: str) -> None:
         ("OTEL_EXPORTER_OTLP_HEADERS", f"x-team={PASSWORD}", "suspicious"),
         ("STORAGE", f"AccountName=a;AccountKey={PASSWORD}", "suspicious"),
         ("Idempotency-Key", PASSWORD, "harmless"),
+        ("REPUBLIC_API_KEY", PASSWORD, "suspicious"),
+        ("DATABASE", "Server=x;Pwd=hunter2;", "suspicious"),
+        ("PASSWORD_HASH_ALGORITHM", "bcrypt", "harmless"),
         ("TIER", "Basic plan", "harmless"),
     ],
 )

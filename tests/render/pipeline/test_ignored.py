@@ -98,3 +98,18 @@ def test_error_about_a_discovered_deployer_names_its_exclusion(tmp_path: Path) -
     assert '"!tests/flux.yaml"' in run("init", cwd=tmp_path).err
     repo.write({"kagent-render.yaml": settings + '  sources: ["!tests/flux.yaml"]\n'})
     assert "clerk" in repo.render("--strict")
+
+
+def test_submodule_has_its_own_rules(repo: Repository, tmp_path: Path) -> None:
+    repo.write(
+        {"vendor/.gitignore": "dist/", "vendor/dist/a.yaml": (repo.path / "shop/agents.yaml").read_text()}
+    )
+    git(repo.path / "vendor", "init", "--quiet", f"--separate-git-dir={tmp_path}/.git/vendor")
+    repo.render("--strict")
+
+
+def test_broken_repository_is_not_taken_for_an_empty_one(repo: Repository, tmp_path: Path) -> None:
+    (tmp_path / ".git/config").write_text("[[")
+    for command in ("diff", "render"):
+        result = run(command, "--offline", cwd=repo.path)
+        assert (result.status in (1, 2), "bad config" in result.err) == (True, True), result.err
