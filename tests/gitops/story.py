@@ -16,31 +16,24 @@ from kagent_apply import Client, RequestError
 from tests.apply.cli.real_server import ServerProcess, running
 from tests.git_repositories import commit_files, git
 from tests.gitops.cluster import EXAMPLE, Cluster
-from tests.render.team import edit
+from tests.render.team import append, edit
 from tests.running import run
 
 _REVISIONS = "/apis/render.kagent.dev/v1alpha1/namespaces/agent-team/preparedrevisions"
-# The example Application is strict, so each destination must be one that the agent can use.
-_OLD_HOST = "*.openai.com"
-_COURIER = f"""\
-apiVersion: api.kagent.dev/v1alpha3
-kind: Agent
-metadata: {{namespace: agent-team, name: courier}}
+_OLD_HOST = "old.example.com"
+_CREDENTIAL = f"""\
+  env:
+  - name: PARCELS_TOKEN
+    credentialRef: {{name: parcels, key: token, url: "https://{_OLD_HOST}", header: X-Token}}
+"""
+_COURIER = """\
+apiVersion: kagent.dev/v1alpha2
+kind: AgentTemplate
+metadata: {namespace: agent-team, name: courier, labels: {example.com/runtime: python}}
 spec:
-  harnessRef: {{name: runtime}}
-  egressPolicyRefs: [{{name: models}}]
-  template:
-    inline:
-      modelConfig: {{name: default-model}}
-      systemPrompt: You track parcels.
----
-apiVersion: api.kagent.dev/v1alpha3
-kind: EgressPolicy
-metadata: {{namespace: agent-team, name: models}}
-spec:
-  destinations:
-  - origin: https://api.openai.com
-  - origin: https://{_OLD_HOST}
+  modelConfig: {name: default-model}
+  systemPrompt: You track parcels.
+  harnesses: {include: [{name: runtime}]}
 """
 
 
@@ -48,6 +41,7 @@ def create_repository(directory: Path) -> Path:
     """Commit the example's project with a second agent, and with an image that is no placeholder."""
     project = shutil.copytree(EXAMPLE / "agents", directory / "agents")
     edit(project / "runtime.yaml", "0" * 64, "ab" * 32)
+    append(project / "runtime.yaml", _CREDENTIAL)
     (project / "courier.yaml").write_text(_COURIER)
     render_and_commit(directory, "--strict")
     return directory
@@ -110,7 +104,7 @@ class Story:
     def _remove_egress_host(self) -> None:
         """Change only the lock. No ActorTemplate changes, so nothing else makes the tool sync."""
         assert _OLD_HOST in str(self._applied("courier"))
-        edit(self._project / "courier.yaml", f"  - origin: https://{_OLD_HOST}\n", "")
+        edit(self._project / "runtime.yaml", _OLD_HOST, "new.example.com")
         self._deploy()
         assert "actortemplates" not in git(self._repository, "show", "--name-only")
         assert _OLD_HOST not in str(self._applied("courier"))

@@ -296,7 +296,7 @@ LITERALS: Final = {
     "header": _files(*_server("https://h/x", headersFrom=[{"name": "Authorization", "value": "WORD"}])),
     "header of a model": _files(_model("OpenAI", defaultHeaders={"X-Api-Key": "WORD"})),
 }
-"""Credential literals that are valid, and are therefore written to the ActorTemplate."""
+"""Credential literals in manifests that are otherwise valid."""
 
 UNREACHABLE: Final = _files(
     _template(

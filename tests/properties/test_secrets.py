@@ -74,6 +74,7 @@ HIDDEN = {
         "address": credential_cases.ADDRESSES,
         "query": credential_cases.QUERIES,
         "literal": credential_cases.FAULTY_LITERALS,
+        "key": credential_cases.LITERALS,
     }.items()
     for name, files in cases.items()
 }
@@ -96,20 +97,19 @@ def test_the_environment_is_neither_shown_nor_written(tmp_path: Path, cache: Pat
 
 
 @pytest.mark.parametrize("name", credential_cases.LITERALS)
-def test_a_literal_is_written_with_a_warning_and_not_shown(tmp_path: Path, name: str) -> None:
-    root = plant(tmp_path, credential_cases.LITERALS[name])
+def test_a_suspicious_literal_is_written_with_a_warning_that_hides_it(tmp_path: Path, name: str) -> None:
+    token = "9f2c4e7a1b3d5f60" * 2
+    files = {path: text.replace("WORD", token) for path, text in credential_cases.LITERALS[name].items()}
+    root = plant(tmp_path, files)
     result = run("render", "--offline", "--verbose", cwd=root)
     assert result.status == 0
     assert "CredentialLiteral" in result.err
-    assert not contains_credential(result.err + result.out)
-    holding = [path for path, data in tree(root / "rendered").items() if contains_credential(data)]
-    assert len(holding) == 1
-    assert "/actortemplates/" in holding[0]
+    assert token not in result.err + result.out
+    assert token in (root / "rendered/team/runtime/agent/revision.lock.yaml").read_text()
     strict = run("check", "--offline", "--strict", "-o", "json", cwd=root)
     assert strict.status == 1
     assert "CredentialLiteral" in {diagnostic["reason"] for diagnostic in strict.errors}
-    for command, text in command_outputs(root):
-        assert not contains_credential(text), f"{command}\n{text}"
+    assert token not in strict.out
 
 
 def test_s3_failure_does_not_reveal_the_environment(tmp_path: Path) -> None:

@@ -304,7 +304,7 @@ def _report_ignored_fields(fields: dict[str, Any]) -> Iterator[ContentProblem]:
 
 
 def _invalid_problem(
-    problem: str, hint: str = f'a minimal manifest is `{{"$schema": "{SCHEMA}", "name": "my-plugin"}}`'
+    problem: str, hint: str = f'start from the manifest `{{"$schema": "{SCHEMA}", "name": "my-plugin"}}`'
 ) -> ContentProblem:
     return ContentProblem(Reason.PLUGIN_MANIFEST_INVALID, f"`{MANIFEST_FILE}` {problem}", hint=hint)
 
