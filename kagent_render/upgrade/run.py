@@ -15,9 +15,7 @@ from typing import Final
 from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.diagnostics.warnings import (
-    settle_warnings,
-)
+from kagent_render.common.diagnostics.warnings import settle_warnings
 from kagent_render.common.diagnostics.wording import plural, suggest
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document

@@ -10,9 +10,7 @@ from typing import Final
 from kagent_render.artifacts.fetch import run_parallel
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.diagnostics.warnings import (
-    settle_warnings,
-)
+from kagent_render.common.diagnostics.warnings import settle_warnings
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.packages.errors import ArtifactError

@@ -25,7 +25,7 @@ PROGRAM = "from kagent_render.cli.main import main; main()"
 @pytest.fixture(scope="module")
 def expected(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
     output = render(write(tmp_path_factory.mktemp("root"), one_file_each(objects())))
-    assert len([path for path in output if path.endswith(".lock.yaml")]) == 6
+    assert len([path for path in output if path.endswith("revision.lock.yaml")]) == 6
     return output
 
 

@@ -55,7 +55,7 @@ def edited_project(directory: Path) -> Path:
 @pytest.fixture(scope="module")
 def expected(tmp_path_factory: pytest.TempPathFactory) -> dict[str, bytes]:
     output = render(edited_project(tmp_path_factory.mktemp("whole")))
-    assert sum(path.endswith("lock.yaml") for path in output) == 3
+    assert sum(path.endswith("revision.lock.yaml") for path in output) == 3
     assert sum("/changed/actortemplates/" in path for path in output) == 2
     return output
 

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
-import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -264,11 +263,11 @@ def contains_credential(data: bytes) -> bool:
     return CREDENTIAL[:12].encode() in data
 
 
-def test_credential_literal_produces_a_warning(tmp_path: Path) -> None:
+def test_a_key_is_refused_and_not_shown(tmp_path: Path) -> None:
     planted = plugin("b", "keeper", env=[{"name": "API_TOKEN", "value": CREDENTIAL}])
     root = write(tmp_path, one_file_each([agent("keeper"), planted]), CONFIGURED)
     result = run("render", "--offline", "-o", "json", cwd=root)
-    assert result.status == 0
-    assert "CredentialLiteral" in {found["reason"] for found in result.json["diagnostics"]}
-    output = yaml.safe_load((root / "rendered/team/_agentplugins/keeper/plugins/b.yaml").read_text())
-    assert output["spec"]["env"][0]["value"] == CREDENTIAL
+    assert result.status == 1
+    assert "CredentialLiteral" in {found["reason"] for found in result.errors}
+    assert not contains_credential(result.out.encode())
+    assert not (root / "rendered").exists()

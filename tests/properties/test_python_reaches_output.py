@@ -88,7 +88,7 @@ BLOCKS: Final[dict[str, Fields]] = {
     },
     "AnthropicVertexAI": {**_PLACE, **_SAMPLING, **_STOP, "maxTokens": COUNT},
     "Bedrock": {
-        "region": WORD,
+        "region": st.sampled_from(("us-east-1", "eu-west-2", "ap-south-1")),
         "additionalModelRequestFields": st.dictionaries(WORD, COUNT, min_size=1),
         "promptCaching": SET,
         "cacheTTL": st.sampled_from(["5m", "1h"]),

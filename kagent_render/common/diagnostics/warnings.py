@@ -20,16 +20,30 @@ from kagent_render.common.values import value_class
 NEVER_ACCEPTED: Final = frozenset(
     {
         # With these, what is deployed cannot run, or is not what was rendered.
-        *(Reason.PLACEHOLDER_DIGEST, Reason.OUTPUT_DRIFT),
+        Reason.PLACEHOLDER_DIGEST,
+        Reason.OUTPUT_DRIFT,
         # An entry for these would also hide every later move of the tag.
-        *(Reason.RELEASE_TAG_MOVED, Reason.IMAGE_TAG_MOVED),
+        Reason.RELEASE_TAG_MOVED,
+        Reason.IMAGE_TAG_MOVED,
         # These are never warnings. An entry for any other error is reported when that error occurs.
-        *(Reason.CONFIG_INVALID, Reason.BLOCKED, Reason.LOCK_MISSING),
-        *(Reason.LOCK_STALE, Reason.LOCK_INVALID, Reason.LOCK_CONFLICT),
-        *(Reason.NOT_INCLUDED, Reason.NOT_ADMITTED, Reason.CYCLE_DETECTED),
-        *(Reason.TREE_TOO_LARGE, Reason.DUPLICATE_BINDING_NAME, Reason.SHARED_DEPTH_EXCEEDED),
-        *(Reason.YAML_INVALID, Reason.NAME_INVALID, Reason.RESERVED_ENV_NAME),
-        *(Reason.ARTIFACT_DIGEST_MISMATCH, Reason.ARTIFACT_UNSAFE, Reason.RUNTIME_MISMATCH),
+        Reason.CONFIG_INVALID,
+        Reason.BLOCKED,
+        Reason.LOCK_MISSING,
+        Reason.LOCK_STALE,
+        Reason.LOCK_INVALID,
+        Reason.LOCK_CONFLICT,
+        Reason.NOT_INCLUDED,
+        Reason.NOT_ADMITTED,
+        Reason.CYCLE_DETECTED,
+        Reason.TREE_TOO_LARGE,
+        Reason.DUPLICATE_BINDING_NAME,
+        Reason.SHARED_DEPTH_EXCEEDED,
+        Reason.YAML_INVALID,
+        Reason.NAME_INVALID,
+        Reason.RESERVED_ENV_NAME,
+        Reason.ARTIFACT_DIGEST_MISMATCH,
+        Reason.ARTIFACT_UNSAFE,
+        Reason.RUNTIME_MISMATCH,
     }
 )
 

@@ -48,7 +48,7 @@ _SENTENCE: Final = re.compile(r"(?i)\b(?:key|token|password|secret)(?: is)? [`\"
 """Matches how a prompt would hand over a credential, as in `The API key is ...`."""
 _HEXADECIMAL: Final = re.compile(r"(?i)(?!\d{16})[\da-f]{16}|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}")
 _MIN_MIXED_LENGTH: Final = 10
-_COMMAND: Final = re.compile(r"\$\(|`.+`")
+_COMMAND: Final = re.compile(r"\$\(.+\)|`.+`")
 
 
 @lru_cache(maxsize=4096)  # The locks of a project repeat most of their strings.
@@ -127,7 +127,9 @@ def _judge(name: str, value: str) -> Iterator[str]:
 def _is_password(words: str, value: str) -> bool:
     match = _PASSWORD_NAME.search(words)
     # `PASSWORD_MAX_AGE: 90d` is a setting about passwords, while `PASSWORD_FOR_ADMIN: otter` is one.
-    is_setting = re.fullmatch(r"\d{1,4}[a-z]?", value) or words.endswith(("algorithm", "encryption"))
+    is_setting = re.fullmatch(r"\d{1,4}[a-z]?", value) or words.endswith(
+        ("algorithm", "encryption", "hasher")
+    )
     return match is not None and (match.end() == len(words) or not is_setting)
 
 

@@ -29,7 +29,7 @@ _HINTS: Final = {
 }
 
 
-class Literal(NamedTuple):
+class CredentialLiteral(NamedTuple):
     """A field of a manifest, and the parts of its text that are credentials."""
 
     document: Document
@@ -37,7 +37,7 @@ class Literal(NamedTuple):
     credentials: tuple[str, ...]
 
 
-def find_literals(documents: Sequence[Document]) -> Iterator[Literal]:
+def find_literals(documents: Sequence[Document]) -> Iterator[CredentialLiteral]:
     """Yield the fields with credentials, in kagent's objects and in the ConfigMaps that those refer to."""
     by_name = group_by(documents, lambda found: (found.ref.kind, found.ref.namespace, found.ref.name))
     for document in filter(is_primary, documents):
@@ -45,7 +45,7 @@ def find_literals(documents: Sequence[Document]) -> Iterator[Literal]:
         copied = {"metadata": {"annotations": annotations}, "spec": document.value.get("spec")}
         for field, text in walk_fields(copied):
             if credentials := find_evidence(_name_field(copied, field), text):
-                yield Literal(document, field, credentials)
+                yield CredentialLiteral(document, field, credentials)
             if is_data_reference(field):
                 for config_map in by_name.get(("ConfigMap", document.ref.namespace, text), ()):
                     yield from _search_config_map(config_map, copied, field[:-1])
@@ -67,7 +67,9 @@ def _name_field(manifest: Any, field: FieldPath) -> str:
     return {"prefix": "token", "key": ""}.get(last, last)
 
 
-def _search_config_map(config_map: Document, referrer: Any, reference: FieldPath) -> Iterator[Literal]:
+def _search_config_map(
+    config_map: Document, referrer: Any, reference: FieldPath
+) -> Iterator[CredentialLiteral]:
     selected = get_field(referrer, *reference, "key")
     name = ""
     if "valueFrom" in reference:
@@ -80,7 +82,7 @@ def _search_config_map(config_map: Document, referrer: Any, reference: FieldPath
             if name not in PROSE:
                 credentials += find_evidence(key, str(text))
             if credentials:
-                yield Literal(config_map, ("data", key), credentials)
+                yield CredentialLiteral(config_map, ("data", key), credentials)
 
 
 def check_literals(documents: Sequence[Document]) -> Iterator[Diagnostic]:

@@ -297,12 +297,20 @@ class _Scanner:
             at, message, "correct or remove the entry, or add the file; symbolic links are not followed"
         )
 
+    def _report_private(self, at: FieldPath, path: str) -> None:
+        message = (
+            f"`{sanitize_text(self._checkout.to_project(path))}` is not in Git, so a build may not read it"
+        )
+        self.fail(at, message, "remove this entry; add the file to Git only if it holds no secrets")
+
     def _include(self, at: FieldPath, path: str | None, *, is_component: bool) -> bool:
         if path is None or self._planner.is_skipped(path):
             return False
         if self._checkout.exists(path):
             self._plan.inputs.add(path)
             self._plan.resources.add(path)
+            if self._checkout.is_private(path):
+                self._report_private(at, path)
             # kustomize reads a file as objects, which need names. A Flux Kustomization has one.
             is_listed = is_kustomization(path) and self._checkout.exists(self._plan.path)
             if is_listed and not all(found.ref.name for found in self._checkout.documents(path)):
@@ -358,8 +366,7 @@ class _Scanner:
             elif is_missing:
                 self._report_missing(at, path)
             else:
-                message = f"`{sanitize_text(str(name))}` is not in Git, so a build may not read it"
-                self.fail(at, message, "remove this entry; add the file to Git only if it holds no secrets")
+                self._report_private(at, path)
         return [path]
 
     def _require_plain_name(self, at: FieldPath, path: str) -> None:

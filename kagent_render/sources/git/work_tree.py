@@ -42,8 +42,9 @@ def list_files(repository: Path, directory: str = "") -> tuple[set[str], set[str
 def list_ignored(repository: Path) -> frozenset[str]:
     """Return the untracked files and directories that Git ignores, but not what those directories contain.
 
-    The result is empty if Git cannot tell. Reading a project must work in an image without Git, and does no
-    harm by itself. `render` asks `find_ignore_rule` before it writes anything, and stops there.
+    The result is empty if Git cannot tell. Checking plain manifests must work in an image without Git.
+    A build asks `list_files` before it reads a file, and `render` asks `find_ignore_rule` before it writes
+    one. Both of those fail instead.
     """
     try:
         listing = GitRunner(repository).run(*_LIST_FILES, "-zoi", "--directory", "--exclude-standard")

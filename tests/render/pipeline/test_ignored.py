@@ -48,6 +48,21 @@ def test_reference_to_an_ignored_manifest_names_it(repo: Repository, flags: tupl
     assert (error["reason"], "`secret-model.yaml`" in error["hint"]) == ("ModelConfigNotFound", True)
 
 
+def test_kustomization_cannot_list_an_ignored_file(repo: Repository, tmp_path: Path) -> None:
+    harness, model, agent = (repo.path / "shop/agents.yaml").read_text().split("---\n")
+    repo.write(
+        {".gitignore": "mine.yaml", "shop/mine.yaml": agent, "shop/agents.yaml": f"{harness}---\n{model}"}
+    )
+    repo.write({"shop/kustomization.yaml": "resources: [agents.yaml, mine.yaml]"})
+    assert "`shop/mine.yaml` is not in Git" in repo.run("render").errors[0]["message"]
+
+    # If Git cannot say which files are private, that does not make all of them public.
+    (tmp_path / ".git/index").write_text("damaged")
+    result = run("check", cwd=repo.path)
+    assert result.status != 0
+    assert "`git ls-files` failed" in result.err
+
+
 def test_ignored_tool_pins_are_reported(repo: Repository) -> None:
     repo.write({".gitignore": "tools/", ".kagent/tools/shop/orders.yaml": ""})
     assert repo.findings("warning") == [("SourceSkipped", ".kagent/tools/shop/orders.yaml")]
