@@ -37,7 +37,7 @@ def _list_warnings(agent: AgentVersion) -> Iterator[AgentWarning]:
         for found in agent.project.warnings.get(document.ref, ()):
             # A missing object is a change of its own.
             if not found.reason.endswith("NotFound"):
-                yield AgentWarning(found.reason, found.message, found.reason in _REFUSALS)
+                yield AgentWarning(found.reason, found.message, found.reason in _REFUSALS, document)
         # The compiler sees no Namespaces, so selectors are checked here.
         allowed, namespace = get_field(document.value, "spec", "allowedNamespaces"), agent.ref.namespace
         if get_field(allowed, "from") == "Selector" and document.ref.namespace != namespace:

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kagent_render.compiler.lock.model import Lock
-from kagent_render.manifests.objects import DEDICATED_ANNOTATION
 from kagent_review.diff.changes import Change, ChangeKind
 
 
 def compare_sandboxes(old: Lock, new: Lock) -> Iterator[Change]:
-    """Yield one change for each Dedicated sub-agent that becomes Shared."""
+    """Yield a change for each Secret and host that becomes shared when a Dedicated sub-agent does."""
     if not new.sandboxes:
         return
     for path in (sandbox.path for sandbox in old.sandboxes):
@@ -19,22 +18,8 @@ def compare_sandboxes(old: Lock, new: Lock) -> Iterator[Change]:
         # What both sandboxes already had, such as the key of a common model, is no news.
         common = _list_access(old, path) & _list_access(old, new.find_sandbox(path))
         shared = sorted(_list_access(new, path) - common)
-        effect = (
-            f"so they now share {', '.join(shared)}" if shared else "which has the same Secrets and hosts"
-        )
-        yield Change(
-            "sandbox", f"sub-agent {path} moves into its parent's sandbox, {effect}", ChangeKind.CHANGED
-        )
-
-
-def is_lost_isolation(change: Change) -> bool:
-    """Return whether an edit takes a sandbox away, which `compare_sandboxes` says more clearly."""
-    if "isolation" in change.field:
-        return bool(change.before == "Dedicated")
-    is_annotation = change.field == ("annotations", DEDICATED_ANNOTATION) or (
-        isinstance(change.before, dict) and list(change.before) == [DEDICATED_ANNOTATION]
-    )
-    return is_annotation and not change.after
+        for name in shared or ["a sandbox, but no new Secret or host,"]:
+            yield Change("sandbox", f"sub-agent {path} now shares {name} with its parent", ChangeKind.CHANGED)
 
 
 def _list_access(lock: Lock, agent: str) -> set[str]:

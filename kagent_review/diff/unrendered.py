@@ -16,8 +16,9 @@ from kagent_render.compiler.output.layout import classify_path
 from kagent_render.manifests.config import config_path, output_path
 from kagent_render.manifests.redaction.display import format_sentence
 from kagent_review.access.evaluation import is_rendered
-from kagent_review.access.findings import Finding
+from kagent_review.access.findings import Fact, Finding
 from kagent_review.access.names import Located, format_environments
+from kagent_review.access.steps import Step
 from kagent_review.diff.deployed import list_unexplained
 from kagent_review.diff.model import LockState, Review
 from kagent_review.diff.sides import Side, name_agent
@@ -140,9 +141,10 @@ def _write_finding(
                 agents.add(Located("/".join(name_agent(ref)), project.opened.repo_path))
     # The agents' heading names the projects, unless one has no agent to name.
     is_named = {agent.environment for agent in agents} == set(paths)
+    fact = Fact(problem.value.format("" if is_named else format_environments(paths)))
     return Finding(
         rule="unreviewed",
-        sentences=(problem.value.format("" if is_named else format_environments(paths)),),
+        facts=tuple(fact._replace(agent=agent) for agent in sorted(agents)) or (fact,),
         detail="",
         agents=tuple(sorted({agent.name for agent in agents})),
         environment="",
@@ -161,10 +163,9 @@ def _add_errors(finding: Finding, projects: Sequence[ProjectSnapshot]) -> Findin
         return finding
     first, position = errors[0]
     messages = format_sentence(format_list((error.message for error, _ in errors), 1))
-    sentences = [*finding.sentences, messages]
-    if first.hint:
-        sentences.append(format_sentence(first.hint))
-    return replace(finding, sentences=tuple(sentences), file=position.path, line=position.line)
+    notes = (messages, format_sentence(first.hint)) if first.hint else (messages,)
+    facts = tuple(fact._replace(cause=Step("", place=position), notes=notes) for fact in finding.facts)
+    return replace(finding, facts=facts, file=position.path, line=position.line)
 
 
 def _list_errors(projects: Sequence[ProjectSnapshot]) -> list[tuple[Diagnostic, SourcePosition]]:
