@@ -121,6 +121,9 @@ def _describe_tools(server: str, changes: Sequence[Change]) -> Iterator[Field]:
 
 def _describe_change(change: Change) -> Iterator[Field]:
     path, old, new = change.field, change.before, change.after
+    # A mapping that was or becomes empty reads best as the entries that come or go.
+    if isinstance(old, dict) and isinstance(new, dict):
+        old, new = old or None, new or None
     if change.topic == "rename":
         path = ("metadata", "name")
     elif path == ("prompt",):

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Final
 
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
@@ -15,9 +17,16 @@ from kagent_review.access.profiles import Profile
 from kagent_review.access.rules.common import (
     shared,
 )
+from kagent_review.access.rules.source import list_server_grants
 from kagent_review.access.steps import MAY_NOT_BE_DEPLOYED, Restriction, Step, freeze, step_at
+from kagent_review.inventory.delivery import POLICY
 from kagent_review.inventory.kinds.helm import HelmSource
 from kagent_review.inventory.links.references import is_agent
+
+_SERVER_ACCESS: Final = re.compile(
+    rf"{POLICY}|policy|tokens|tls-client-ca|client-cert-identity|oidc-(audiences|groups-claim|prefix)"
+)
+"""Matches the settings of kagent-apply that say who may do what. We do not try to judge their edits."""
 
 
 def list_grants(profile: Profile) -> Iterator[Grant]:
@@ -30,6 +39,7 @@ def list_grants(profile: Profile) -> Iterator[Grant]:
     chart's unreviewed values or patches counts, and so does any missing file in a build with kagent objects.
     """
     yield from _list_gap_grants(profile)
+    yield from list_server_grants(profile, _SERVER_ACCESS)
     for source in profile.sources:
         if isinstance(source, HelmSource):
             yield from _list_missing_overrides(source)

@@ -13,9 +13,9 @@ from kagent_review.diff.model import (
     Review,
     SubjectType,
     classify_lock,
-    format_verdict,
     make_subject,
 )
+from kagent_review.diff.verdict import format_verdict
 from tests.review.diff.builders import BASE, HEAD, PAIR, edited, review, side, subject
 
 
