@@ -1,4 +1,4 @@
-"""Record the review of a pull request against `examples/oncall` as the picture in the README."""
+"""Record the README's pictures: the review of a pull request, and the sandboxes of the proposal's example."""
 
 import io
 import os
@@ -68,6 +68,15 @@ def record_pictures() -> dict[str, str]:
         return {"review.svg": _record(copy, "diff", "--offline", "main...")}
 
 
+def draw_sandboxes() -> str:
+    """Return the SVG that `graph` draws for `examples/incident`. It needs Graphviz."""
+    with tempfile.TemporaryDirectory() as copy:
+        shutil.copytree(REPOSITORY / "examples/incident", copy, dirs_exist_ok=True)
+        command = "graph", "incident-coordinator", "--offline", "-o", "svg"
+        return _run(copy, sys.executable, "-m", "kagent_render", *command)
+
+
 if __name__ == "__main__":
+    (REPOSITORY / "docs/images/sandboxes.svg").write_text(draw_sandboxes())
     for name, picture in record_pictures().items():
         (REPOSITORY / "docs/images" / name).write_text(picture)

@@ -1,7 +1,12 @@
-"""Draw a project's agents and their dependencies as Mermaid and Graphviz diagrams."""
+"""Draw a project's agents and their dependencies as Mermaid and Graphviz diagrams.
+
+A diagram has two kinds of content. `Diagram.add_agent` adds a flat graph of everything that an agent depends
+on, in which agents share their vertices. `sandboxes.py` adds boxes that are nested in each other.
+"""
 
 from __future__ import annotations
 
+import html
 import re
 import shutil
 import subprocess
@@ -12,20 +17,26 @@ from typing import Final, NamedTuple
 
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
+from kagent_render.common.values import group_by
 from kagent_render.manifests.hub import Isolation
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_review.graph.dependencies import Dependency
 from kagent_review.graph.overview import Overview
 
 SHAPES: Final = {
-    # The fill, Graphviz's shape and Mermaid's brackets.
-    "entrance": ("#ffebe9", "box", ">%s]"),
-    "agent": ("#ddf4ff", "box", "[%s]"),
-    "server": ("#dafbe1", "box3d", "[[%s]]"),
-    "account": ("#fbefff", "tab", "(%s)"),
-    "role": ("#fff1e5", "note", "(%s)"),
-    "secret": ("#fff8c5", "note", "([%s])"),
-    "object": ("#f6f8fa", "note", "([%s])"),
+    # The color, Graphviz's shape and Mermaid's brackets. Fills are translucent, so they suit any background.
+    "entrance": ("#f85149", "box", ">%s]"),
+    "agent": ("#4493f8", "box", "[%s]"),
+    "server": ("#3fb950", "box3d", "[[%s]]"),
+    "account": ("#ab7df8", "tab", "(%s)"),
+    "role": ("#db6d28", "note", "(%s)"),
+    "secret": ("#d29922", "note", "([%s])"),
+    "object": ("#8c959f", "note", "([%s])"),
+    "tree": ("#8c959f", "box", "[%s]"),
+    "pod": ("#8c959f", "box", "[%s]"),
+    "sandbox": ("#4493f8", "box", "[%s]"),
+    "member": ("#4493f8", "box", "(%s)"),
+    "host": ("#d29922", "box", "[%s]"),
 }
 ACCESS_SHAPES: Final = ("entrance", "server", "account", "role")
 LEGEND: Final = "Thick red arrows give an ability without approval."
@@ -33,20 +44,37 @@ LEGEND: Final = "Thick red arrows give an ability without approval."
 _RED: Final = "#cf222e"
 _LABEL_WIDTH: Final = 40
 _GRAPHVIZ_HINT: Final = "install Graphviz from https://graphviz.org/download/, or use `-o mermaid`"
+_BLUE: Final = SHAPES["sandbox"][0]
+_OPACITY: Final = "1a"
+_FONT: Final = 'fontname="Helvetica", fontsize=11, fontcolor="#1f2328"'
 _DOT_HEADER: Final = (
-    f'graph [rankdir=LR, nodesep=0.15, fontname="Helvetica", fontsize=11, label="{LEGEND}"]',
-    'node [fontname="Helvetica", fontsize=11, style=filled, height=0.35, margin="0.15,0.08"]',
-    'edge [color="#8c959f", arrowsize=0.7, tailport=e]',
+    f"graph [rankdir=LR, compound=true, newrank=true, nodesep=0.25, ranksep=0.35, {_FONT}]",
+    f'node [height=0.35, margin="0.15,0.06", {_FONT}]',
+    f'edge [color="#8c959f", arrowsize=0.7, {_FONT}]',
 )
+_DARK_THEME: Final = (
+    "<style>@media (prefers-color-scheme:dark){.graph text{fill:#f0f6fc}.graph>polygon{fill:#0d1117}}</style>"
+)
+_MERMAID_HEADER: Final = "---\nconfig: {flowchart: {wrappingWidth: 420}}\n---\n"
 _MERMAID_SPECIAL: Final = re.compile(r"[^\w ./:,@()=?-]")
 
 
-class Vertex(NamedTuple):
-    """A node of a diagram. Its id contains no user text, so it needs no escaping."""
+@dataclass(eq=False)
+class Vertex:
+    """A node of a diagram, or a frame if it has `children`. Its id has no user text, so needs no escaping."""
 
     id: str
     lines: list[str]
     shape: str
+    children: list[Vertex] = field(default_factory=list)
+
+
+class Arrow(NamedTuple):
+    """An arrow between two nested boxes. Either may be a frame. The label is untrusted."""
+
+    source: Vertex
+    target: Vertex
+    label: str = ""
 
 
 @dataclass
@@ -56,11 +84,32 @@ class Diagram:
     Attributes:
         arrows: Whether each arrow is risky, by the ids of its ends and whether it is dashed.
         marked: The ids of the vertices to highlight.
+        links: The arrows between nested boxes.
     """
 
     vertices: dict[object, Vertex] = field(default_factory=dict)
     arrows: dict[tuple[str, str, bool], bool] = field(default_factory=dict)
     marked: set[str] = field(default_factory=set)
+    links: list[Arrow] = field(default_factory=list)
+
+    @property
+    def outermost(self) -> list[Vertex]:
+        """The vertices that are in no frame."""
+        nested = {child for vertex in self.vertices.values() for child in vertex.children}
+        return [vertex for vertex in self.vertices.values() if vertex not in nested]
+
+    @property
+    def legend(self) -> str:
+        """Explains the red arrows, if there are any."""
+        return LEGEND if any(self.arrows.values()) else ""
+
+    def add_box(self, frame: Vertex | None, shape: str, *texts: str) -> Vertex:
+        """Add a vertex that nothing shares, inside a `frame`."""
+        box = Vertex(f"n{len(self.vertices)}", [printable(text) for text in texts if text], shape)
+        self.vertices[box.id] = box
+        if frame:
+            frame.children.append(box)
+        return box
 
     def add_vertex(self, key: object, shape: str, *texts: str) -> str:
         """Return the id of the vertex for `key`, and add the lines that it lacks."""
@@ -118,16 +167,45 @@ class Diagram:
 
 def format_dot(diagram: Diagram) -> str:
     """Format a diagram in Graphviz's DOT language."""
-    lines = ["digraph agents {", *_DOT_HEADER]
-    for vertex in diagram.vertices.values():
-        fill, shape, _ = SHAPES[vertex.shape]
-        label = "\\n".join(map(_escape_dot, vertex.lines))
-        mark = ", penwidth=3" if vertex.id in diagram.marked else ""
-        lines.append(f'{vertex.id} [shape={shape}, fillcolor="{fill}"{mark}, label="{label}"]')
+    lines = ["digraph agents {", *_DOT_HEADER, f'label="{diagram.legend}"']
+    # Graphviz stacks frames from the bottom.
+    for vertex in reversed(diagram.outermost):
+        lines += _write_dot_vertex(vertex, diagram)
+    lines += map(_write_dot_link, diagram.links)
     for (source, target, is_dashed), is_risky in diagram.arrows.items():
         mark = f', color="{_RED}", penwidth=2' if is_risky else ""
-        lines.append(f"{source} -> {target} [style={'dashed' if is_dashed else 'solid'}{mark}]")
+        lines.append(f"{source} -> {target} [tailport=e, style={'dashed' if is_dashed else 'solid'}{mark}]")
     return "\n  ".join(lines) + "\n}\n"
+
+
+def _write_dot_vertex(vertex: Vertex, diagram: Diagram) -> list[str]:
+    color, shape, _ = SHAPES[vertex.shape]
+    title, *notes = list(map(_escape_dot, vertex.lines)) or [" "]
+    rows = "".join(f'<tr><td align="left">{text}</td></tr>' for text in (f"<b>{title}</b>", *notes))
+    look = f'label=<<table border="0" cellspacing="0" cellpadding="1">{rows}</table>>'
+    look += f', color="{color}", fillcolor="{color}{_OPACITY}"'
+    if not vertex.children:
+        width = 4 if vertex.id in diagram.marked else 1
+        style = "filled,rounded" if vertex.shape == "member" else "filled"
+        return [f'{vertex.id} [{look}, shape={shape}, style="{style}", penwidth={width}]']
+    width = 2 if vertex.shape == "sandbox" else 1
+    lines = [f'graph [{look}, style="filled,rounded", penwidth={width}, labeljust=l, margin=12]']
+    for child in vertex.children:
+        lines += _write_dot_vertex(child, diagram)
+    if hosts := [child.id for child in vertex.children if child.shape == "host"]:
+        lines.append(f"{{rank=same; {'; '.join(hosts)}}}")
+    return [f"subgraph cluster_{vertex.id} {{", *(f"  {line}" for line in lines), "}"]
+
+
+def _write_dot_link(link: Arrow) -> str:
+    """Write an arrow. In DOT, one at a frame belongs to a vertex inside, and is cut off at the border."""
+    source, target, label = link.source, link.target, f"label=< {_escape_dot(link.label)} >"
+    if source.children:
+        return f"{source.children[-1].id} -> {target.id} [ltail=cluster_{source.id}, {label}]"
+    if target.children:
+        look = f'lhead=cluster_{target.id}, {label}, color="{_BLUE}", penwidth=2'
+        return f"{source.id} -> {target.children[0].id} [{look}]"
+    return f'{source.id} -> {target.id} [color="{_BLUE}", weight=20]'
 
 
 def draw_svg(diagram: Diagram) -> str:
@@ -140,26 +218,55 @@ def draw_svg(diagram: Diagram) -> str:
     )
     if result.returncode != 0:
         raise RenderError(f"Graphviz failed: {printable(result.stderr.strip())}", _GRAPHVIZ_HINT)
-    return result.stdout
+    # Comments have Graphviz's version, and titles would show our ids as tooltips.
+    svg = re.sub(r"(?s)<!--.*?-->\n|<title>.*?</title>\n", "", result.stdout)
+    return svg.replace("<g ", f"{_DARK_THEME}\n<g ", 1)
 
 
 def _escape_dot(text: str) -> str:
-    return printable(text).replace("\\", "\\\\").replace('"', '\\"').replace("&", "&amp;")
+    # Graphviz expands `\N` and similar sequences even in an HTML label.
+    return html.escape(printable(text)).replace("\\", "\\\\").replace("]", "&#93;")
 
 
 def format_mermaid(diagram: Diagram) -> str:
     """Format a diagram as a Mermaid flowchart."""
     lines = ["flowchart LR"]
-    for vertex in diagram.vertices.values():
-        label = '"' + "<br/>".join(map(_escape_mermaid, vertex.lines)) + '"'
-        lines.append(f"{vertex.id}{SHAPES[vertex.shape][2] % label}:::{vertex.shape}")
+    for vertex in diagram.outermost:
+        lines += _write_mermaid_vertex(vertex)
     for index, ((source, target, is_dashed), is_risky) in enumerate(diagram.arrows.items()):
         lines.append(f"{source} {'-.->' if is_dashed else '-->'} {target}")
         if is_risky:
             lines.append(f"linkStyle {index} stroke:{_RED},stroke-width:3px")
-    lines += (f"classDef {shape} fill:{fill},color:#1f2328" for shape, (fill, *_) in SHAPES.items())
+    for link in diagram.links:
+        label = f'|"{_escape_mermaid(link.label)}"|' if link.label else ""
+        # An arrow to a frame confuses Mermaid's layout, so `invoke` points at the agent inside. Longer arrows
+        # keep the hosts out of its way.
+        if link.target.children:
+            lines.append(f"{link.source.id} ==>{label} {link.target.children[0].id}")
+        else:
+            lines.append(
+                f"{link.source.id} {'--->' if link.source.children else '-->'}{label} {link.target.id}"
+            )
+    # A frame that an arrow leaves loses its class, unless it gets it after the arrows.
+    for shape, vertices in group_by(diagram.vertices.values(), lambda vertex: vertex.shape).items():
+        lines.append(f"classDef {shape} fill:{SHAPES[shape][0]}{_OPACITY},stroke:{SHAPES[shape][0]}")
+        lines.append(f"class {','.join(vertex.id for vertex in vertices)} {shape}")
     lines += (f"style {vertex} stroke-width:4px" for vertex in sorted(diagram.marked))
-    return "\n  ".join(lines) + "\n"
+    return _MERMAID_HEADER + "\n  ".join(lines) + "\n"
+
+
+def _write_mermaid_vertex(vertex: Vertex) -> list[str]:
+    title, *notes = list(map(_escape_mermaid, vertex.lines)) or [" "]
+    if not vertex.children:
+        label = '"' + "<br/>".join([f"<b>{title}</b>", *notes]) + '"'
+        return [vertex.id + SHAPES[vertex.shape][2] % label]
+    # Mermaid leaves room for only one line in a frame's title, so the others go into a note.
+    lines = ["direction LR"]
+    if notes:
+        lines += (f'{vertex.id}note["{"<br/>".join(notes)}"]', f"style {vertex.id}note fill:none,stroke:none")
+    for child in vertex.children:
+        lines += _write_mermaid_vertex(child)
+    return [f'subgraph {vertex.id}["<b>{title}</b>"]', *(f"  {line}" for line in lines), "end"]
 
 
 def _escape_mermaid(text: str) -> str:
