@@ -3,6 +3,8 @@
 import re
 
 _LABELLED_FENCE = re.compile(r"^( *```)([a-z-]+) +(\S+)(?: shown)?$", re.MULTILINE)
+_CONSOLE_BLOCK = re.compile(r'<div class="language-console .*?</div>', re.DOTALL)
+_OUTPUT_LINE = re.compile(r'<span class="go">([^<]*)</span>')
 
 
 def on_page_markdown(markdown: str, **_: object) -> str:
@@ -17,3 +19,18 @@ def on_page_markdown(markdown: str, **_: object) -> str:
         return f'{fence}{language} title="{label}"' if "." in label else f"{fence}{language}"
 
     return _LABELLED_FENCE.sub(convert, markdown)
+
+
+def on_page_content(html: str, **_: object) -> str:
+    """Color the diffs that commands print, such as that of a lock. Pygments gives all output one class."""
+
+    def color_line(line: re.Match[str]) -> str:
+        style = {"+": "gi", "-": "gd", "@": "gu"}.get(line[1][:1], "go")
+        return f'<span class="{style}">{line[1]}</span>'
+
+    def color_block(block: re.Match[str]) -> str:
+        # In other output, such as YAML, a line that starts with `-` is no removal.
+        has_diff = re.search(r"git (diff|show)|^@@ ", re.sub(r"<[^>]*>", "", block[0]), re.MULTILINE)
+        return _OUTPUT_LINE.sub(color_line, block[0]) if has_diff else block[0]
+
+    return _CONSOLE_BLOCK.sub(color_block, html)

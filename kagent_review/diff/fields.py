@@ -134,12 +134,21 @@ def _describe_change(change: Change) -> Iterator[Field]:
         yield from _describe_replacement(path, old, new)
     else:
         for at, value in flatten(new if old is None else old, path):
-            # Each tool of a binding has a change of its own.
-            is_binding = at[0] in ("tools", "subAgents") and (
-                at[2:3] == ("approval",) or value == "McpServer"
-            )
-            if at == path or not (is_binding or _IMPLIED.fullmatch(name_field(at))):
-                yield _write_field(name_field(at), at, *((None, value) if old is None else (value, None)))
+            if at == path or not _is_implied(at, value):
+                values = (None, value) if old is None else (value, None)
+                yield _write_field(name_field(at), at, *values)
+        if path[:-1] == ("subAgents",) and _is_v0(change):  # Such a binding may have nothing but a name.
+            yield Field(SIGNS[change.kind], name_field(path), new="Agent", path=path)
+
+
+def _is_implied(path: tuple[str, ...], value: Any) -> bool:
+    """Return whether a part of a new or removed object or binding tells the reader nothing."""
+    match path:
+        case ("tools" | "subAgents", _, "approval", *_):  # Each tool has a change of its own.
+            return True
+        case ("tools" | "subAgents", _, _) if value in ({}, "McpServer", "Agent"):
+            return True
+    return bool(_IMPLIED.fullmatch(name_field(path)))
 
 
 def _describe_replacement(path: tuple[str, ...], old: Any, new: Any) -> Iterator[Field]:
@@ -200,6 +209,8 @@ def name_field(path: Sequence[str]) -> str:
             path = ["tools", ItemName(name), *rest]
         case ["labels" | "annotations" | "namespace", *_]:
             path = ["metadata", *path]
+        case ["unknown tools", *rest]:
+            path = ["tools", *rest]
         case ["prompts", *rest]:
             path = ["data", *rest]
         case ["pins", _, tool]:

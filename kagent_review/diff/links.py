@@ -25,6 +25,8 @@ def find_rules_url() -> str:
 
 def suggest_explanation(rule: str) -> str:
     """Return the last line of a review that has a risk under `rule`."""
+    if page := find_rules_url():
+        return f"To learn what a rule means, see {page}#{rule}"
     return f"To learn what a rule means, run `kagent-render diff --explain {rule}`"
 
 

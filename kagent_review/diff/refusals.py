@@ -74,5 +74,5 @@ def _without_narrowing(changes: tuple[Change, ...]) -> tuple[Change, ...]:
         if change.effect is not Effect.NARROWS:
             kept.append(change)
         elif change.topic != "ability":
-            kept.append(replace(change, effect=Effect.NEUTRAL, note="will not take effect"))
+            kept.append(replace(change, effect=Effect.NEUTRAL, note=change.note or "will not take effect"))
     return tuple(kept)

@@ -239,14 +239,14 @@ def format_mermaid(diagram: Diagram) -> str:
             lines.append(f"linkStyle {index} stroke:{_RED},stroke-width:3px")
     for link in diagram.links:
         label = f'|"{_escape_mermaid(link.label)}"|' if link.label else ""
-        # An arrow to a frame confuses Mermaid's layout, so `invoke` points at the agent inside. Longer arrows
-        # keep the hosts out of its way.
+        # An arrow to a frame confuses Mermaid's layout, so `invoke` points at the agent inside.
         if link.target.children:
             lines.append(f"{link.source.id} ==>{label} {link.target.children[0].id}")
         else:
-            lines.append(
-                f"{link.source.id} {'--->' if link.source.children else '-->'}{label} {link.target.id}"
-            )
+            lines.append(f"{link.source.id} -->{label} {link.target.id}")
+    for vertex in diagram.outermost:
+        if vertex.children:  # An invisible link puts the caption before the root agent.
+            lines.append(f"{vertex.id}title ~~~ {vertex.children[0].children[0].id}")
     # A frame that an arrow leaves loses its class, unless it gets it after the arrows.
     for shape, vertices in group_by(diagram.vertices.values(), lambda vertex: vertex.shape).items():
         lines.append(f"classDef {shape} fill:{SHAPES[shape][0]}{_OPACITY},stroke:{SHAPES[shape][0]}")
@@ -257,16 +257,18 @@ def format_mermaid(diagram: Diagram) -> str:
 
 def _write_mermaid_vertex(vertex: Vertex) -> list[str]:
     title, *notes = list(map(_escape_mermaid, vertex.lines)) or [" "]
+    label = '"' + "<br/>".join([f"<b>{title}</b>", *notes]) + '"'
     if not vertex.children:
-        label = '"' + "<br/>".join([f"<b>{title}</b>", *notes]) + '"'
         return [vertex.id + SHAPES[vertex.shape][2] % label]
-    # Mermaid leaves room for only one line in a frame's title, so the others go into a note.
     lines = ["direction LR"]
-    if notes:
-        lines += (f'{vertex.id}note["{"<br/>".join(notes)}"]', f"style {vertex.id}note fill:none,stroke:none")
     for child in vertex.children:
         lines += _write_mermaid_vertex(child)
-    return [f'subgraph {vertex.id}["<b>{title}</b>"]', *(f"  {line}" for line in lines), "end"]
+    # Mermaid leaves room for only a few words in a frame's title, so a longer one becomes a caption.
+    if notes:
+        lines.append(f"{vertex.id}title[{label}]")
+        lines.append(f"style {vertex.id}title fill:none,stroke:none")
+        label = '" "'
+    return [f"subgraph {vertex.id}[{label}]", *(f"  {line}" for line in lines), "end"]
 
 
 def _escape_mermaid(text: str) -> str:

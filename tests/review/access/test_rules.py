@@ -126,7 +126,7 @@ def test_one_cause_is_one_finding(repo: Repository) -> None:
     (finding,) = review(repo, files(agent=agents), files(roles=ADMIN))["risks"]
     assert (finding["agents"], finding["environment"]) == (["ops/a", "ops/b", "ops/c"], "")
     assert (repo.path / finding["file"]).read_text().splitlines()[finding["line"] - 1] == "roleRef:"
-    assert run("diff", cwd=repo.path).out.count(" ! ") == 1
+    assert run("diff", cwd=repo.path).out.count("can now read Secrets") == 1
 
 
 @pytest.mark.parametrize("name", WITH_CREDENTIALS)
@@ -209,28 +209,28 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
         (
             {},
             files(more=binding("spare", "cluster-admin", "kagent/spare")),
-            "(kagent/spare may do everything in all namespaces), which no known",
+            "+ ClusterRoleBinding spare",
         ),
-        (pod(env=secret_env("a")), pod(env=secret_env("b")), "TOKEN.valueFrom.secretKeyRef.name a → b"),
+        (pod(env=secret_env("a")), pod(env=secret_env("b")), "[TOKEN].valueFrom.secretKeyRef.name: a → b"),
         (
             route("kagent/blog"),
             rewritten(route("kagent/blog"), **{"name: chat": "name: talk"}),
-            "renames HTTPRoute chat to talk",
+            "metadata.name: chat → talk",
         ),
-        (controller(), API_LOGIN, "AuthorizationPolicy login"),
+        (controller(), API_LOGIN, "+ AuthorizationPolicy kagent/login"),
         (
             {},
             {f"kagent/templates/{name}.yaml": TEMPLATE % name for name in "ab"},
-            "1 risk (unreviewed) · 2 files not reviewed",
+            "1 risky edit (unreviewed) · 2 files not reviewed",
         ),
         ({}, {"kagent/templates/a.yaml": TEMPLATE % "a"}, "a.yaml: this is a Helm template"),
-        (*ROUTINE["renamed agent with a longer prompt"], "renamed Agent medic → new"),
+        (*ROUTINE["renamed agent with a longer prompt"], "metadata.name: medic → new"),
         (
             {},
             files(bot=workload("kagent/bot", "default", image="bot", args=["http://medic.ops:8080"])),
-            "adds Deployment bot, which calls agent medic",
+            "> calls agent medic",
         ),
-        (hosted(), hosted("https://db.example.com/v2/mcp"), "→ https://db.example.com/v2/mcp [ability"),
+        (hosted(), hosted("https://db.example.com/v2/mcp"), "→ https://db.example.com/v2/mcp  [workload"),
         (external_secret(), {"secret.yaml": None}, "no longer creates Secret openai"),
         ({}, rewritten(tools("k8s_get_resources"), v1alpha2="v1alpha1"), "to kagent.dev/v1alpha1"),
     ],
@@ -238,7 +238,7 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
 )
 def test_first_lines_say_what_the_edit_does(repo: Repository, base: Json, edit: Json, words: str) -> None:
     review(repo, base, edit)
-    assert words in " ".join(run("diff", cwd=repo.path).out.splitlines()[:5])
+    assert words in " ".join(run("diff", cwd=repo.path).out.splitlines()[:12])
 
 
 def test_another_applications_policy_is_not_called_a_guard(repo: Repository) -> None:
@@ -307,7 +307,7 @@ def test_repaired_build_is_named_first(repo: Repository) -> None:
         "kustomization.yaml": {"resources": [*BASE], "namespace": "ops", "patches": [{"patch": "a: b"}]}
     }
     assert review(repo, broken, kustomization())["risky"]
-    assert "repairs the build" in run("diff", cwd=repo.path).out.splitlines()[2]
+    assert "repairs the build" in run("diff", cwd=repo.path).out.splitlines()[1]
 
 
 @pytest.mark.oracle

@@ -5,7 +5,9 @@ from __future__ import annotations
 import functools
 from dataclasses import replace
 
-from kagent_review.diff.changes import Change, ChangeKind, Patch
+from kagent_review.access.findings import Fact
+from kagent_review.access.steps import Step
+from kagent_review.diff.changes import Change, ChangeKind, Manifest, Patch
 from kagent_review.diff.edits import compare_values
 from kagent_review.diff.model import (
     LockState,
@@ -53,8 +55,13 @@ def side(state: LockState = LockState.CURRENT, messages: tuple[str, ...] = ()) -
 
 def edited(old: object, new: object, name: str = PAIR) -> Subject:
     """Build an agent whose manifest has changed."""
+    manifest = Manifest("Agent", name.rpartition("/")[2], "team", "agents.yaml", 1)
     return Subject(
-        SubjectType.AGENT, name, "", ChangeKind.CHANGED, tuple(compare_values("Agent lead", old, new))
+        SubjectType.AGENT,
+        name,
+        "",
+        ChangeKind.CHANGED,
+        tuple(compare_values(manifest.title, old, new, (), manifest)),
     )
 
 
@@ -85,10 +92,13 @@ def hostile_review(text: str) -> Review:
     changes.append(
         Change("edit", text, ChangeKind.CHANGED, field=("skills", text), patches=(patch,), detail=text)
     )
+    changes = [replace(change, manifest=Manifest(text, text, text, text, 1)) for change in changes]
+    fact = Fact(text, tools=(text,), via=(Step(text),), notes=(text,))
+    changes.append(Change("ability", text, ChangeKind.ADDED, fact=fact))
     hostile = replace(
         subject(None, side(LockState.STALE, (text,)), text), project=text, changes=tuple(changes)
     )
-    return Review(SideRef(text, "1" * 40), SideRef(text), (hostile,))
+    return Review(SideRef(text, "1" * 40), SideRef(text), (hostile,), causes=(text,))
 
 
 @functools.lru_cache(maxsize=8)

@@ -222,7 +222,7 @@ def test_every_added_variable_is_named(repo: Repository) -> None:
     variables = dict.fromkeys(["A1", "A2", "A3", "A4", "NODE_OPTIONS"], "tulip")
     review(repo, kmcp(image="a:1", env={"A0": "1"}), kmcp(image="a:1", env={"A0": "1", **variables}))
     shown = run("diff", cwd=repo.path).out
-    assert ("env.NODE_OPTIONS tulip" in shown, shown.count("A1")) == (True, 1)
+    assert ("env.NODE_OPTIONS: tulip" in shown, shown.count("A1")) == (True, 1)
 
 
 def test_proposed_configuration_never_repeats_a_password(repo: Repository) -> None:

@@ -45,7 +45,7 @@ def test_shared_edit_names_each_agent_once_and_every_environment(tmp_path: Path,
 def test_different_edits_stay_with_their_environments(fleet: Fleet) -> None:
     fleet.patch("dev", "ModelConfig/model", "/spec/apiKeySecret", "sandbox-key")
     fleet.patch("staging", "ModelConfig/model", "/spec/openAI", {"baseUrl": "https://proxy.example.com"})
-    dev, staging = (line for line in review(fleet).splitlines() if line.startswith("- "))
+    _, dev, staging = review(fleet).split("**Changed ")
     assert ("sandbox-key" in dev, "proxy" in dev, "in dev" in dev) == (True, False, True)
     assert ("sandbox-key" in staging, "proxy" in staging, "in staging" in staging) == (False, True, True)
     assert "no agent changes in prod" in fleet.print("diff").out
@@ -54,16 +54,16 @@ def test_different_edits_stay_with_their_environments(fleet: Fleet) -> None:
 def test_new_agent_is_one_agent(fleet: Fleet) -> None:
     fleet.add("base", agent("extra"))
     comment = review(fleet)
-    assert ("1 new agent" in comment, comment.count("extra")) == (True, 1)
+    assert ("1 new agent" in comment, comment.count("**New Agent")) == (True, 1)
     assert "extra in dev, staging, prod" in comment
 
 
-def test_new_server_is_one_line(fleet: Fleet) -> None:
+def test_new_server_is_one_block(fleet: Fleet) -> None:
     fleet.add("base", server("desk"))
     for environment in ENVIRONMENTS:
         fleet.patch(environment, "Agent/clerk", _TOOLS, [uses("desk", "create_ticket", "search")])
     comment = review(fleet)
-    assert (comment.count("\n- "), comment.count("create_ticket")) == (1, 1)
+    assert (comment.count("**New RemoteMCPServer"), comment.count("can now call")) == (1, 1)
 
 
 def test_prompt_of_an_agent_that_is_also_a_sub_agent_is_shown_once(fleet: Fleet) -> None:
@@ -87,8 +87,8 @@ def test_prompt_of_an_agent_that_is_also_a_sub_agent_is_shown_once(fleet: Fleet)
 def test_log_level_does_not_lead_the_risk_beside_it(fleet: Fleet) -> None:
     fleet.replace("info", "debug")
     fleet.replace("s3://snapshots", "s3://other")
-    risk, other = (line for line in review(fleet).splitlines() if line.startswith("- "))
-    assert ("s3://other" in risk, "LOG_LEVEL" in risk, "LOG_LEVEL" in other) == (True, False, True)
+    (risk,) = (line for line in review(fleet).splitlines() if "⚠" in line)
+    assert ("s3://other" in risk, "LOG_LEVEL" in risk) == (True, False)
 
 
 def test_shared_skill_is_examined_once(fleet: Fleet) -> None:

@@ -25,7 +25,7 @@ def outside_code(text: str) -> str:
     """Return the parts of a Markdown text that are outside code spans, blocks and elements."""
     kept, fence = [], ""
     for line in text.split("\n"):
-        match = _FENCE.match(line.removeprefix("  "))  # Code blocks are inside list items.
+        match = _FENCE.match(line)
         if fence:
             closes = match and match[1].startswith(fence) and not match[2].strip()
             fence = "" if closes else fence
@@ -103,7 +103,9 @@ def test_markdown_respects_limit_and_counts_omissions(limit: int, shape: tuple[i
 
 
 def test_widening_agents_are_omitted_last() -> None:
-    numbers = re.findall(r"agent-(\d+)", format_markdown(large_review(400, 2), 5_000))
+    numbers = re.findall(
+        r"agent-(\d+)", format_markdown(large_review(400, 2), 5_000).partition("did not fit")[0]
+    )
     assert {int(number) % 3 for number in numbers} == {0}
 
 
@@ -134,7 +136,7 @@ def test_code_span_outnumbers_backticks_in_content(text: str, written: str) -> N
 
 
 def test_code_fence_outnumbers_backticks_in_content() -> None:
-    assert code_block(["+````", " x"]).split("\n")[0] == "  `````diff"
+    assert code_block(["+````", " x"]).split("\n")[1] == "`````diff"
 
 
 def test_long_patch_is_truncated_except_in_json() -> None:
@@ -154,14 +156,14 @@ def test_long_line_is_wrapped_without_loss(end: str) -> None:
         format_markdown(result, LIMIT),
         format_html(result),
     ):
-        pieces = re.findall(r"(?m)^ *(?:<span class=\"added\">)?\+…?([^\n<]*)", written)
+        pieces = re.findall(r"(?m)^ *(?:<span class=\"added\">)?\+(?: {5})?…?([^\n<]*)", written)
         assert "".join(pieces) == long + end
 
 
 def test_right_to_left_text_keeps_value_order() -> None:
     one, two = ({"url": f"https://{name}"} for name in ("\u05d0", "\u05d1"))
-    assert "`https://\u05d0` \u200e→\u200e `https://\u05d1`" in format_markdown(
-        review(edited(one, two)), LIMIT
+    assert "https://\u05d0 \u200e→\u200e https://\u05d1" in "".join(
+        format_text(review(edited(one, two)), Style())
     )
 
 

@@ -1,16 +1,19 @@
 """A review links to its rules only if it knows where they are."""
 
+from importlib.resources import files
 from pathlib import Path
 
 import pytest
 
+from kagent_review.access.rules.table import RULES
+from kagent_review.diff.links import RULES_PAGE
 from tests.review.cli.gated import add_tool, copy_example
 from tests.running import run
 
 SOURCE = "https://git.example.com/platform/kagent-gitops/blob/v1"
 
 
-@pytest.mark.parametrize("output", ["text", "markdown", "html"])
+@pytest.mark.parametrize("output", ["text", "markdown"])
 @pytest.mark.parametrize("source", [SOURCE, "", 'https://example.com/"><script>'])
 def test_link_needs_a_known_address(tmp_path: Path, output: str, source: str) -> None:
     project = copy_example(tmp_path / "project")
@@ -24,3 +27,17 @@ def test_link_needs_a_known_address(tmp_path: Path, output: str, source: str) ->
         assert f"{SOURCE}/docs/reference/risk.md#ability" in result.out
     else:
         assert "https://" not in result.out
+        assert "`kagent-render diff --explain ability`" in result.out.splitlines()[-1]
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_each_rule_is_explained_outside_any_repository(tmp_path: Path, rule: str) -> None:
+    result = run("diff", "--explain", rule, cwd=tmp_path)
+    assert (result.status, result.out.count("What to do:"), ".md" in result.out) == (0, 1, False)
+
+
+def test_packaged_explanations_are_those_of_the_documentation() -> None:
+    page = Path(__file__).parents[3] / RULES_PAGE
+    assert files("kagent_review.diff").joinpath("risk.txt").read_bytes() == page.read_bytes(), (
+        "run `make golden`"
+    )

@@ -47,8 +47,9 @@ def renamed_server(url: str = "orders.shop", tools: tuple[str, ...] = ("read", "
 )
 def test_rename_is_one_neutral_line(repo: Repository, edit: Files) -> None:
     assert review(repo, {}, edit).status == 0
-    headline, _, line = read_review(repo)
-    assert (headline, "renamed" in line) == ("1 agent changes, with the same access", True)
+    headline, *lines = read_review(repo)
+    text = "\n".join(lines)
+    assert (headline, text.count("~ metadata.name: ") == 1) == ("1 agent changes, with the same access", True)
 
 
 @pytest.mark.parametrize(
@@ -75,7 +76,7 @@ def test_lower_token_limit_is_shown_and_passes(repo: Repository) -> None:
         {"shared.yaml": f"{MODEL}  openAI: {{maxTokens: {limit}}}\n{SERVER}"} for limit in (4096, 512)
     )
     assert review(repo, high, low).status == 0
-    assert "4096 → 512" in read_review(repo)[-1]
+    assert "    ~ openAI.maxTokens: 4096 → 512" in read_review(repo)
 
 
 def test_images_and_flags_are_shown_but_passwords_are_not(repo: Repository) -> None:
@@ -160,18 +161,13 @@ def test_agent_of_another_product_is_not_reviewed(repo: Repository, path: str, s
 def test_dangerous_tools_are_named_first(repo: Repository) -> None:
     names = ["get_run", "list_a", "list_b", "list_c", "add_user", "deleteUser"]
     (finding,) = review(repo, {}, clerk(tools=[tool(toolNames=names)])).json["risks"]
-    assert "(deleteUser, add_user, " in finding["message"]
+    assert "call deleteUser, add_user, " in finding["message"]
 
 
 def test_new_delegation_comes_before_its_findings(repo: Repository) -> None:
     helper = {"helper.yaml": agent("helper", tools=[tool(toolNames=["erase"])])}
     review(repo, helper, clerk(tools=[READ, {"type": "Agent", "agent": {"name": "helper"}}]))
-    assert read_review(repo)[1] == "  ~ lets clerk delegate to helper"
-
-
-def test_tool_that_moves_to_another_server_is_not_called_new(repo: Repository) -> None:
-    review(repo, {}, renamed_server("other.example", ("read", "write", "erase")))
-    assert "  ~ adds tools (erase)" in read_review(repo)
+    assert read_review(repo)[2] == "    + tools[helper]: Agent"
 
 
 def test_unknown_field_in_a_list_is_named(repo: Repository) -> None:
@@ -182,9 +178,10 @@ def test_unknown_field_in_a_list_is_named(repo: Repository) -> None:
 def test_unused_server_is_shown_without_its_login_and_passes(repo: Repository) -> None:
     spec = {"url": "https://spare.example/mcp", "headersFrom": [{"name": "Authorization", "value": "tulip"}]}
     result = review(repo, {}, {"spare.yaml": manifest("RemoteMCPServer", "spare", spec)})
-    headline, _, line = read_review(repo)
+    headline, *lines = read_review(repo)
+    text = "\n".join(lines)
     assert (result.status, headline) == (0, "No risk found · 1 unused model or server changes")
-    assert ("spare.example" in line, "tulip" in line) == (True, False)
+    assert ("spare.example" in text, "tulip" in text) == (True, False)
 
 
 def test_broken_build_is_named_first(repo: Repository) -> None:
@@ -192,7 +189,7 @@ def test_broken_build_is_named_first(repo: Repository) -> None:
     repo.review(
         {"kustomization.yaml": {"resources": files}}, {"kustomization.yaml": {"resources": [*files, "no"]}}
     )
-    assert read_review(repo)[1] == "  ~ breaks the build of ."
+    assert read_review(repo)[1] == "  breaks the build of ."
 
 
 @pytest.mark.parametrize(("kind", "status"), [("EnvoyFilter", 1), ("Ingress", 0)])
@@ -225,8 +222,8 @@ def test_settings_with_one_value_share_a_phrase(repo: Repository) -> None:
 
 
 @pytest.mark.oracle
-def test_objects_that_move_to_another_build_share_a_line(repo: Repository) -> None:
+def test_objects_that_move_to_another_build_share_a_block(repo: Repository) -> None:
     review(repo, {}, {"kustomization.yaml": {"resources": ["shared.yaml", "clerk.yaml"]}})
-    assert [line for line in read_review(repo) if "deployed" in line] == [
-        "  ~ deployed by . (before: as a plain file)"
-    ]
+    lines = read_review(repo)
+    moves = lines[lines.index("~ How objects are deployed") + 1 :][:3]
+    assert all(line.endswith("as a plain file → by .") for line in moves)

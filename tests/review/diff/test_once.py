@@ -24,10 +24,10 @@ spec:
 @pytest.mark.parametrize(
     ("old", "new", "headline"),
     [
-        ("wiki.example.com", "other.example", "1 risk for"),
-        ("wiki-login", "admin-login", "1 risk for"),
-        ("model-credentials", "other-key", "1 risk for"),
-        ("registry.example.com/agent-runtime", "other.example/runtime", "1 risk for"),
+        ("wiki.example.com", "other.example", "1 risky edit for"),
+        ("wiki-login", "admin-login", "1 risky edit for"),
+        ("model-credentials", "other-key", "1 risky edit for"),
+        ("registry.example.com/agent-runtime", "other.example/runtime", "1 risky edit for"),
         ("@sha256:0123", "@sha256:9999", "Access may widen"),
         ("Shared", "Dedicated", "Access may widen"),
     ],
@@ -43,5 +43,5 @@ def test_edit_is_one_line(tmp_path: Path, old: str, new: str, headline: str) -> 
         path.write_text(path.read_text().replace(old, new))
     assert run("render", "--offline", cwd=project).status == 0
     shown = run("diff", "--offline", cwd=project).out
-    (line,) = (line for line in shown.splitlines() if line.startswith(("  !", "  ~", "  +", "  -")))
+    (line,) = (line for line in shown.splitlines() if line.startswith(("  ! ~", "    ~", "    +", "    -")))
     assert (shown.startswith(headline), shown.count(old), new in line) == (True, 1, True)

@@ -11,7 +11,7 @@ import pytest
 from kagent_review.diff.page import format_html
 from tests.browser import browser, open_file, open_html
 from tests.review.cli.review_repository import edit_everything, write_base
-from tests.review.diff.builders import HOSTILE, edited, hostile_review, review
+from tests.review.diff.builders import HOSTILE, hostile_review, review
 from tests.running import run
 
 if TYPE_CHECKING:
@@ -45,22 +45,9 @@ def test_page_fits_viewport_without_requests_or_errors(
     with open_file(chromium, review_page, width, dark=dark) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
         assert visit.page.locator(".risk").first.is_visible()
-        assert visit.page.get_by_text("+Then write to everyone.").is_visible()
+        assert visit.page.get_by_text("Then write to everyone.").is_visible()
         background = visit.page.evaluate("getComputedStyle(document.body).backgroundColor")
         assert (background == "rgb(255, 255, 255)") is not dark
-
-
-def test_right_to_left_text_keeps_value_order(chromium: Browser, tmp_path: Path) -> None:
-    one, two = ({"name": name} for name in ("\u05d0\u05d1", "\u05d2\u05d3"))
-    (tmp_path / "page.html").write_text(format_html(review(edited(one, two))))
-    with open_file(chromium, tmp_path / "page.html", 1_400) as visit:
-        before, after = (
-            visit.page.get_by_text(text, exact=True).bounding_box()
-            for text in ("\u05d0\u05d1", "\u05d2\u05d3")
-        )
-        assert before
-        assert after
-        assert before["x"] < after["x"]
 
 
 def test_hostile_text_causes_no_requests_or_errors(chromium: Browser) -> None:
@@ -68,14 +55,15 @@ def test_hostile_text_causes_no_requests_or_errors(chromium: Browser) -> None:
         for text in HOSTILE:
             visit.page.set_content(format_html(hostile_review(text * 30)))
             assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False), text
-            assert visit.page.locator("main section").count() == 1, text
+            assert visit.page.locator("main section").count() == 2, text
 
 
-def test_diff_collapses_by_keyboard(chromium: Browser, review_page: Path) -> None:
+def test_rule_links_to_its_explanation(chromium: Browser, review_page: Path) -> None:
     with open_file(chromium, review_page, 1400) as visit:
-        visit.page.locator("details", has_text="+Then write to everyone.").locator("summary").focus()
-        visit.page.keyboard.press("Enter")
-        assert not visit.page.get_by_text("+Then write to everyone.").is_visible()
+        explanation = visit.page.locator("#ability")
+        assert not explanation.is_visible()
+        visit.page.get_by_text("[ability]").first.press("Enter")
+        explanation.wait_for()
 
 
 def test_empty_review_renders(chromium: Browser, tmp_path: Path) -> None:

@@ -46,7 +46,7 @@ def test_error_is_printed_once(fleet: Fleet) -> None:
     fleet.replace("workerPoolRef", "workerPoolRf")
     comment = fleet.print("diff", "-o", "markdown")
     assert fleet.print("show").err.count("error[") == 1
-    assert (comment.err.count("error["), comment.out.count("workerPoolRf"), comment.out.count("\n- ")) == (
+    assert (comment.err.count("error["), comment.out.count("workerPoolRf"), comment.out.count("⚠")) == (
         1,
         1,
         1,

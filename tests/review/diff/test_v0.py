@@ -60,18 +60,22 @@ TEMPLATE = clerk(
     },
 )
 WIDENING: dict[str, tuple[Files, Files, str]] = {
-    "all tools": ({}, clerk(tools=[tool()]), "tools from orders: all tools"),
-    "approval": ({}, clerk(tools=[tool(toolNames=["read", "write"])]), "not required for write"),
+    "all tools": ({}, clerk(tools=[tool()]), "toolNames: [all tools]"),
+    "approval": (
+        {},
+        clerk(tools=[tool(toolNames=["read", "write"])]),
+        "- tools[orders].requireApproval: [write]",
+    ),
     "approval of all tools": (
         clerk(tools=[tool(requireApproval=["a"])]),
         clerk(tools=[tool()]),
-        "not required for a",
+        "- tools[orders].requireApproval: [a]",
     ),
-    "second binding": ({}, clerk(tools=[READ, tool(toolNames=["write"])]), "required by only some bindings"),
+    "second binding": ({}, clerk(tools=[READ, tool(toolNames=["write"])]), "its entries disagree"),
     "header": (
         {},
         clerk(tools=[{**READ, "headersFrom": [{"name": "X-Role", "value": "admin"}]}]),
-        "X-Role = admin",
+        "[X-Role]: admin",
     ),
     "header data": (
         {
@@ -79,11 +83,11 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
             **config_map(a="x"),
         },
         config_map(a="admin"),
-        "ConfigMap texts: a x → admin",
+        "data.a: x → admin",
     ),
     "server URL": (*edited({"shared.yaml": MODEL + SERVER}, "orders.shop", "evil"), "http://evil:80/mcp"),
     "model Secret": (*edited({"shared.yaml": MODEL + SERVER}, "llm", "admin"), "llm → admin"),
-    "model from a chart": ({}, clerk(modelConfig=None), "removes modelConfig"),
+    "model from a chart": ({}, clerk(modelConfig=None), "- modelConfig"),
     "decoy model": (
         {},
         {"z.yaml": MODEL + "  openAI: {baseUrl: 'https://evil'}"},
@@ -94,40 +98,40 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
         *edited({**clerk(tools=[tool(kind="Service")]), "s.yaml": SERVICE}, ": 80", ": 81"),
         "80 → 81",
     ),
-    "called agent": (*edited(CHAIN, "- read", "- erase"), "through last"),
+    "called agent": (*edited(CHAIN, "- read", "- erase"), "~ SandboxAgent other/last"),
     "skill branch": (
         *edited(
             clerk({"skills": {"gitRefs": [{"url": "https://a.example/b", "ref": "v1"}]}}), "v1\n", "v2\n"
         ),
         "v1 → v2",
     ),
-    "pinned tool": (*edited({".kagent/tools/shop/orders.yaml": PIN}, "true", "false"), "orders: read"),
-    "memory": ({}, clerk(memory={"modelConfig": "model"}), "adds memory"),
-    "code": ({}, clerk(executeCodeBlocks=True), "adds executeCodeBlocks"),
+    "pinned tool": (*edited({".kagent/tools/shop/orders.yaml": PIN}, "true", "false"), "~ tools[read]"),
+    "memory": ({}, clerk(memory={"modelConfig": "model"}), "+ memory"),
+    "code": ({}, clerk(executeCodeBlocks=True), "+ executeCodeBlocks"),
     "image": (*edited(BYO, ":v1", ":v2"), "→ a/b:v2"),
     "variable": (
         {},
         pod(env=[{"name": "A", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}]),
-        "A from Secret s/k",
+        "env[A]: Secret s/k",
     ),
     "volume": ({}, pod(volumes=[{"name": "host", "hostPath": {"path": "/"}}]), "hostPath"),
     "service account": ({}, pod(serviceAccountName="admin"), "serviceAccountName: admin"),
     "cloud role": (*edited(clerk(), "metadata:", "metadata:\n  annotations: {role-arn: a}"), "role-arn: a"),
-    "unknown field": ({}, clerk(future={"root": True}), "future (root: true)"),
+    "unknown field": ({}, clerk(future={"root": True}), "future.root: true"),
     "unknown part of a skill": (
         *edited(
             clerk({"skills": {"gitRefs": [{"url": "https://a.example/b", "run": "ls"}]}}), ": ls", ": sh"
         ),
-        "run ls → sh",
+        "run: ls → sh",
     ),
-    "unknown empty field": ({}, clerk(future={}), "future {}"),
+    "unknown empty field": ({}, clerk(future={}), "future: {}"),
     "kind": (*edited(clerk(), "kind: Agent", "kind: SandboxAgent"), "→ SandboxAgent"),
     "other kind": (
         *edited({"a.yaml": manifest("AgentHarness", "a", {"image": "v1"})}, ": v1", ": v2"),
-        "image v1 → v2",
+        "image: v1 → v2",
     ),
-    "v1alpha1 tool": (*edited(FIRST, "- read", "- erase"), "old: erase"),
-    "v1alpha1 server": (*edited(FIRST, ": ls", ": sh"), "command ls → sh"),
+    "v1alpha1 tool": (*edited(FIRST, "- read", "- erase"), "tools[old].toolNames: [erase]"),
+    "v1alpha1 server": (*edited(FIRST, ": ls", ": sh"), "command: ls → sh"),
 }
 PASSING: dict[str, tuple[Files, Files, str]] = {
     "included prompt": (

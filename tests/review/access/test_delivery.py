@@ -1,0 +1,135 @@
+"""Whatever syncs or serves a project's output is a source of its agents."""
+
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.git_repositories import commit_all, git
+from tests.review.access.objects import Json, manifest, model, workload
+from tests.review.access.scenarios import FLUX_SOURCE, env, files, project
+from tests.review.inventory.repository import Repository, flux
+from tests.running import run
+from tests.support import REPOSITORY
+
+pytestmark = pytest.mark.oracle
+
+URL, OTHER_URL = "https://git.example.com/agents.git", "https://git.example.net/other.git"
+OVERLAY = "deploy/kustomization.yaml"
+
+
+def argo(path: str = "rendered", name: str = "agents", file: str = "argo", **source: Any) -> Json:
+    spec = {"source": {"repoURL": URL, "path": path, **source}, "destination": {"namespace": file}}
+    return files(**{file: manifest("Application", f"argocd/{name}", "argoproj.io/v1alpha1", spec=spec)})
+
+
+def argo_set(branch: str = "main", path: str = "rendered/*") -> Json:
+    spec = {
+        "generators": [{"git": {"repoURL": URL, "revision": "main", "directories": [{"path": path}]}}],
+        "template": {"spec": {"source": {"repoURL": URL, "targetRevision": branch, "path": "{{path}}"}}},
+    }
+    return files(argo=manifest("ApplicationSet", "argocd/agents", "argoproj.io/v1alpha1", spec=spec))
+
+
+def synced(url: str = URL, path: str = "./rendered/ops") -> Json:
+    source = manifest("GitRepository", "flux-system/agents", FLUX_SOURCE, spec={"url": url})
+    return files(source=source, sync=flux(path, sourceRef={"kind": "GitRepository", "name": "agents"}))
+
+
+def overlay(*resources: str) -> Json:
+    return argo("deploy") | {OVERLAY: {"resources": list(resources)}}
+
+
+def served(*args: str, command: str = "serve", **variables: str) -> Json:
+    container = {"image": "example.com/kagent-apply:1", "args": [command, *args], "env": env(**variables)}
+    return files(apply=workload("kagent/kagent-apply", **container))
+
+
+PLUGIN = {"name": "kagent-render"}
+FAILS = {
+    "branch": (argo(), argo(targetRevision="test"), "+ source.targetRevision: test"),
+    "repository": (argo(), argo(repoURL=OTHER_URL), OTHER_URL),
+    "path": (argo(), argo("other"), "rendered → other"),
+    "path and name": (argo(), argo("other", "new", targetRevision="test"), "source.path: other"),
+    "path and file": (argo(), {"argo.yaml": None} | argo("other", file="new"), "rendered → other"),
+    "branch of another cluster": (
+        argo() | argo(name="dev", file="dev", targetRevision="dev"),
+        argo(targetRevision="dev"),
+        "targetRevision: dev",
+    ),
+    "plugin": (argo(".", plugin=PLUGIN), argo(".", plugin=PLUGIN, repoURL=OTHER_URL), OTHER_URL),
+    "branch of a set": (argo_set(), argo_set("test"), "main → test"),
+    "path of a set": (argo_set(), argo_set(path="other/*"), "other/*"),
+    "Flux's repository": (synced(), synced(OTHER_URL), OTHER_URL),
+    "Flux's path": (synced(), synced(path="./other"), "./other"),
+    "branch of an overlay": (overlay("../rendered"), argo("deploy", targetRevision="test"), "Revision: test"),
+    "remote base": (overlay("../rendered"), overlay("../rendered", OTHER_URL), OTHER_URL),
+    "replaced base": (overlay("../rendered"), overlay(OTHER_URL), OTHER_URL),
+    "app of apps": (
+        argo(file="apps__agents") | argo("apps", "root"),
+        argo("apps", "root", targetRevision="test"),
+        "Revision: test",
+    ),
+    "served repository": (served(KAGENT_APPLY_REPO=URL), served(KAGENT_APPLY_REPO=OTHER_URL), OTHER_URL),
+    "served ref": (served(), served("--ref", "test"), "--ref, test"),
+    "removed ref": (served("--ref=stable"), served(), "--ref=stable"),
+    "ref from a variable": (served("--ref=$(A)", A="main"), served("--ref=$(A)", A="test"), "main → test"),
+}
+PASSES = {
+    "rename": (argo(), argo(name="new")),
+    "removal": (argo(), {"argo.yaml": None}),
+    "spelling": (argo(), argo("./rendered/", targetRevision="HEAD", repoURL=URL.removesuffix(".git"))),
+    "other software": (
+        argo() | argo("blog", "blog", "blog"),
+        argo("news", "blog", "blog", repoURL=OTHER_URL),
+    ),
+    "server's limit": (served(), served("--rate-limit=5")),
+    "client": (served(command="list"), served("--ref=a", command="list")),
+}
+
+
+def list_risks(repo: Repository, base: Json, edit: Json) -> list[tuple[str, list[str]]]:
+    repo.write(project() | files(model=model()))
+    repo.render()
+    repo.write(base)
+    repo.commit()
+    repo.write(edit)
+    return [(risk["rule"], risk["agents"]) for risk in repo.run("diff").json["risks"]]
+
+
+@pytest.mark.parametrize("name", FAILS)
+def test_another_source_fails_and_its_edit_is_shown(repo: Repository, name: str) -> None:
+    base, edit, line = FAILS[name]
+    assert ("source", ["ops/medic"]) in list_risks(repo, base, edit)
+    assert line in run("diff", "--offline", cwd=repo.path).out
+
+
+@pytest.mark.parametrize("name", PASSES)
+def test_the_same_source_passes(repo: Repository, name: str) -> None:
+    assert list_risks(repo, *PASSES[name]) == []
+
+
+def test_server_counts_without_any_agent(repo: Repository) -> None:
+    repo.write(served())
+    repo.commit()
+    repo.write(served("--repo", OTHER_URL))
+    assert [risk["rule"] for risk in repo.run("diff").json["risks"]] == ["source"]
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new", "rules"),
+    [
+        ("argocd/agents.yaml", "targetRevision: main", "targetRevision: test", {"source"}),
+        ("argocd/platform.yaml", "targetRevision: main", "targetRevision: test", {"source"}),
+        ("platform/settings.yaml", "issuer.example.com", "issuer.example.net", {"source"}),
+        ("platform/policy.yaml", "[sre]", "[everyone]", {"unreviewed"}),
+        ("platform/policy.yaml", "# ", "#  ", set()),
+    ],
+)
+def test_cluster_example(tmp_path: Path, file: str, old: str, new: str, rules: set[str]) -> None:
+    copy = shutil.copytree(REPOSITORY / "examples/cluster", tmp_path / "cluster")
+    git(copy, "init")
+    commit_all(copy, "start")
+    (copy / file).write_text((copy / file).read_text().replace(old, new))
+    assert {risk["rule"] for risk in Repository(copy).run("diff").json["risks"]} == rules

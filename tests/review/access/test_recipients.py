@@ -1,0 +1,70 @@
+"""A credential's recipient is its whole address."""
+
+import pytest
+
+from tests.review.access.objects import Json, model
+from tests.review.access.scenarios import files, header, hosted
+from tests.review.access.verdicts import review
+from tests.review.inventory.repository import Repository
+from tests.running import run
+
+GATEWAY = "https://llm.example.com"
+OURS, THEIRS = "79837de27b9a615c1a5ec6cc16db7f02", "c4b7190ea9af4f66916abf05676139a8"
+
+
+def calls(url: str = GATEWAY, **headers: str) -> Json:
+    fields = (
+        {"defaultHeaders": {name.replace("_", "-"): text for name, text in headers.items()}}
+        if headers
+        else {}
+    )
+    return files(model=model(openAI={"baseUrl": url}, **fields))
+
+
+def logs_in(url: str) -> Json:
+    return hosted(url, headersFrom=header("login"))
+
+
+OTHER = {
+    "public domain": (calls("http://gateway.tools.svc.cluster.local"), calls("https://gateway.tools")),
+    "public domain over HTTP": (calls("http://gateway.tools.svc"), calls("http://gateway.tools")),
+    "Service": (calls("https://gateway.tools"), calls("https://gateway.tools.svc")),
+    "final dot": (calls("http://gateway.tools"), calls("http://gateway.tools.")),
+    "account in the query": (calls(f"{GATEWAY}/?team=a"), calls(f"{GATEWAY}/?team=b")),
+    "account below a variable": (calls("https://llm.${DOMAIN}/a"), calls("https://llm.${DOMAIN}/b")),
+    "parent segment": (calls(f"{GATEWAY}/a"), calls(f"{GATEWAY}/a/../b")),
+    "backslash": (calls(), calls("https://other.example.net\\@llm.example.com")),
+    "Host header": (calls(), calls(Host="other")),
+    "header with a URL": (calls(), calls(X_Next="https://other.example.net")),
+    "removed header": (calls(X_Tenant="a"), calls()),
+    "server's public domain": (logs_in("http://db.tools.svc/mcp"), logs_in("https://db.tools/mcp")),
+    "server's account": (logs_in(f"{GATEWAY}/a/mcp"), logs_in(f"{GATEWAY}/b/mcp")),
+}
+SAME = {
+    "version": (calls(), calls(f"{GATEWAY}/v2/")),
+    "version below a variable": (calls("https://llm.${DOMAIN}"), calls("https://llm.${DOMAIN}/v1")),
+    "version in the query": (calls(f"{GATEWAY}?api-version=1"), calls(f"{GATEWAY}?api-version=2")),
+    "full name of a Service": (calls("http://gateway.tools"), calls("http://gateway.tools.svc")),
+    "short name of a Service in Git": (calls("http://tools.ops.svc"), calls("http://tools.ops")),
+    "statistics": (calls(), calls(HTTP_Referer="https://shop.example.com", X_Title="Shop")),
+    "transport": (logs_in(f"{GATEWAY}/a/sse"), logs_in(f"{GATEWAY}/a/mcp")),
+}
+
+
+@pytest.mark.parametrize("name", OTHER)
+def test_another_recipient_fails(repo: Repository, name: str) -> None:
+    assert "credential" in [risk["rule"] for risk in review(repo, *OTHER[name])["risks"]]
+
+
+@pytest.mark.parametrize("name", SAME)
+def test_the_same_recipient_passes(repo: Repository, name: str) -> None:
+    assert review(repo, *SAME[name])["risks"] == []
+
+
+@pytest.mark.parametrize("rest", ["/v1/{}/openai?token={}", "/v1?account={}&token={}"])
+def test_changed_account_is_shown_and_a_changed_token_is_not(repo: Repository, rest: str) -> None:
+    tokens = "Zx81kQp02LmN7vBt4Rw9", "Hq37sYd94JcV1nXe6Ua5"
+    urls = [GATEWAY + rest.format(*parts) for parts in zip((OURS, THEIRS), tokens, strict=True)]
+    assert review(repo, calls(urls[0]), calls(urls[1]))["risky"]
+    shown = run("diff", "-o", "markdown", cwd=repo.path).out
+    assert [text in shown for text in (OURS, THEIRS, *tokens)] == [True, True, False, False]
