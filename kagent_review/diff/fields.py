@@ -133,7 +133,8 @@ def _describe_change(change: Change) -> Iterator[Field]:
     elif old is not None and new is not None:
         yield from _describe_replacement(path, old, new)
     else:
-        for at, value in flatten(new if old is None else old, path):
+        whole = new if old is None else old
+        for at, value in flatten(whole, path):
             if at == path or not _is_implied(at, value):
                 values = (None, value) if old is None else (value, None)
                 yield _write_field(name_field(at), at, *values)

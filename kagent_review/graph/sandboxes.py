@@ -99,6 +99,8 @@ def _add_hosts(diagram: Diagram, overview: Overview, tree: Vertex, sandboxes: di
         bundle = boundary.bundle
         for origin, line in _describe_servers(bundle, overview):
             servers.setdefault(origin, []).append(line)
+        if {"bash", "shell"}.intersection(map(str.lower, boundary.adapter.builtin_tools)):
+            sandboxes[bundle.path].children[0].lines.append("has a shell, which bypasses approvals")
         for origin in bundle.egress:
             destination, credentials = parse_destination(origin), set()
             for binding in boundary.bindings:

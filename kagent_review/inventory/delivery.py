@@ -136,6 +136,25 @@ def list_paths(deployer: Document) -> list[str]:
     return paths
 
 
+def _read_spec(deployer: Document) -> object:
+    return get_field(deployer.value, "spec", "template", "spec") or deployer.value.get("spec")
+
+
+def read_cluster(deployer: Document) -> str:
+    """Return a text that identifies the cluster to which a deployer applies. It is empty for its own."""
+    spec = _read_spec(deployer)
+    fields = [get_field(spec, "destination", key) for key in ("server", "name")]
+    names = set(walk_strings([*fields, get_field(spec, "kubeConfig")]))
+    return " ".join(sorted(names - {"in-cluster", "https://kubernetes.default.svc"}))
+
+
+def list_aliases(deployer: Document) -> list[str]:
+    """Return what a deployer keeps if it is moved (its name) or renamed (its namespace, or else its file)."""
+    spec = _read_spec(deployer)
+    target = get_field(spec, "destination", "namespace") or get_field(spec, "targetNamespace")
+    return [f"name {deployer.ref.name}", f"target {target or deployer.path}"]
+
+
 def _runs_server(container: object) -> bool:
     """Recognize kagent-apply, whose image users build and name themselves, by any of its usual signs."""
     words = " ".join(walk_strings([get_field(container, key) for key in ("command", "args")])).split()

@@ -295,7 +295,7 @@ def test_account_outside_git_widens_without_a_compiled_agent(repo: Repository, n
 
 def test_changed_variables_are_named(repo: Repository) -> None:
     review(repo, {}, files(server=server(env=[{"name": "MODE", "value": "admin"}])))
-    assert "adds env MODE = admin" in run("diff", cwd=repo.path).out
+    assert "env[MODE]: admin" in run("diff", cwd=repo.path).out
 
 
 def test_shell_gains_the_login_that_another_agent_has(repo: Repository) -> None:
@@ -433,7 +433,7 @@ def test_syntax_error_is_not_reported_as_a_removed_agent(repo: Repository) -> No
     repo.commit()
     repo.write({"agent.yaml": to_yaml([agent()]) + "a: [\n"})
     result = repo.run("diff").json
-    assert (result["verdict"], result["risky"]) == ("1 risk (unreviewed) · 1 file not reviewed", True)
+    assert (result["verdict"], result["risky"]) == ("1 risky edit (unreviewed) · 1 file not reviewed", True)
     assert "not valid YAML" in str(result["unreviewed"])
 
 

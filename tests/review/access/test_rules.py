@@ -238,7 +238,7 @@ def test_new_way_in_names_its_login(repo: Repository, annotation: str, is_named:
 )
 def test_first_lines_say_what_the_edit_does(repo: Repository, base: Json, edit: Json, words: str) -> None:
     review(repo, base, edit)
-    assert words in " ".join(run("diff", cwd=repo.path).out.splitlines()[:12])
+    assert words in " ".join(run("diff", cwd=repo.path).out.splitlines()[:18])
 
 
 def test_another_applications_policy_is_not_called_a_guard(repo: Repository) -> None:

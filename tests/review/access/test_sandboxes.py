@@ -48,7 +48,7 @@ def write_tree(version: str, *, is_dedicated: bool) -> Json:
 
 
 @pytest.mark.parametrize("version", [V0, V1])
-def test_one_line_names_what_becomes_shared(repo: Repository, version: str) -> None:
+def test_each_shared_secret_and_host_has_a_line(repo: Repository, version: str) -> None:
     for is_dedicated in (True, False):
         commit_all(repo.path)
         repo.write(write_tree(version, is_dedicated=is_dedicated))
@@ -56,9 +56,9 @@ def test_one_line_names_what_becomes_shared(repo: Repository, version: str) -> N
     result = run("diff", "--offline", "--fail-on", "risk", cwd=repo.path)
     headline, block, *_ = result.out.split("\n\n")
     assert (result.status, headline.startswith("Access widens")) == (0, True)
-    _, line = block.splitlines()
-    assert "Secret payments-admin/token, host payments.example" in line
-    assert "openai" not in line
+    assert "now shares Secret payments-admin/token with its parent\n" in block
+    assert "now shares host payments.example" in block
+    assert "openai" not in block
 
 
 @pytest.mark.parametrize("version", [V0, V1])

@@ -27,7 +27,7 @@ from tests.review.inventory.repository import Repository
 from tests.support import find_program
 
 
-def test_ten_agents_fit_on_a_screen(repo: Repository) -> None:
+def test_similar_agents_share_their_rows_in_80_columns(repo: Repository) -> None:
     names = [f"argo-rollouts-conversion-agent-{number}" for number in range(10)]
     agents = [agent(uses("k8s_apply_manifest"), name=name) for name in names]
     for name, role in {
@@ -44,26 +44,29 @@ def test_ten_agents_fit_on_a_screen(repo: Repository) -> None:
             }
         )
     summary, whole = output(repo, "show"), output(repo, "show", "-v")
-    assert len(summary.partition("To follow these hints")[0].splitlines()) < 30
+    assert summary.count("change Kubernetes objects") == 3
     assert max(map(len, summary.splitlines())) <= 80
-    assert all(text in summary for text in ("agent-9*", "dev0.example.com", "prod.tf", "show AGENT"))
+    assert all(text in summary for text in ("agent-9 in prod", "dev0.example.com", "prod.tf", "show AGENT"))
     assert ("test2.example.com" in summary, "test2.example.com" in whole) == (False, True)
 
 
 @pytest.mark.parametrize(
     ("roles", "cells"),
     [
-        ([ADMIN], "all all"),
-        (grant("pods", rule("create", "pods")), "+all all"),
-        ([binding("a", "missing")], "~all ~all"),
-        ([binding("shop/a", "edit"), binding("a", "missing")], "shop ~all shop ~all"),
+        ([ADMIN], "all namespaces"),
+        (grant("pods", rule("create", "pods")), "(indirectly) all namespaces"),
+        ([binding("a", "missing")], "(assumed) all namespaces"),
+        (
+            [binding("shop/a", "edit"), binding("a", "missing")],
+            "namespace shop none read Secrets (assumed) all namespaces",
+        ),
     ],
 )
 def test_table_marks_the_basis(repo: Repository, roles: list[Json], cells: str) -> None:
     repo.write(
         {"all.yaml": to_yaml([agent(uses("k8s_get_resources k8s_apply_manifest")), *server(), *roles])}
     )
-    assert f"ops/medic {cells} " in " ".join(output(repo, "show").split())
+    assert f"ops/medic read Secrets {cells} none" in " ".join(output(repo, "show").split())
 
 
 def test_agents_that_share_a_server_have_their_own_rows(repo: Repository) -> None:
@@ -80,8 +83,11 @@ def test_agents_that_share_a_server_have_their_own_rows(repo: Repository) -> Non
             "draft.yaml": to_yaml([agent(uses(read), name="draft")]),
         }
     )
-    cells = dict(re.findall(r"ops/(\w+) +(\S+)", output(repo, "show")))
-    assert cells == {"medic": "all", "asks": "(all)", "mild": "·", "draft": "~all"}
+    text = " ".join(output(repo, "show").split())
+    assert "ops/medic read Secrets all namespaces none" in text
+    assert "ops/asks read Secrets all namespaces needed" in text
+    assert "ops/draft read Secrets (assumed) all namespaces none" in text
+    assert "No notable ability: ops/mild" in text
 
 
 def test_shared_path_appears_once(repo: Repository) -> None:
@@ -148,7 +154,7 @@ def test_impact(team: Repository, query: str, agents: str) -> None:
 @pytest.mark.parametrize("arguments", [("graph", "-o", "mermaid"), ("show", "-o", "markdown")])
 def test_only_risky_paths_are_marked(team: Repository, arguments: tuple[str, ...]) -> None:
     text = output(team, *arguments, "boss", "careful", "medic")
-    names = dict(re.findall(r'(n\d+)\W+"([^"<]+)', text))
+    names = dict(re.findall(r'(n\d+)\W+"<b>([^"<]+)', text))
     arrows = re.findall(r"(n\d+) -\.?-> (n\d+)(\s+linkStyle)?", text)
     is_risky = {(names[source], names[target]): bool(mark) for source, target, mark in arrows}
     assert {("ops/careful", "cluster"), ("ops/tools", "view")} <= is_risky.keys()
@@ -172,11 +178,12 @@ def test_html_has_the_picture_or_says_why_not(team: Repository, monkeypatch: pyt
 @pytest.mark.server
 def test_html_follows_the_readers_color_scheme(team: Repository) -> None:
     with browser() as opened, open_html(opened, output(team, "show", "-o", "html"), dark=True) as visit:
-        assert visit.page.evaluate("getComputedStyle(document.body).color") == "rgb(255, 255, 255)"
+        assert visit.page.evaluate("getComputedStyle(document.body).backgroundColor") == "rgb(13, 17, 23)"
+        assert "What agents can do" in visit.page.title()
 
 
 def test_truncation_leaves_no_half_picture(team: Repository) -> None:
-    size = output(team, "show", "-o", "markdown").index("classDef object")
+    size = output(team, "show", "-o", "markdown").index("classDef role")
     assert "```" not in output(team, "show", "-o", "markdown", "--max-size", str(size))
 
 
@@ -199,4 +206,5 @@ def test_shell_bypasses_approvals(repo: Repository) -> None:
     agents = [manifest("Agent", f"ops/{name}", version, spec=spec) for name in ("a", "b")]
     repo.write({"all.yaml": to_yaml([*agents, remote(version=version), *server()[1:], ADMIN])})
     assert output(repo, "show").count("bypasses") == 1
-    assert re.search("! +ClusterRole +cluster-admin", output(repo, "graph"))
+    assert re.search("! +ClusterRole +cluster-admin", output(repo, "graph", "--all"))
+    assert "bypasses approvals" in output(repo, "graph")

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import json
+import re
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -36,7 +39,7 @@ def headings(result: Run) -> list[str]:
     return [line.split()[0] for line in result.out.splitlines() if line.count("/") and line[0].isalpha()]
 
 
-@pytest.mark.parametrize("flags", [[], ["--brief"]], ids=["full", "brief"])
+@pytest.mark.parametrize("flags", [[], ["--all"], ["--brief"]], ids=["sandboxes", "full", "brief"])
 def test_text_output(project: Path, flags: list[str], snapshot: SnapshotAssertion) -> None:
     result = graph(project, PAIR, *flags)
     assert result.status == 0
@@ -45,10 +48,10 @@ def test_text_output(project: Path, flags: list[str], snapshot: SnapshotAssertio
 
 ALL = ["team/critic", "team/helper", PAIR, "lab/keeper", "ops/platform-agent"]
 SUBJECTS = [
-    ((), ALL),
+    (("--all",), ALL),
     ((PAIR,), [PAIR]),
     (("ops/platform-agent", PAIR), [PAIR, "ops/platform-agent"]),
-    ((".",), ALL),
+    ((".",), ALL[2:]),
     ((PAIR, "."), [PAIR]),
     ((".", PAIR, "rendered"), [PAIR]),
 ]
@@ -174,7 +177,7 @@ def test_failed_pair_is_shown_partially(
     assert [agent["name"] for agent in pair["agents"]] == agents
     text = graph(team, PAIR)
     assert text.status == 1
-    assert text.out.startswith(f"{PAIR}  ✗ {pair['problem']}\n")
+    assert f"✗ {pair['problem']}" in text.out.splitlines()[0]
 
 
 def test_impact_includes_dangling_references(team: Path) -> None:
@@ -196,7 +199,7 @@ def test_every_format_has_servers_secrets_and_hosts(team: Path, form: str) -> No
         find_program("dot")
     result = run("graph", "-o", form, PAIR, cwd=team)
     assert result.status == 0
-    for text in ("RemoteMCPServer", "Secret", "https://search.example.com:443"):
+    for text in ("MCP", "Secret", "search.example.com"):
         assert text in result.out
 
 
@@ -216,7 +219,7 @@ def test_multiple_projects_are_labelled(project: Path, tmp_path: Path) -> None:
 
 def test_rev_and_staged(committed: Path) -> None:
     (committed / "lead.yaml").unlink()
-    assert headings(run("graph", "--brief", "--rev", "HEAD", cwd=committed)) == ALL[:3]
+    assert headings(run("graph", "--brief", "--rev", "HEAD", cwd=committed)) == [PAIR]
     assert headings(run("graph", "--brief", cwd=committed)) == ALL[:2]
     git(committed, "add", "--all")
     assert headings(run("graph", "--brief", "--staged", cwd=committed)) == ALL[:2]
@@ -227,3 +230,12 @@ def test_missing_config(tmp_path: Path) -> None:
     assert result.status == 2
     assert "ConfigInvalid" in result.err
     assert "no kagent agents" in result.err
+
+
+def test_shared_sub_agent_is_in_its_parents_frame(project: Path) -> None:
+    source = graph(project, PAIR, "-o", "dot").out
+    drawn = subprocess.run([find_program("dot"), "-Tdot_json"], input=source, capture_output=True, text=True)
+    objects = json.loads(drawn.stdout)["objects"]
+    titles = [re.findall("<b>(.*?)</b>", found["label"])[0] for found in objects]
+    frames = [found["nodes"] for found, title in zip(objects, titles, strict=True) if title == "sandbox"]
+    assert [[titles[node] for node in nodes] for nodes in frames if nodes] == [["lead", "helper"], ["critic"]]

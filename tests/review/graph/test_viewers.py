@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 import pytest
 from playwright.sync_api import Browser, Page
 
 from kagent_render.common.diagnostics.text import printable
-from kagent_review.graph.diagram import SHAPES, Diagram, format_dot, format_mermaid
+from kagent_review.graph.diagram import SHAPES, Arrow, Diagram, format_dot, format_mermaid
 from tests.browser import browser as started
 from tests.browser import open_html
 from tests.review.graph.mermaid_library import mermaid_library
@@ -39,14 +39,25 @@ def build_diagram(text: str) -> Diagram:
     return diagram
 
 
+def build_frames(text: str) -> Diagram:
+    """Build a diagram that has the text in the title of a frame and on an arrow."""
+    diagram = Diagram()
+    tree = diagram.add_box(None, "tree", text, text)
+    sandbox = diagram.add_box(tree, "sandbox", text)
+    diagram.add_box(sandbox, "member", text)
+    diagram.links.append(Arrow(sandbox, diagram.add_box(tree, "host", text), text))
+    return diagram
+
+
 @pytest.mark.parametrize("text", HOSTILE, ids=ascii)
-def test_graphviz_reads_every_vertex_with_its_label(text: str) -> None:
-    diagram = build_diagram(text)
+@pytest.mark.parametrize("build", [build_diagram, build_frames])
+def test_graphviz_reads_every_vertex_with_its_label(build: Callable[[str], Diagram], text: str) -> None:
+    diagram = build(text)
     dot = find_program("dot")
     result = subprocess.run([dot, "-Tjson"], input=format_dot(diagram), capture_output=True, text=True)
     assert (result.returncode, result.stderr) == (0, "")
     objects = json.loads(result.stdout)["objects"]
-    drawn = {found["name"]: found for found in objects}
+    drawn = {found["name"].removeprefix("cluster_"): found for found in objects}
     for vertex in diagram.vertices.values():
         texts = [part["text"] for part in drawn[vertex.id]["_ldraw_"] if part["op"] == "T"]
         assert [text.strip() for text in texts] == [printable(line).strip() for line in vertex.lines]
@@ -94,3 +105,5 @@ def test_mermaid_draws_every_vertex_with_its_label(mermaid: Page, text: str) -> 
     )
     assert drawn["edges"] == len(diagram.arrows)
     assert drawn["active"] == 0
+    framed = mermaid.evaluate(DRAW, format_mermaid(build_frames(text)))
+    assert (len(framed["nodes"]), framed["active"]) == (3, 0)
