@@ -42,7 +42,11 @@ def overlay(*resources: str) -> Json:
 
 
 def served(*args: str, command: str = "serve", **variables: str) -> Json:
-    container = {"image": "example.com/kagent-apply:1", "args": [command, *args], "env": env(**variables)}
+    container: Json = {
+        "image": "example.com/kagent-apply:1",
+        "args": [command, *args],
+        "env": env(**variables),
+    }
     return files(apply=workload("kagent/kagent-apply", **container))
 
 
