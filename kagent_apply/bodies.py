@@ -14,8 +14,8 @@ from kagent_runtime.protocol.values import MAX_REQUEST_VALUES, check_json
 UPLOAD_SECONDS: Final = 30.0
 """How long a client may take to send a body, once the server has begun to read it."""
 
-MAX_HEADER_BYTES: Final = 64 << 10
-"""The limit for all headers of a request. A token that lists many groups can take tens of kilobytes."""
+MAX_HEADER_BYTES: Final = 16 << 10
+"""The limit for all headers of a request. The server holds them before it knows who sent them."""
 
 
 class BodyTooLargeError(Exception):

@@ -48,9 +48,13 @@ class Deduplicator:
     """
 
     def __init__(
-        self, clock: Callable[[], float] = time.monotonic, max_subjects: int = _MAX_SUBJECTS
+        self,
+        clock: Callable[[], float] = time.monotonic,
+        max_subjects: int = _MAX_SUBJECTS,
+        repeat_after: float = REPEAT_AFTER_SECONDS,
     ) -> None:
         self._clock = clock
+        self._repeat_after = repeat_after
         self._max_subjects = max_subjects
         self._logged: OrderedDict[str, tuple[str, float]] = OrderedDict()
         self._lock = threading.Lock()
@@ -59,15 +63,15 @@ class Deduplicator:
         """Return whether to log the state of `subject`, such as the name of a readiness check.
 
         The result is True if `problem` is new, has changed, has just been resolved or was last logged at
-        least an hour ago. Pass an empty `problem` if the subject is healthy. After returning True, this
-        method assumes that the caller logs the message.
+        least `repeat_after` seconds ago. Pass an empty `problem` if the subject is healthy. After returning
+        True, this method assumes that the caller logs the message.
         """
         with self._lock:
             if not problem:
                 return self._logged.pop(subject, None) is not None
             now = self._clock()
             last, logged_at = self._logged.get(subject, ("", now))
-            if last == problem and now - logged_at < REPEAT_AFTER_SECONDS:
+            if last == problem and now - logged_at < self._repeat_after:
                 return False
             self._logged[subject] = problem, now
             self._logged.move_to_end(subject)

@@ -70,12 +70,13 @@ class ConversationAccess:
         if isinstance(name, AgentAddress):
             if context_id and (violations := list(validate_id("context_id", context_id))):
                 raise invalid_argument(violations)
-            found = await self.find_conversation(call, name, verb, context_id, task_id)
-            if found is None:
+            instance = await self.find_conversation(call, name, verb, context_id, task_id)
+            if instance is None:
                 raise RpcError(_UNKNOWN_CONTEXT) if context_id else task_not_found()
-            name = found
-        caller = call.authorize(verb, name.namespace, name.id)
-        instance = await asyncio.to_thread(self._store.instance, name)
+            caller = call.authorize(verb, name.namespace, instance.id)
+        else:
+            caller = call.authorize(verb, name.namespace, name.id)
+            instance = await asyncio.to_thread(self._store.instance, name)
         if instance is None or instance.status.state is State.DELETED:
             raise instance_not_found()
         subject = call.act_for(instance.creator) if admit_operators else caller.subject
@@ -86,7 +87,7 @@ class ConversationAccess:
 
     async def find_conversation(
         self, call: RpcContext, agent: AgentAddress, verb: Verb, context_id: str, task_id: str = ""
-    ) -> InstanceName | None:
+    ) -> Instance | None:
         """Find an instance of `agent`. Return None if it is unknown, or hidden from the caller."""
         caller = call.authorize(verb, agent.namespace, agent.name)
         if context_id:
@@ -97,7 +98,7 @@ class ConversationAccess:
         if found is None or found.creator != caller.subject:
             return None
         address = AgentAddress(found.agent.namespace, found.agent.agent_template)
-        return InstanceName(agent.namespace, found.id) if address == agent else None
+        return found if address == agent else None
 
 
 async def _recheck(call: RpcContext) -> None:

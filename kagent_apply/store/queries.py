@@ -17,6 +17,7 @@ from sqlalchemy import (
     Column,
     ColumnElement,
     Connection,
+    Row,
     Select,
     Table,
     TextClause,
@@ -72,22 +73,20 @@ from kagent_apply.store.schema import (
 class InsertIfAbsent:
     """An `INSERT ... ON CONFLICT DO NOTHING` statement that works on SQLite and PostgreSQL.
 
+    `unique` names the columns in which a conflict is expected. Without any, every unique index counts.
     `computed` gives SQL expressions for the columns that the database calculates, such as a lease's expiry
     time.
     """
 
     def __init__(self, table: Table, *unique: Column[Any], computed: Mapping[str, Any] | None = None) -> None:
-        values = dict(computed or {})
-        for_postgresql = postgresql.insert(table).on_conflict_do_nothing(index_elements=unique)
-        for_sqlite = sqlite.insert(table).on_conflict_do_nothing(index_elements=unique)
-        self._statements = {
-            "postgresql": (for_postgresql.values(values) if values else for_postgresql).returning(*unique),
-            "sqlite": (for_sqlite.values(values) if values else for_sqlite).returning(*unique),
-        }
+        self._statements = {}
+        for dialect, inserting in ("postgresql", postgresql.insert(table)), ("sqlite", sqlite.insert(table)):
+            statement = inserting.on_conflict_do_nothing(index_elements=unique or None)
+            self._statements[dialect] = statement.values(**computed or {}).returning(*table.primary_key)
 
-    def execute(self, connection: Connection, values: dict[str, Any]) -> bool:
-        """Insert one row. Return False if it already exists."""
-        return connection.execute(self._statements[connection.dialect.name], values).first() is not None
+    def execute(self, connection: Connection, values: dict[str, Any]) -> Row[Any] | None:
+        """Insert one row, and return its primary key. Return None if such a row already exists."""
+        return connection.execute(self._statements[connection.dialect.name], values).first()
 
 
 _LEASE_COLUMNS: Final[dict[str, Any]] = {
@@ -151,7 +150,7 @@ def insert_instance(connection: Connection, instance: Instance, lease_request: L
         "revision_key": pinned_revision_key(instance),
         "used_at": instance.created_at,
     }
-    return _INSERT_INSTANCE.execute(connection, {**values, **more})
+    return _INSERT_INSTANCE.execute(connection, {**values, **more}) is not None
 
 
 def replace_instance(

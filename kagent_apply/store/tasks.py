@@ -16,6 +16,7 @@ from sqlalchemy import (
     ColumnElement,
     Connection,
     Executable,
+    RowMapping,
     bindparam,
     case,
     func,
@@ -36,7 +37,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.store.database import Database
 from kagent_apply.store.history import IN_HISTORY, PREVIOUS_TASK
 from kagent_apply.store.interface import LeaseRequest, TaskOpenError
-from kagent_apply.store.queries import SELECT_INSTANCE, mark_used
+from kagent_apply.store.queries import SELECT_INSTANCE, InsertIfAbsent, mark_used
 from kagent_apply.store.schema import (
     INSTANCE,
     IS_ACTIVE,
@@ -112,6 +113,8 @@ class StoredTask(NamedTuple):
         dispatched: Whether the task's latest message may have reached the actor.
         lost: Whether a crash made the actor forget this turn of the conversation.
         result: The final A2A Task in serialized form, or None while the task is open.
+        may_be_suspending: Whether a replica may be suspending the instance's idle actors. None can begin
+            while the task runs, so this is false if none was doing so when `admit` stored the task.
     """
 
     key: int
@@ -122,6 +125,7 @@ class StoredTask(NamedTuple):
     stop: str | None = None
     lost: bool = False
     result: bytes | None = None
+    may_be_suspending: bool = True
 
 
 class IdleInstance(NamedTuple):
@@ -215,10 +219,13 @@ _LOCK_PARENT: Final = (
     .with_for_update(read=True)
 )
 _LOCK_HELD: Final = select(TASK.c.key).where(_IN_KEYS, _HELD).order_by(TASK.c.key).with_for_update()
-_INSERT: Final = (
-    insert(TASK)
-    .values(held_until=_LEASE_END, deadline=Now() + bindparam("timeout", type_=SECONDS), lost=False)
-    .returning(TASK.c.key)
+_INSERT: Final = InsertIfAbsent(
+    TASK,
+    computed={
+        "held_until": _LEASE_END,
+        "deadline": Now() + bindparam("timeout", type_=SECONDS),
+        "lost": False,
+    },
 )
 _MARK_ACTIVE: Final = update(INSTANCE).where(_THE_INSTANCE).values(active_at=Now())
 _UPDATE_HELD: Final = update(TASK).where(_BY_KEY, _HELD)
@@ -234,6 +241,17 @@ _LOCK_RUNNING: Final = (
     .with_for_update()
 )
 _OPEN_CHILD: Final = select(TASK.c.key).where(_OPEN, _OF_INSTANCE, TASK.c.parent == bindparam("parent"))
+_INSERT_LAST_EVENT: Final = (
+    insert(TASK_EVENT)
+    .from_select(
+        list(TASK_EVENT.c),
+        select(*(bindparam(column.name, type_=column.type) for column in TASK_EVENT.c)).where(
+            _OPEN_CHILD.limit(1).scalar_subquery().is_(None)
+        ),
+    )
+    .returning(TASK_EVENT.c.number)
+)
+"""Inserts an event, unless a task that `parent` has delegated is still open."""
 _CHILDREN: Final = _SELECT.where(
     _OF_INSTANCE,
     TASK.c.path.in_(bindparam("members", expanding=True)),
@@ -471,9 +489,9 @@ class TaskStore:
             row = connection.execute(_FINISH, values).first()
             if row is None:
                 return False
-            if connection.execute(_OPEN_CHILD, {"instance_id": row.instance, "parent": row.id}).first():
+            last_event = {"instance_id": row.instance, "parent": row.id, **event._asdict()}
+            if connection.execute(_INSERT_LAST_EVENT, last_event).first() is None:
                 raise TaskOpenError
-            _insert_events(connection, [event])
             return True
 
         return self.database.write(write)
@@ -682,20 +700,44 @@ def _admit(
     # Claiming an operation updates this row, so a task is either rejected or seen by the operation's drain.
     instance = {"instance_id": new.instance}
     row = connection.execute(_LOCK_INSTANCE, instance).mappings().one()
-    message = {"message_key": message_key(new.instance, new.path, new.parent, new.message_id)}
-    if existing := connection.execute(_FIND_MESSAGE, message).first():
+    key = message_key(new.instance, new.path, new.parent, new.message_id)
+    obstacle = _find_obstacle(connection, new, row)
+    # Most messages are new and find their agent free, so the insert comes before any search for other tasks.
+    if obstacle is None and not new.refused and (task := _insert_task(connection, new, key, row, lease)):
+        return task
+    # A repeated message gets its task, whatever would keep a new one from starting.
+    if existing := connection.execute(_FIND_MESSAGE, {"message_key": key}).first():
         *columns, digest = existing
         return StoredTask(*columns) if digest == new.message_digest else Conflict.MESSAGE_ID_USED
+    if obstacle is not None:
+        return obstacle
+    if other := connection.execute(_FIND_OPEN, {**instance, "member": new.path}).first():
+        return Conflict.WAITING if other.state in WAITING_STATES else Conflict.BUSY
+    # Unless the message was refused, the task that prevented the insert has ended only just now.
+    return Conflict.REFUSED if new.refused else Conflict.BUSY
+
+
+def _find_obstacle(
+    connection: Connection, new: NewTask, row: RowMapping
+) -> Conflict | LifecycleStatus | None:
+    """Return why the instance in `row`, or the task's parent, allows no new task. Return None if both do."""
     if not admits_messages(status := read_instance(row).status):
         return status
     if new.revision not in ("", row["revision"]):
         return Conflict.UPDATED
-    if new.parent and not connection.execute(_LOCK_PARENT, {**instance, "parent": new.parent}).first():
+    parent = {"instance_id": new.instance, "parent": new.parent}
+    if new.parent and not connection.execute(_LOCK_PARENT, parent).first():
         return Conflict.PARENT_ENDED
-    if other := connection.execute(_FIND_OPEN, {**instance, "member": new.path}).first():
-        return Conflict.WAITING if other.state in WAITING_STATES else Conflict.BUSY
-    if new.refused:
-        return Conflict.REFUSED
+    return None
+
+
+def _insert_task(
+    connection: Connection, new: NewTask, key_of_message: bytes, row: RowMapping, lease: LeaseRequest
+) -> StoredTask | None:
+    """Store a task of the instance in `row`.
+
+    Return None if a unique index refuses the task, because its message is known or its agent has an open one.
+    """
     values = {
         "id": new.id,
         "instance": new.instance,
@@ -703,18 +745,22 @@ def _admit(
         "parent": new.parent,
         "caller": row["creator"],
         "revision": row["revision"],
+        "message_key": key_of_message,
         "message_digest": new.message_digest,
         "timeout": new.timeout,
         "holder": lease.holder,
         "seconds": lease.seconds,
     }
-    key = connection.execute(_INSERT, {**values, **message, **new.status._asdict()}).scalar_one()
-    _insert_events(connection, [Event(key, 1, new.first_event)])
+    inserted = _INSERT.execute(connection, {**values, **new.status._asdict()})
+    if inserted is None:
+        return None
+    _insert_events(connection, [Event(inserted.key, 1, new.first_event)])
     if new.files:
-        connection.execute(insert(TASK_FILES), {"task": key, "data": new.files})
+        connection.execute(insert(TASK_FILES), {"task": inserted.key, "data": new.files})
     if row["active_at"] is None:
-        connection.execute(_MARK_ACTIVE, instance)
-    return StoredTask(key, new.id, new.path, row["revision"])
+        connection.execute(_MARK_ACTIVE, {"instance_id": new.instance})
+    has_idle_lease = row["suspending_until"] is not None
+    return StoredTask(inserted.key, new.id, new.path, row["revision"], may_be_suspending=has_idle_lease)
 
 
 def _insert_events(connection: Connection, events: list[Event]) -> None:

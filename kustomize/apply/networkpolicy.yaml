@@ -8,9 +8,11 @@ spec:
       app.kubernetes.io/name: kagent-apply
   policyTypes: [Ingress, Egress]
   ingress:
-  # Clients, which must authenticate. Narrow this to the namespaces that your clients run in.
+  # Clients, which must authenticate. Give this label to each namespace in which a client or its proxy runs.
   - from:
-    - namespaceSelector: {}
+    - namespaceSelector:
+        matchLabels:
+          apply.kagent.dev/client: "true"
     ports:
     - port: 8084
       protocol: TCP

@@ -34,6 +34,7 @@ from kagent_apply.server.auth.model import (
     UnauthenticatedError,
     is_valid_name,
 )
+from kagent_apply.server.auth.refusals import log_refusal
 from kagent_apply.settings.loopback import is_loopback_host
 
 _BEARER: Final = re.compile(r"bearer +(?P<token>[!-~]+) *", re.IGNORECASE)
@@ -66,18 +67,20 @@ def read_credentials(
     """
     values = [value for key, value in metadata if key.lower() == "authorization"]
     if len(values) > 1:
-        raise UnauthenticatedError("the request has several `authorization` headers", _HEADER_HINT)
-    return Credentials(_parse_bearer(values[0]) if values else None, _read_certificate(auth_context), peer)
+        raise _refuse(Rejected("the request has several `authorization` headers", _HEADER_HINT), peer)
+    return Credentials(
+        _parse_bearer(values[0], peer) if values else None, _read_certificate(auth_context, peer), peer
+    )
 
 
-def _parse_bearer(value: str | bytes) -> str:
+def _parse_bearer(value: str | bytes, peer: str) -> str:
     found = _BEARER.fullmatch(value) if isinstance(value, str) else None
     if found is None:
-        raise UnauthenticatedError("the `authorization` header is not a bearer token", _HEADER_HINT)
+        raise _refuse(Rejected("the `authorization` header is not a bearer token", _HEADER_HINT), peer)
     return found["token"]
 
 
-def _read_certificate(auth_context: Mapping[str, Iterable[bytes]]) -> PeerCertificate | None:
+def _read_certificate(auth_context: Mapping[str, Iterable[bytes]], peer: str) -> PeerCertificate | None:
     pems = list(auth_context.get("x509_pem_cert", ()))
     if not pems:
         return None
@@ -90,7 +93,8 @@ def _read_certificate(auth_context: Mapping[str, Iterable[bytes]]) -> PeerCertif
     except ValueError:
         return PeerCertificate()
     if certificate.not_valid_after_utc < datetime.now(UTC):
-        raise UnauthenticatedError("the client certificate has expired", "reconnect with a new certificate")
+        message, hint = "the client certificate has expired", "reconnect with a new certificate"
+        raise _refuse(Rejected(message, hint, found=certificate.subject.rfc4514_string()), peer)
     uris = (uri.decode(errors="backslashreplace") for uri in auth_context.get("peer_uri", ()))
     return PeerCertificate(str(names[0].value) if len(names) == 1 else "", tuple(uris))
 
@@ -99,11 +103,20 @@ def _read_certificate(auth_context: Mapping[str, Iterable[bytes]]) -> PeerCertif
 class Rejected:
     """An authentication method's verdict that credentials are invalid, for example an expired token.
 
-    The request then fails without trying the remaining authentication methods.
+    The request then fails without trying the remaining authentication methods. The caller gets `message` and
+    `hint`. Only the operator sees `cause` and `found`, which `log_refusal` describes.
     """
 
     message: str
     hint: str
+    cause: str = field(default="", compare=False)
+    found: str = field(default="", compare=False)
+
+
+def _refuse(rejected: Rejected, peer: str) -> UnauthenticatedError:
+    """Log why a request is refused, and return the error for its caller."""
+    log_refusal(rejected.cause or rejected.message, peer, rejected.found)
+    return UnauthenticatedError(rejected.message, rejected.hint)
 
 
 INVALID_TOKEN = Rejected(
@@ -148,9 +161,12 @@ class AuthenticatorChain:
             if isinstance(result, Caller):
                 return result
             if result is not None:
-                raise UnauthenticatedError(result.message, result.hint)
+                raise _refuse(result, credentials.peer)
         hint = f"send {' or '.join(method.accepts for method in self.methods)}"
-        raise UnauthenticatedError(INVALID_TOKEN.message if by_token else "authentication is required", hint)
+        if by_token:
+            cause = "the token is neither in `--tokens` nor a JWT from `--oidc-issuer`"
+            raise _refuse(Rejected(INVALID_TOKEN.message, hint, cause), credentials.peer)
+        raise _refuse(Rejected("authentication is required", hint), credentials.peer)
 
 
 @dataclass(frozen=True, slots=True)

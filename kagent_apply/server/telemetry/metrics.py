@@ -114,6 +114,10 @@ class Metrics:
             "ref_read_timestamp_seconds",
             "Unix time of the last successful Git poll, or 0 if there was none.",
         )
+        self.certificate_expires_at = self._gauge(
+            "certificate_expiry_timestamp_seconds",
+            "Unix time at which the server's TLS certificate expires, or 0 without TLS.",
+        )
 
         self._tasks = self._counter("tasks", "Tasks that have ended.", "state", "reason")
         agent = "namespace", "agent_template"

@@ -48,6 +48,7 @@ def migrate(connection: Connection) -> None:
             "restore a complete backup, or point `--store` at an empty database",
         )
     if is_restored:
+        _LOGGER.info("the database was restored; tasks that were unfinished in it will fail")
         backups.close_open_tasks(connection)
     if is_restored or is_outdated:
         backups.record_origin(connection)

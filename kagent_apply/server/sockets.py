@@ -1,0 +1,101 @@
+"""Close clients' connections through their sockets, so that those without credentials cannot fill the memory.
+
+gRPC's Python API can neither list its connections nor close one. It also refuses some calls without telling
+us, such as those with oversized headers, and keeps each in memory until the client has read the refusal.
+The sockets belong to this process, however, so we can find them among our file descriptors and shut one down.
+To gRPC or uvicorn, the client has then left, and they free whatever the connection held.
+
+A connection is *anonymous* until a request on it has been authenticated. Several times a second, we close
+
+- every anonymous connection whose client has stopped reading, and
+- the oldest anonymous connections, if there are too many. Refusing new ones would lock everyone else out.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import select
+import socket
+import time
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from typing import Final
+from urllib.parse import unquote
+
+from kagent_apply.background import FailureLog
+from kagent_apply.server.auth.refusals import log_refusal
+from kagent_apply.server.http_listener import format_peer
+
+_MAX_ANONYMOUS: Final = 2_000
+_MIN_PAUSE_SECONDS: Final = 0.1
+_PAUSE_FACTOR: Final = 20
+"""Each check is followed by a pause this many times as long, which limits its cost with many connections."""
+
+
+class AnonymousConnections:
+    """Watches the connections of the gRPC and HTTP listeners. Use it from one event loop.
+
+    A connection is known by its peer, which is the client's address in gRPC's notation.
+    """
+
+    def __init__(self) -> None:
+        self._authenticated: set[str] = set()
+        self._anonymous: list[str] = []  # The oldest comes first.
+
+    def mark_authenticated(self, peer: str) -> None:
+        """Leave a connection alone from now on. Its caller's own limits apply to it."""
+        self._authenticated.add(unquote(peer))
+
+    async def watch(self, ports: Collection[int]) -> None:
+        """Check the connections to `ports` until this is canceled."""
+        failures = FailureLog("cannot check the connections of clients")
+        while True:
+            started = time.monotonic()
+            with failures:
+                self._check(ports)
+            await asyncio.sleep(max(_MIN_PAUSE_SECONDS, _PAUSE_FACTOR * (time.monotonic() - started)))
+
+    def _check(self, ports: Collection[int]) -> None:
+        connected, stalled = set(), []
+        for peer, connection in _find_sockets(ports):
+            connected.add(peer)
+            if peer not in self._authenticated and _is_send_buffer_full(connection):
+                stalled.append(peer)
+        self._authenticated &= connected
+        anonymous = connected - self._authenticated
+        known = [peer for peer in self._anonymous if peer in anonymous]
+        self._anonymous = [*known, *anonymous.difference(known)]
+        disconnect(ports, stalled, "it has not authenticated, and does not read its replies")
+        disconnect(ports, self._anonymous[:-_MAX_ANONYMOUS], "too many connections have not authenticated")
+
+
+def disconnect(ports: Collection[int], peers: Collection[str], cause: str) -> None:
+    """Shut down the connections from `peers` to `ports`, and log `cause`."""
+    if not peers:
+        return
+    unwanted = {unquote(peer) for peer in peers}  # gRPC escapes the brackets of an IPv6 address.
+    for peer, connection in _find_sockets(ports):
+        if peer in unwanted:
+            log_refusal(f"closed the connection, because {cause}", peer)
+            with suppress(OSError):  # The client has just left.
+                connection.shutdown(socket.SHUT_RDWR)
+
+
+def _find_sockets(ports: Collection[int]) -> Iterator[tuple[str, socket.socket]]:
+    """Yield the peer and the socket of each connection to `ports`. A socket is usable only until the next."""
+    for descriptor in os.listdir("/dev/fd"):  # noqa: PTH208
+        with suppress(OSError):  # The descriptor is not a connected socket, or has just been closed.
+            # This must not duplicate the descriptor: closing a copy of SQLite's file would release its locks.
+            found = socket.socket(fileno=int(descriptor))
+            try:
+                if found.family in (socket.AF_INET, socket.AF_INET6) and found.getsockname()[1] in ports:
+                    yield format_peer(found.getpeername()), found
+            finally:
+                found.detach()  # Its listener still owns the descriptor, and will close it.
+
+
+def _is_send_buffer_full(connection: socket.socket) -> bool:
+    writable = select.poll()
+    writable.register(connection, select.POLLOUT)
+    return not writable.poll(0)
