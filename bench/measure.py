@@ -90,6 +90,11 @@ def read_memory(pid: int) -> int:
     return pages * os.sysconf("SC_PAGE_SIZE")
 
 
+def read_peak_memory(pid: int) -> int:
+    """Return the most resident memory that a running process has had, in bytes."""
+    return int(Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0]) << 10
+
+
 _MEASURE_CHILD = """
 import resource, subprocess, sys, time
 start = time.perf_counter()

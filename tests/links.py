@@ -5,9 +5,10 @@ from __future__ import annotations
 import contextlib
 import socket
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Self
+from urllib.parse import urlsplit
 
 
 @dataclass(eq=False)
@@ -122,6 +123,13 @@ class Link:
                 sink.sendall(data)
         connection.is_flowing.wait()
         connection.close()
+
+
+@contextlib.contextmanager
+def link_to(url: str) -> Iterator[tuple[Link, str]]:
+    """Yield a link to the port in a loopback URL, and the URL that leads through the link."""
+    with Link(urlsplit(url).port or 0) as link:
+        yield link, url.replace(f":{link.target}/", f":{link.port}/")
 
 
 def lose_commit_reply(connection: Connection, data: bytes) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from bench.growth.agents import agents
+from bench.growth.floods import floods
 from bench.growth.forks import forks
 from bench.growth.history import history
 from bench.growth.leaks import leaks
@@ -17,6 +18,7 @@ from bench.growth.questions import questions
 from bench.growth.results import Result, Size
 from bench.growth.review import bindings, routes, vendored
 from bench.growth.rollout import rollout
+from bench.growth.round_trips import round_trips
 from bench.growth.shared_skills import shared_skills
 from bench.growth.turns import turns
 from bench.growth.unread_replies import unread_replies
@@ -33,6 +35,8 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "questions": questions,
     "waiting-files": waiting_files,
     "unread-replies": unread_replies,
+    "floods": floods,
+    "round-trips": round_trips,
     "fork": forks,
     "leaks": leaks,
     "pages": pages,

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 from unittest.mock import Mock
 
 from bench.growth.results import Result, Size
+from bench.measure import read_peak_memory
 from tests.apply.agents.harness import agent, commit_agents
 from tests.apply.cli.real_server import running
 from tests.apply.clients.unread import leave_unread
@@ -48,5 +48,4 @@ def _measure_peak_mib(directory: Path, binding: str, method: str) -> int:
         requests = [leave_unread(unread, caller, method, **params) for _ in range(REQUESTS)]
         for wait_for_reply in requests:
             wait_for_reply()
-        status = Path(f"/proc/{server.process.pid}/status").read_text()
-    return int(re.findall(r"VmHWM:\s+(\d+)", status)[0]) >> 10
+        return read_peak_memory(server.process.pid) >> 20

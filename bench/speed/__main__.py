@@ -45,6 +45,7 @@ ROWS = (
     Row("flux", "cold diff, {size} Flux builds", flux_review, 120),
     Row("create", "create an instance, on PostgreSQL", service.create, 100),
     Row("turn", "a short turn, on PostgreSQL", service.turn, 100),
+    Row("latency", "a short turn, PostgreSQL 1 ms away", service.turn_with_latency, 100),
     Row("event", "an event, {size} streams at 20/s", service.event, 200),
     Row("run", "run -m, until the reply", first_reply, 1),
     Row("wake", "first token after a pause, python", partial(first_token, "python"), 1),

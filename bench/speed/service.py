@@ -21,6 +21,7 @@ from bench.streams import SERVERS, run_gateway, stream
 from kagent_apply import Client
 from kagent_apply.loop import run_on_loop
 from tests import postgresql
+from tests.links import link_to
 
 _EVENTS_PER_SECOND = 20
 _EVENTS = 100
@@ -43,6 +44,24 @@ def turn(installation: Installation, directory: Path, calls: int) -> Iterator[Wo
         instance = client.create(namespace, harness=harness, template=template)
         send = partial(send_short_message, client, namespace, instance.id)
         yield Workload(partial(_time_calls, server, send, calls), peers)
+
+
+def turn_with_latency(installation: Installation, directory: Path, calls: int) -> Iterator[Workload]:
+    """Do what `turn` does, through a proxy that delays each message to the database by a millisecond."""
+    namespace, harness, template = FIRST_AGENT
+    with (
+        postgresql.running(fsync=True) as database,
+        link_to(database.fresh_database()) as (link, url),
+        run_server(directory, "--store", url, installation=installation) as server,
+        Client(server.address) as client,
+    ):
+        instance = client.create(namespace, harness=harness, template=template)
+
+        def measure(delay: float) -> Cost:
+            link.watch = lambda _connection, _data: time.sleep(delay)
+            return _time_calls(server, partial(send_short_message, client, namespace, instance.id), calls)
+
+        yield Workload(partial(measure, 0.001), {"the same proxy without a delay": partial(measure, 0)})
 
 
 def send_short_message(client: Client, namespace: str, instance_id: str) -> None:

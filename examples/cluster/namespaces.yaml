@@ -10,3 +10,5 @@ apiVersion: v1
 kind: Namespace
 metadata:
   name: agent-team
+  labels:
+    apply.kagent.dev/client: "true" # The server's NetworkPolicy admits only clients from namespaces with this label.

@@ -43,6 +43,7 @@ def deployment(fakes: None, credentials: dict[str, str]) -> Any:
     url = "postgresql://kagent@postgresql/postgres"
     create_namespace("kagent")
     create_namespace("agent-team")
+    shell("kubectl label --overwrite namespace kagent agent-team apply.kagent.dev/client=true")
     objects = build("examples/cluster/platform")
     by_kind = {item["kind"]: item for item in objects}
     by_kind["Service"]["spec"]["clusterIP"] = ADDRESSES["kagent-apply.kagent"]

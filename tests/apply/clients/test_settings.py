@@ -15,11 +15,12 @@ import pytest
 from a2a.types import a2a_pb2 as a2a
 from google.protobuf.json_format import ParseDict
 
-from kagent_apply import RunningServer
+from kagent_apply import Client, RequestError, RunningServer
 from kagent_apply.bodies import MAX_HEADER_BYTES
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.server import a2a_http, grpc_listener
 from kagent_apply.server.a2a import A2A
+from kagent_apply.server.tls import MAX_CONNECTION_AGE_SECONDS
 from kagent_apply.store.interface import StoreUnavailableError
 from tests.apply.clients.service import Service, port_of
 from tests.apply.server.a2a_calls import BINDINGS, HTTP, Caller, message
@@ -64,14 +65,21 @@ def test_retry_policy_repeats_a_refused_call(
 def test_large_headers_are_always_accepted(service: Service, proxy: RunningServer, binding: str) -> None:
     caller = service.create(binding)
     for server in service.server, proxy:
-        for size in range(9_000, 62_000, 4_000):
+        for size in range(9_000, 15_001, 1_000):
             replace(caller, server=server, headers={**caller.headers, "x-groups": "g" * size}).call(
                 "ListTasks"
             )
 
 
-def test_headers_above_the_limit_are_refused(service: Service) -> None:
-    assert HTTP.get(service.server.http_url, headers={"x-groups": "g" * MAX_HEADER_BYTES}).status_code == 400
+@pytest.mark.parametrize("size", [MAX_HEADER_BYTES, 60_000])
+def test_headers_above_the_limit_are_refused(service: Service, size: int) -> None:
+    response = HTTP.get(service.server.http_url, headers={"x-groups": "g" * size})
+    assert (response.status_code, response.text.partition(":")[0]) == (400, "LIMIT_EXCEEDED")
+    with (
+        Client(service.server.address, token="g" * size) as client,
+        pytest.raises(RequestError, match=f"limit of {MAX_HEADER_BYTES >> 10} KiB"),
+    ):
+        client.list_revisions()
 
 
 def test_client_may_ping_without_a_call(service: Service) -> None:
@@ -127,7 +135,7 @@ def test_stream_without_an_event_gets_its_headers(service: Service, monkeypatch:
 @pytest.mark.long
 def test_quiet_streams_outlast_the_default_timeouts_of_nginx(service: Service, proxy: RunningServer) -> None:
     def create(binding: str) -> Caller:
-        return replace(service.create(binding), server=proxy, timeout=300)
+        return replace(service.create(binding), server=proxy, timeout=600)
 
     service.script.release.clear()
     streams = [create("GRPC").stream("SendMessage", message=message("hold"))]
@@ -137,7 +145,7 @@ def test_quiet_streams_outlast_the_default_timeouts_of_nginx(service: Service, p
         streams.append(resuming.stream("SubscribeToTask", id=task))
     with ThreadPoolExecutor(len(streams)) as threads:
         results = threads.map(list[Any], streams)
-        time.sleep(150)
+        time.sleep(MAX_CONNECTION_AGE_SECONDS + 100)  # Pings must continue on a connection that is too old.
         service.script.release.set()
         for events in results:
             assert "TASK_STATE_COMPLETED" in str(events[-1])

@@ -11,13 +11,17 @@ from kagent_apply import Settings
 from kagent_apply.controller.applied import AppliedRevision, AppliedState
 from kagent_apply.controller.gc import GarbageCollector
 from kagent_apply.revisions.status import PairStatus
+from kagent_apply.store.sql import SqlStore
 from tests.apply.checkpoints.harness import connect, delete_everything, history, start
-from tests.apply.controller.cluster import TemplateSubstrate
+from tests.apply.controller.cluster import TemplateSubstrate, age_templates
 from tests.apply.e2e import agents, composition
 from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file
 from tests.apply.revisions.harness import NAMESPACE, agent, edition, read, revision
+from tests.apply.store.conftest import empty_file, shared_database, store, url
 from tests.running import object_name
+
+__all__ = ["empty_file", "shared_database", "store", "url"]
 
 pytestmark = pytest.mark.process
 
@@ -46,7 +50,9 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
         connect(f"127.0.0.1:{server.port}", tmp_path) as client,
     ):
         revisions, store = components.dependencies.revisions, components.dependencies.store
-        collector = GarbageCollector(templates, store.actor_templates, lambda _: None, grace=0)
+        collector = GarbageCollector(
+            templates, store, settings.model_copy(update={"cluster_grace": 0}), lambda _: None
+        )
         applied = [AppliedRevision({}, read(name, edition(2)), Mock()) for name in agents.BOUNDARIES]
 
         def collect() -> set[str]:
@@ -75,20 +81,55 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
         until(lambda: collect() == current)
 
 
-def test_way_back_stays_for_a_day_despite_later_rollouts_and_outages() -> None:
+class Timeline:
+    """Collects the reviewer's templates at chosen hours. With `restarts`, each pass has a new collector."""
+
+    def __init__(self, store: SqlStore, names: set[str], *, restarts: bool) -> None:
+        self.templates = TemplateSubstrate(names={NAMESPACE: sorted(names)})
+        self._store, self._restarts, self._hour = store, restarts, 0.0
+        self.restart(Settings())
+
+    def restart(self, settings: Settings) -> None:
+        self.collector = GarbageCollector(self.templates, self._store, settings, lambda _: None)
+
+    def collect(self, hour: float, applied: int = 0, serving: int = 0) -> set[str]:
+        """Return the templates that remain. Without an `applied` edition, the agent has been removed."""
+        age_templates(self._store, (hour - self._hour) * 3600)
+        self._hour = hour
+        if self._restarts:
+            self.restart(Settings())
+        revisions = [AppliedRevision({}, read("reviewer", edition(applied)), Mock())] if applied else []
+        pairs = [PairStatus(agent("reviewer"), str(serving), str(applied), "")] if applied else []
+        self.collector.collect(AppliedState("", revisions), pairs, hour * 3600)
+        return set(self.templates.names[NAMESPACE])
+
+
+def test_agent_that_is_removed_during_a_restart_loses_its_templates(store: SqlStore) -> None:
+    own, foreign = template_names(1, "incident-reviewer"), {"someone-elses-0123456789ab"}
+    timeline = Timeline(store, foreign, restarts=True)
+    timeline.collect(0, applied=1, serving=1)
+    timeline.templates.names[NAMESPACE] += own  # No listing has seen these yet.
+    assert timeline.collect(1) == timeline.collect(24.9) == own | foreign
+    assert timeline.collect(25) == timeline.collect(26) == foreign
+    assert not store.owned_templates()
+
+
+def test_namespace_that_is_no_longer_served_keeps_its_templates(store: SqlStore) -> None:
+    own = template_names(1, "incident-reviewer")
+    timeline = Timeline(store, own, restarts=False)
+    timeline.collect(0, applied=1, serving=1)
+    timeline.restart(Settings(namespaces=("other",)))
+    assert timeline.collect(1) == timeline.collect(100) == own
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_way_back_stays_for_a_day_despite_later_rollouts_and_outages(store: SqlStore, restarts: bool) -> None:
     first, second = template_names(1, "incident-reviewer"), template_names(2, "incident-reviewer")
-    templates = TemplateSubstrate(names={NAMESPACE: sorted(first | second)})
-    collector = GarbageCollector(templates, dict, lambda _: None, Settings().cluster_grace)
-
-    def collect(hour: float, applied: int, serving: int) -> set[str]:
-        state = AppliedState("", [AppliedRevision({}, read("reviewer", edition(applied)), Mock())])
-        status = PairStatus(agent("reviewer"), str(serving), str(applied), "")
-        collector.collect(state, [status], hour * 3600)
-        return set(templates.names[NAMESPACE])
-
+    timeline = Timeline(store, first | second, restarts=restarts)
+    collect = timeline.collect
     collect(0, applied=2, serving=2)
     collect(10, applied=3, serving=2)
-    collector.pause("the API server is unavailable")
+    timeline.collector.pause("the API server is unavailable")
     collect(11, applied=3, serving=3)
     assert collect(23.9, applied=3, serving=3) == first | second
     assert collect(24, applied=3, serving=3) == second

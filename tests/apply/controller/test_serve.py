@@ -52,6 +52,8 @@ def test_what_was_applied_is_what_runs(cluster: Cluster, tmp_path: Path) -> None
         sync(1)
         first, served = create()
         assert served == old
+        assert server.call("revisions").out.split()[5] == "CLUSTER-DIGEST"
+        assert not any(agent.get("commit") for agent in server.reply("revisions")["agents"])
         assert "hello" in server.call("send", first, "hello").out
 
         commit(write(repository, edition(2)))

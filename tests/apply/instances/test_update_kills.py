@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import itertools
 import json
 from collections.abc import Iterator
@@ -106,3 +107,25 @@ def test_kill_leaves_the_tree_on_one_revision_with_its_history(deployment: Deplo
     assert [
         deployment.client.get_turn(NAMESPACE, instance, task.id)["revision"] for task in tasks
     ] == revisions
+
+
+@pytest.mark.server
+@pytest.mark.parametrize("deployment", ["postgresql"], indirect=True)
+def test_update_leaves_an_actor_that_took_its_name(deployment: Deployment) -> None:
+    control, new = deployment.server.control, read("coordinator", edition(2)).revision
+    assert control is not None
+    instance = start(deployment.client)
+    Upstream(deployment.server.directory / "repository").commit(edition(2))
+    deployment.server.kill()
+    deployment.start()
+    until(lambda: new in {pair.serving for pair in deployment.client.list_revisions(NAMESPACE).pairs})
+    key = NAMESPACE, f"ai-{instance}"
+    foreign = copy.deepcopy(control.actors[key])
+    foreign.metadata.uid, foreign.actor_template.name = "theirs", "theirs"
+    control.changed["DeleteActor"] = lambda _: control.actors.setdefault(key, copy.deepcopy(foreign))
+
+    deployment.client.update(NAMESPACE, instance)
+    control.changed.clear()
+    assert _is_answered(deployment, instance, "hello")
+    deployment.client.delete(NAMESPACE, instance)
+    assert control.actors == {key: foreign}

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import socket
 import threading
-from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
 from functools import partial
 from typing import Any
 
@@ -17,11 +18,13 @@ from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest
 from opentelemetry.trace import NoOpTracer, get_current_span
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import CreateAgentInstanceRequest
+from kagent_apply.server.anonymous_calls import CALL_BYTES
 from kagent_apply.server.dispatch import Dispatcher, ServerLimits
 from kagent_apply.server.http_listener import ListenError
 from kagent_apply.server.listener import INSTANCES, REVISIONS, build_server
 from kagent_apply.server.telemetry.instrumentation import measure_rpc
 from kagent_apply.settings.model import Settings
+from tests.apply.clients.flood import AnonymousClient
 from tests.apply.server.fakes import STORE_DOWN, Fakes, succeed
 from tests.apply.server.serving import Client, Reply, serving, wait_until
 from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
@@ -359,30 +362,79 @@ def test_rejects_new_streams_at_limit_and_keeps_running_ones() -> None:
 
 @pytest.mark.parametrize("path", [HEALTH, WATCH, REFLECTION])
 def test_unread_calls_without_credentials_are_bounded(path: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_apply.server.public_calls._MAX_BYTES", 260_000)  # Room for one of the calls.
+    monkeypatch.setattr("kagent_apply.server.anonymous_calls._MAX_BYTES", 500_000)
     request = ServerReflectionRequest(list_services="").SerializeToString() if path == REFLECTION else b""
-    headers = [("x-padding", "x" * 60_000)]
     no_window = [("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 0)]
     with (
         serving(Fakes()) as (server, client),
         grpc.insecure_channel(f"127.0.0.1:{server.port}", no_window) as hostile,
     ):
+        unread = [hostile.unary_stream(path)(request, 60, [("x-padding", "x" * 15_000)]) for _ in range(10)]
+        assert unread[0].code() is grpc.StatusCode.UNAVAILABLE
+        assert_responsive(client)
 
-        def is_refused() -> bool:
-            try:
-                next(client.channel.unary_stream(HEALTH)(b"", 60, headers))
-            except grpc.RpcError as error:
-                return error.code() is grpc.StatusCode.RESOURCE_EXHAUSTED
-            return False
 
-        unread = hostile.unary_stream(path)(request, 600, headers)
-        unread.initial_metadata()
-        assert is_refused()
-        with monkeypatch.context() as full:
-            full.setattr("kagent_apply.server.public_calls._MAX_BYTES", 0)
-            assert_responsive(client)
-        unread.cancel()
-        wait_until(lambda: not is_refused())
+@pytest.mark.parametrize("has_other_connection", [True, False])
+def test_connection_with_an_authenticated_call_is_closed_last(
+    has_other_connection: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kagent_apply.server.anonymous_calls._MAX_BYTES", 16 * CALL_BYTES)
+    fakes, entered, release = Fakes(), threading.Event(), threading.Event()
+
+    def act(*args: Any) -> Any:
+        entered.set()
+        assert release.wait(300)
+        return succeed(*args)
+
+    fakes.operations.act = act
+    with (
+        serving(fakes) as (server, proxy),
+        grpc.insecure_channel(f"127.0.0.1:{server.port}", [("grpc.use_local_subchannel_pool", 1)]) as other,
+        ThreadPoolExecutor(1) as thread,
+    ):
+        created = thread.submit(lambda: proxy.call("CreateAgentInstance", **CREATE))
+        assert entered.wait(60)
+        most = [watch(proxy) for _ in range(10)]
+        assert all(next(stream) for stream in most)
+        rest = [watch(Client(other) if has_other_connection else proxy) for _ in range(6)]
+        with pytest.raises(grpc.RpcError):
+            list(rest[0])
+        release.set()
+        assert created.result().code == ("OK" if has_other_connection else "UNAVAILABLE")
+
+
+@pytest.mark.parametrize(
+    ("path", "headers"),
+    [
+        pytest.param(GET, {"authorization": "Bearer nobody"}, id="refused by us"),
+        pytest.param(GET, {"x-padding": "x" * 17_000}, id="refused by gRPC"),
+    ],
+)
+def test_anonymous_client_that_does_not_read_is_disconnected(
+    path: str, headers: dict[str, str], refusals: Callable[[], list[str]]
+) -> None:
+    with (
+        serving(Fakes()) as (server, client),
+        closing(AnonymousClient(server.port, small_buffers=True)) as deaf,
+    ):
+        wait_until(lambda: not deaf.call(10, path, headers))
+        assert any("closed the connection" in line for line in refusals())
+        assert_responsive(client)
+
+
+@pytest.mark.parametrize("listener", ["gRPC", "HTTP"])
+def test_oldest_anonymous_connection_makes_room(
+    listener: str, monkeypatch: pytest.MonkeyPatch, refusals: Callable[[], list[str]]
+) -> None:
+    monkeypatch.setattr("kagent_apply.server.sockets._MAX_ANONYMOUS", 1)
+    fakes = Fakes()
+    with serving(fakes) as (server, client):
+        assert_responsive(client)
+        address = "127.0.0.1", server.port if listener == "gRPC" else int(server.http_url.rpartition(":")[2])
+        with socket.create_connection(address), socket.create_connection(address):
+            wait_until(lambda: any("too many connections" in line for line in refusals()))
+        assert_responsive(client)
+    assert len({seen.peer for seen in fakes.tokens.seen}) == 1  # The authenticated one was older, and stayed.
 
 
 def test_excess_connections_are_closed() -> None:

@@ -8,6 +8,7 @@ from unittest.mock import patch
 
 import pytest
 
+from kagent_apply.cli.options import Duration
 from kagent_apply.settings.model import Settings, state_directory, store_url
 
 
@@ -75,3 +76,13 @@ def test_explicit_state_directory() -> None:
 )
 def test_store_defaults_to_sqlite_in_state_directory(store: str, expected: str) -> None:
     assert store_url(Settings(store=store), Path("/s")) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "seconds"), [("90", 90), ("1.5", 1.5), ("1500ms", 1.5), ("1m30s", 90), ("0.1h", 360)]
+)
+def test_every_duration_accepts_units(text: str, seconds: float) -> None:
+    names = {name for name, field in Settings.model_fields.items() if "float" in str(field.annotation)}
+    for name in names - {"rate_limit"}:
+        assert getattr(Settings.model_validate({name: text}), name) == seconds
+    assert Duration(1, 600).convert(text, None, None) == seconds

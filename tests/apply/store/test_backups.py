@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import sqlite3
 from contextlib import closing
@@ -13,9 +14,11 @@ from sqlalchemy import text
 
 from kagent_apply.store.sql import check_store, open_store
 from kagent_apply.store.tasks import NewTask, Status, TaskStore
+from tests import postgresql
 from tests.apply.store.backups import back_up, restore
 from tests.apply.store.builders import LEASE, insert_ready, new_id
 from tests.apply.store.connections import connected
+from tests.support import REPOSITORY
 
 
 def open_task(url: str) -> None:
@@ -65,3 +68,46 @@ def test_operator_can_declare_a_restore(url: str) -> None:
     with connected(url) as connection:
         connection.execute(text("DELETE FROM origin"))
     assert stop_after_restart(url) == "restored"
+
+
+@pytest.mark.server
+@pytest.mark.parametrize("program", ["pg_restore", "psql"])
+def test_each_restore_into_a_new_server_is_noticed(program: str, tmp_path: Path) -> None:
+    """New servers give the same IDs to their tables and transactions."""
+    dump = tmp_path / "dump"
+    dump_format, option = ("plain", "--file") if program == "psql" else ("custom", "--single-transaction")
+    for _ in range(3):
+        with postgresql.running() as server:
+            url = server.fresh_database()
+            if dump.exists():
+                postgresql.run_client(program, "--dbname", url, option, dump)
+                assert stop_after_restart(url) == "restored"
+            open_task(url)
+            postgresql.run_client("pg_dump", "--format", dump_format, "--file", dump, url)
+
+
+@pytest.mark.server
+def test_promoted_standby_is_not_a_restore() -> None:
+    with postgresql.running() as primary, postgresql.standby_of(primary) as standby:
+        open_task(primary.url())
+        standby.promote()
+        assert stop_after_restart(standby.url()) is None
+
+
+def test_restore_begins_the_grace_period_of_templates_again(url: str, tmp_path: Path) -> None:
+    with closing(open_store(url)) as store:
+        store.add_template("shop", "old", None)
+        store.mark_template("shop", "old", is_used=False)
+    back_up(url, tmp_path / "backup")
+    restore(url, tmp_path / "backup")
+    with closing(open_store(url)) as store:
+        assert store.owned_templates()["shop", "old"].unused_seconds is None
+
+
+@pytest.mark.server
+def test_query_in_the_guide_lists_the_known_actors(postgresql_server: postgresql.PostgreSQL) -> None:
+    (query,) = re.findall('--command "([^"]+)"', (REPOSITORY / "docs/guides/operating.md").read_text())
+    url = postgresql_server.fresh_database()
+    with closing(open_store(url)) as store, connected(url) as connection:
+        actors = {member.actor for member in insert_ready(store).members}
+        assert set(connection.scalars(text(query))) - {None} == actors

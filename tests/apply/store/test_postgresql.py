@@ -29,7 +29,7 @@ from tests.apply.store.builders import (
     revision,
     with_state,
 )
-from tests.links import Link, lose_commit_reply
+from tests.links import Link, link_to, lose_commit_reply
 from tests.ports import free_port
 from tests.postgresql import PostgreSQL
 
@@ -146,7 +146,7 @@ def test_reconnects_after_connections_are_terminated(postgresql_server: PostgreS
         list(pool.map(lambda _: store.ping(), range(64)))
     database = url.rpartition("/")[2]
     ended = postgresql_server.execute(
-        f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '{database}'"
+        f"SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE datname = '{database}'"
     )
     assert ended
     found = insert_ready(store)
@@ -281,6 +281,30 @@ def test_works_through_pgbouncer(postgresql_server: PostgreSQL, mode: str) -> No
             assert run(lambda connection: connection.scalar(text("SHOW lock_timeout"))) == "10s"
         with psycopg.connect(url) as other:
             assert other.execute("SHOW lock_timeout").fetchone() == ("0",)
+
+
+@pytest.mark.parametrize("is_pooled", [False, True])
+def test_statement_takes_one_round_trip(postgresql_server: PostgreSQL, is_pooled: bool) -> None:
+    hostile, sent = "'; SELECT '%s\\", list[bytes]()
+    with (
+        postgresql.pooled(postgresql_server, "transaction") as pooled,
+        link_to(pooled if is_pooled else postgresql_server.fresh_database()) as (link, url),
+        closing(open_store(url)) as store,
+    ):
+        store.ping()
+        link.watch = lambda _connection, data: sent.append(data)
+        for run, trips in (store.database.read, 1), (store.database.write_one, 1), (store.database.write, 3):
+            sent.clear()
+            assert run(lambda connection: connection.scalar(text("SELECT :x"), {"x": hostile})) == hostile
+            assert len(sent) == trips
+
+
+def test_transaction_behind_a_pooler_is_rolled_back(postgresql_server: PostgreSQL) -> None:
+    statements = text("DELETE FROM origin"), text("SELECT 1 / 0")
+    with postgresql.pooled(postgresql_server, "transaction") as url, closing(open_store(url)) as store:
+        with pytest.raises(StoreError):
+            store.database.write(lambda connection: list(map(connection.execute, statements)))
+        assert store.database.read(lambda connection: connection.scalar(text("SELECT count(*) FROM origin")))
 
 
 def test_statement_pooling_is_refused(postgresql_server: PostgreSQL) -> None:

@@ -18,8 +18,13 @@ import pytest
 import trustme
 
 from kagent_apply.server.auth import oidc
-from kagent_apply.server.auth.authn import EXPIRED_TOKEN, INVALID_TOKEN, Rejected
-from kagent_apply.server.auth.model import AuthenticationUnavailableError, Caller, Credentials
+from kagent_apply.server.auth.authn import EXPIRED_TOKEN, INVALID_TOKEN, AuthenticatorChain, Rejected
+from kagent_apply.server.auth.model import (
+    AuthenticationUnavailableError,
+    Caller,
+    Credentials,
+    UnauthenticatedError,
+)
 from kagent_apply.server.auth.oidc import MAX_KEY_AGE_SECONDS, REFRESH_SECONDS, open_issuer
 from kagent_apply.settings.model import Settings
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
@@ -83,12 +88,43 @@ def test_supported_algorithms(identify: Identify, algorithm: str) -> None:
         ({"sub": None}, INVALID_TOKEN),
         ({"sub": ""}, INVALID_TOKEN),
         ({"sub": "a\nb"}, INVALID_TOKEN),
-        ({"iss": f"{ISSUER}/"}, None),
-        ({"iss": [ISSUER]}, None),
+        ({"iss": f"{ISSUER}/"}, INVALID_TOKEN),
+        ({"iss": [ISSUER]}, INVALID_TOKEN),
     ],
 )
 def test_claim_validation(identify: Identify, given: dict[str, Any], expected: Result) -> None:
     assert identify(sign_token(current_claims(**given))) == expected
+
+
+@pytest.mark.parametrize(
+    ("make_token", "logged"),
+    [
+        (lambda name: sign_token(current_claims(aud=name)), ["--oidc-audiences", "other0"]),
+        (lambda name: sign_token(current_claims(iss=name)), ["--oidc-issuer", "other0"]),
+        (lambda name: sign_token(current_claims(), kid=name), ["--oidc-jwks", "other0"]),
+        (lambda name: sign_token(current_claims(), typ=name), ["`typ`", "other0"]),
+        (lambda name: sign_token(current_claims(sub=f"a\xa0{name}")), ["valid name", "xa0other0"]),
+        (lambda name: sign_token(current_claims(sub=name, aud=None)), ["no `aud`"]),
+        (lambda name: sign_token(current_claims(sub=name, nbf=FUTURE)), ["clocks"]),
+        (lambda name: sign_token(current_claims(sub=name, exp=0)), ["expired"]),
+        (lambda name: sign_token(current_claims(sub=name), number=1), ["signature"]),
+        (lambda name: f"opaque-{name}", ["--tokens"]),
+    ],
+)
+def test_each_cause_is_logged_once_and_without_the_token(
+    make_token: Callable[[str], str], logged: list[str], tmp_path: Path, refusals: Callable[[], list[str]]
+) -> None:
+    keys = replace_file(tmp_path / "keys", key_set(jwk("RS256")).decode())
+    settings = Settings(oidc_issuer=ISSUER, oidc_audiences=(AUDIENCE,), oidc_jwks=keys)
+    chain = AuthenticatorChain((open_issuer(settings, WarningLog(), FakeClock()),))
+    tokens = [make_token(f"other{number}") for number in range(3)]
+    for token in tokens:
+        with pytest.raises(UnauthenticatedError) as caught:
+            chain.authenticate(Credentials(token))
+        assert caught.value.message in (INVALID_TOKEN.message, EXPIRED_TOKEN.message)
+    (line,) = refusals()
+    assert all(text in line for text in logged)
+    assert not any(part in line for part in tokens[0].split("."))
 
 
 def test_tolerates_clock_skew(identify: Identify) -> None:
