@@ -1,13 +1,16 @@
 """Close clients' connections through their sockets, so that those without credentials cannot fill the memory.
 
-gRPC's Python API can neither list its connections nor close one. It also refuses some calls without telling
-us, such as those with oversized headers, and keeps each in memory until the client has read the refusal.
+gRPC's Python API can neither list its connections nor close one, and it holds memory that we never see. It
+refuses some calls by itself, and keeps each until the client has read the refusal. It also accepts megabytes
+of headers for as long as a client has not acknowledged our limit.
+
 The sockets belong to this process, however, so we can find them among our file descriptors and shut one down.
 To gRPC or uvicorn, the client has then left, and they free whatever the connection held.
 
 A connection is *anonymous* until a request on it has been authenticated. Several times a second, we close
 
-- every anonymous connection whose client has stopped reading, and
+- every anonymous connection whose client has stopped reading,
+- the anonymous connections that have sent the most, if all of them together have sent too much, and
 - the oldest anonymous connections, if there are too many. Refusing new ones would lock everyone else out.
 """
 
@@ -17,6 +20,7 @@ import asyncio
 import os
 import select
 import socket
+import sys
 import time
 from collections.abc import Collection, Iterator
 from contextlib import suppress
@@ -28,6 +32,7 @@ from kagent_apply.server.auth.refusals import log_refusal
 from kagent_apply.server.http_listener import format_peer
 
 _MAX_ANONYMOUS: Final = 2_000
+_MAX_RECEIVED_BYTES: Final = 32 << 20
 _MIN_PAUSE_SECONDS: Final = 0.1
 _PAUSE_FACTOR: Final = 20
 """Each check is followed by a pause this many times as long, which limits its cost with many connections."""
@@ -57,15 +62,24 @@ class AnonymousConnections:
             await asyncio.sleep(max(_MIN_PAUSE_SECONDS, _PAUSE_FACTOR * (time.monotonic() - started)))
 
     def _check(self, ports: Collection[int]) -> None:
-        connected, stalled = set(), []
+        authenticated, received_bytes, stalled = set(), {}, []
         for peer, connection in _find_sockets(ports):
-            connected.add(peer)
-            if peer not in self._authenticated and _is_send_buffer_full(connection):
+            if peer in self._authenticated:
+                authenticated.add(peer)
+            elif _is_send_buffer_full(connection):
                 stalled.append(peer)
-        self._authenticated &= connected
-        anonymous = connected - self._authenticated
-        known = [peer for peer in self._anonymous if peer in anonymous]
-        self._anonymous = [*known, *anonymous.difference(known)]
+            else:
+                received_bytes[peer] = _count_received_bytes(connection)
+        self._authenticated = authenticated  # This forgets the connections that have ended.
+        known = [peer for peer in self._anonymous if peer in received_bytes]
+        self._anonymous = [*known, *(received_bytes.keys() - known)]
+
+        total, largest = 0, []
+        for peer in sorted(received_bytes, key=lambda peer: received_bytes[peer]):
+            total += received_bytes[peer]
+            if total > _MAX_RECEIVED_BYTES:
+                largest.append(peer)
+        disconnect(ports, largest, "it has sent too much without authenticating")
         disconnect(ports, stalled, "it has not authenticated, and does not read its replies")
         disconnect(ports, self._anonymous[:-_MAX_ANONYMOUS], "too many connections have not authenticated")
 
@@ -99,3 +113,11 @@ def _is_send_buffer_full(connection: socket.socket) -> bool:
     writable = select.poll()
     writable.register(connection, select.POLLOUT)
     return not writable.poll(0)
+
+
+def _count_received_bytes(connection: socket.socket) -> int:
+    """Return how much the client has sent so far, or 0 if that is unknown. Only Linux tells us."""
+    with suppress(AttributeError, OSError):
+        info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 136)
+        return int.from_bytes(info[128:], sys.byteorder)  # This is `tcpi_bytes_received` in <linux/tcp.h>.
+    return 0

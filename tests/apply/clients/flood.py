@@ -17,7 +17,7 @@ _FRAME_BYTES = 16_000
 class AnonymousClient:
     """One connection to a loopback port. With `small_buffers`, a few unread replies fill it up."""
 
-    def __init__(self, port: int, *, small_buffers: bool) -> None:
+    def __init__(self, port: int, *, small_buffers: bool, acknowledges_settings: bool = True) -> None:
         self.socket = socket.socket()
         self._stream = 1
         if small_buffers:
@@ -26,7 +26,8 @@ class AnonymousClient:
         self.socket.connect(("127.0.0.1", port))
         self.socket.sendall(_PREFACE + _frame(_SETTINGS, 0, 0))
         self.socket.recv(9)
-        self.socket.sendall(_frame(_SETTINGS, _ACK, 0))
+        if acknowledges_settings:
+            self.socket.sendall(_frame(_SETTINGS, _ACK, 0))
 
     def call(self, count: int, path: str, headers: Mapping[str, str], body_bytes: int = 0) -> bool:
         """Start `count` calls. Return False if the server has closed the connection."""

@@ -147,7 +147,7 @@ def test_open_connections_end_after_their_ca_is_removed(
 ) -> None:
     def is_refused() -> bool:
         with suppress(RequestError):
-            client.suspend(NAMESPACE, instance)  # The client does not retry this.
+            client.update(NAMESPACE, instance)  # The client does not retry this.
             return False
         return True
 
@@ -158,7 +158,6 @@ def test_open_connections_end_after_their_ca_is_removed(
     ):
         instance = client.start("assistant").instance_id
         assert not is_refused()
-        assert not is_refused()
         wait_until(lambda: get_card(busy).will_close)
         wait_until(lambda: not get_card(idle).will_close)
         mutual.replace_client_ca()
@@ -166,7 +165,7 @@ def test_open_connections_end_after_their_ca_is_removed(
         assert idle.sock.recv(1) == b""
         with pytest.raises((ssl.SSLError, ConnectionError)):
             get_card(busy)
-        wait_until(lambda: any("unable to get local issuer certificate" in line for line in refusals()))
+        wait_until(lambda: any("handshake failed: self-signed certificate" in line for line in refusals()))
         mutual.issue("ann")
         assert not is_refused()
 

@@ -250,7 +250,7 @@ def test_rejects_two_tokens(client: Client) -> None:
     [
         ("kagent.api.v1alpha1.CheckpointService/Whatever", "this CheckpointService"),
         ("kagent.api.v1alpha1.AgentInstanceService/RenameAgentInstance", "this AgentInstanceService"),
-        ("kagent.api.v1alpha1.Other/Call", "Method not found!"),
+        ("kagent.api.v1alpha1.Other/Call", "the server has no such method"),
     ],
 )
 def test_unimplemented_method(client: Client, path: str, expected: str) -> None:

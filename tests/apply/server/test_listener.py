@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -407,18 +408,36 @@ def test_connection_with_an_authenticated_call_is_closed_last(
     ("path", "headers"),
     [
         pytest.param(GET, {"authorization": "Bearer nobody"}, id="refused by us"),
-        pytest.param(GET, {"x-padding": "x" * 17_000}, id="refused by gRPC"),
+        pytest.param(
+            GET, {"authorization": "Bearer nobody", "x-padding": "x" * 17_000}, id="refused by gRPC"
+        ),
     ],
 )
 def test_anonymous_client_that_does_not_read_is_disconnected(
-    path: str, headers: dict[str, str], refusals: Callable[[], list[str]]
+    path: str, headers: dict[str, str], refusals: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    for other_limit in "sockets._MAX_RECEIVED_BYTES", "anonymous_calls._MAX_BYTES":
+        monkeypatch.setattr(f"kagent_apply.server.{other_limit}", 1 << 40)
     with (
         serving(Fakes()) as (server, client),
         closing(AnonymousClient(server.port, small_buffers=True)) as deaf,
     ):
         wait_until(lambda: not deaf.call(10, path, headers))
-        assert any("closed the connection" in line for line in refusals())
+        assert any("does not read" in line for line in refusals())
+        assert_responsive(client)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux counts the bytes that a socket has received")
+def test_anonymous_client_that_ignores_the_limit_on_headers_is_disconnected(
+    monkeypatch: pytest.MonkeyPatch, refusals: Callable[[], list[str]]
+) -> None:
+    monkeypatch.setattr("kagent_apply.server.sockets._MAX_RECEIVED_BYTES", 500_000)
+    with (
+        serving(Fakes()) as (server, client),
+        closing(AnonymousClient(server.port, small_buffers=False, acknowledges_settings=False)) as hostile,
+    ):
+        hostile.call(1, GET, {"authorization": "Bearer nobody", "x-padding": "x" * 600_000})
+        wait_until(lambda: any("sent too much" in line for line in refusals()))
         assert_responsive(client)
 
 
