@@ -13,6 +13,7 @@ from typing import Any
 
 from a2a.types import a2a_pb2
 from google.protobuf.json_format import MessageToDict
+from pydantic_core import from_json
 
 from kagent_apply.conversations.log import build_task
 from kagent_apply.store.tasks import StoredTask, TaskStore
@@ -98,8 +99,10 @@ def _record_start(activity: protocol.Activity, calls: list[Json]) -> Json:
     arguments: object = {"path" if activity.kind == "skill" else "task": activity.detail}
     if activity.kind == "tool":
         arguments = activity.detail
-        with suppress(ValueError, RecursionError):
-            arguments = json.loads(activity.detail)
+        with suppress(ValueError):  # Arguments that are malformed or were shortened stay text.
+            parsed = from_json(activity.detail)
+            json.dumps(parsed, allow_nan=False)  # NaN would make the whole transcript invalid JSON.
+            arguments = parsed
     new = _describe_call(activity.kind, activity.name, activity.server, activity.agent, arguments)
     same = ("name", "server", "agent", "arguments")
     approved = (
