@@ -10,6 +10,7 @@ These calls therefore share one budget, and when it is used up, we close the con
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -43,6 +44,7 @@ class AnonymousCalls:
     def __init__(self, port: int) -> None:
         self._port = port
         self._total_bytes = 0
+        self._uncollected_bytes = 0
         # Only its calls refer to a connection, so it is forgotten when the last of them ends.
         self._connections: WeakValueDictionary[str, _Connection] = WeakValueDictionary()
 
@@ -52,6 +54,7 @@ class AnonymousCalls:
         size = call_bytes
         for name, value in headers:
             size += _HEADER_OVERHEAD_BYTES + 2 * (len(name) + len(value))  # gRPC and Python each have a copy.
+        self._collect_garbage(size - call_bytes)
         connection = self._connections.setdefault(peer, _Connection(peer))
         connection.anonymous_bytes += size
         self._total_bytes += size
@@ -73,6 +76,16 @@ class AnonymousCalls:
             yield
         finally:
             connection.authenticated_calls -= 1
+
+    def _collect_garbage(self, header_bytes: int) -> None:
+        """Free the headers of finished calls, which gRPC leaves in reference cycles.
+
+        Python's collector counts objects and not bytes, so it would let a gigabyte of large headers pile up.
+        """
+        self._uncollected_bytes += header_bytes
+        if self._uncollected_bytes > 2 * _MAX_BYTES:
+            self._uncollected_bytes = 0
+            gc.collect()
 
     def _make_room(self) -> None:
         """Close connections until an eighth of the budget is free, so that not every call has to."""

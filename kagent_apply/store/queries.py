@@ -84,7 +84,7 @@ class InsertIfAbsent:
             statement = inserting.on_conflict_do_nothing(index_elements=unique or None)
             self._statements[dialect] = statement.values(**computed or {}).returning(*table.primary_key)
 
-    def execute(self, connection: Connection, values: dict[str, Any]) -> Row[Any] | None:
+    def execute(self, connection: Connection, values: dict[str, Any]) -> Row[*tuple[Any, ...]] | None:
         """Insert one row, and return its primary key. Return None if such a row already exists."""
         return connection.execute(self._statements[connection.dialect.name], values).first()
 

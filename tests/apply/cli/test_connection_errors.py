@@ -30,10 +30,10 @@ def test_rejects_invalid_address(address: str) -> None:
     assert "`HOST:PORT`" in found.err
 
 
-@pytest.mark.parametrize("seconds", ["2m", "soon"])
+@pytest.mark.parametrize("seconds", ["2y", "soon"])
 def test_rejects_non_numeric_timeout(seconds: str) -> None:
     found = call("list", *IN, "127.0.0.1:1", "--timeout", seconds)
-    assert f"'{seconds}' is not a valid number of seconds" in found.err
+    assert "must be a number of seconds, or a duration" in found.err
 
 
 @contextmanager
