@@ -35,7 +35,7 @@ _MAX_ANONYMOUS: Final = 2_000
 _MAX_RECEIVED_BYTES: Final = 32 << 20
 _MIN_PAUSE_SECONDS: Final = 0.1
 _PAUSE_FACTOR: Final = 20
-"""Each check is followed by a pause this many times as long, which limits its cost with many connections."""
+"""The pause after a check, as a multiple of its CPU time. This limits the cost with many connections."""
 
 
 class AnonymousConnections:
@@ -56,10 +56,10 @@ class AnonymousConnections:
         """Check the connections to `ports` until this is canceled."""
         failures = FailureLog("cannot check the connections of clients")
         while True:
-            started = time.monotonic()
+            started = time.thread_time()
             with failures:
                 self._check(ports)
-            await asyncio.sleep(max(_MIN_PAUSE_SECONDS, _PAUSE_FACTOR * (time.monotonic() - started)))
+            await asyncio.sleep(max(_MIN_PAUSE_SECONDS, _PAUSE_FACTOR * (time.thread_time() - started)))
 
     def _check(self, ports: Collection[int]) -> None:
         authenticated, received_bytes, stalled = set(), {}, []
