@@ -95,6 +95,17 @@ def test_review_stops_a_new_destination(project: Project, is_model_key: bool) ->
     assert "Secret agent-team/platform (key token)" in " ".join(review.out.split())
 
 
+def test_review_knows_that_the_model_key_stays_with_its_provider(project: Project) -> None:
+    refer(project, "OPENAI_API_KEY")
+    project.render()
+    commit_all(project.root)
+    project.edit(MODEL, "spec.openAI", {"baseUrl": "https://two.example.com"})
+    project.render()
+    review = run("diff", "--offline", cwd=project.root).out
+    assert "goes to two.example.com" in review
+    assert "agent-team/platform" not in review
+
+
 def test_collector_is_allowed(project: Project) -> None:
     url = "http://collector.monitoring.svc.cluster.local:4317"
     project.edit(HARNESS, "spec.env", [{"name": "OTEL_EXPORTER_OTLP_ENDPOINT", "value": url}])

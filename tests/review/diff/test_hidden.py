@@ -8,6 +8,7 @@ import pytest
 
 from kagent_render.manifests.redaction.display import HIDDEN
 from kagent_review.diff.edits import compare_values
+from tests.git_repositories import commit_all
 from tests.review.inventory.repository import AGENTS, OLD_AGENTS, Repository, config
 from tests.running import run, tree
 from tests.tokens import fake_token
@@ -71,6 +72,23 @@ def test_pasted_key_reaches_no_lock(tmp_path: Path, target: str, agents: str, ol
         {"a.yaml": agents.replace("Help.", "Set sk-your-own-api-key-goes-here or db://user:password@host")}
     )
     repo.render()
+
+
+@pytest.mark.parametrize("agents", [AGENTS, OLD_AGENTS], ids=["1.0", "0.x"])
+@pytest.mark.parametrize(
+    ("old", "key"), [("token", fake_token("", 32, "0123456789abcdef")), ("Help.", KEY)], ids=["hex", "prompt"]
+)
+def test_repository_without_locks_is_reviewed_despite_a_key(
+    tmp_path: Path, agents: str, old: str, key: str
+) -> None:
+    repo = Repository(tmp_path)
+    repo.write({"a.yaml": agents})
+    commit_all(tmp_path)
+    repo.write({"a.yaml": agents.replace(old, key)})
+    for output in ("text", "markdown", "json"):
+        review = run("diff", "--offline", "-o", output, cwd=tmp_path)
+        assert review.status == 0
+        assert key not in review.out + review.err
 
 
 @pytest.mark.parametrize(
