@@ -208,8 +208,8 @@ class PairLister:
         if listing.source_projects:
             for output in outputs:
                 if output.root not in listing.source_projects:
-                    location = sanitize_text(posixpath.join(output.root, BRANCH_CONFIG))
-                    listing.skipped.append(f"`{location}` is ignored, because this is not an output branch")
+                    copy = sanitize_text(posixpath.join(output.root, BRANCH_CONFIG))
+                    listing.skipped.append(f"`{copy}` is ignored, because this is not an output branch")
             outputs = [output for output in outputs if output.root in listing.source_projects]
         self._prefetch((output.tree, KUSTOMIZATION) for output in outputs)
         namespaces = [found for output in outputs for found in self._namespaces(output, listing)]

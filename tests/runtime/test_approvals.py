@@ -6,6 +6,7 @@ import json
 import shutil
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import grpc
 import pytest
@@ -50,6 +51,15 @@ def test_each_call_runs_once_across_a_restart(
     assert "denied this tool call. Too risky." in done.text
 
 
+def test_denied_call_of_a_shared_agent_does_not_run(
+    model: ScriptedModel, server: McpServer, tmp_path: Path
+) -> None:
+    with running(environment(model, server), tmp_path) as caller:
+        done = answer(caller, caller.ask("delete:a helper:delete:b"), "a")
+    assert tasks_run(server) == ["a"]
+    assert "denied this tool call" in done.text
+
+
 def test_approval_covers_one_call(model: ScriptedModel, server: McpServer, tmp_path: Path) -> None:
     model.script = lambda _: Call("delete", {"task": "a"})
     with running(environment(model, server), tmp_path) as caller:
@@ -81,6 +91,21 @@ def test_crash_after_approval_does_not_repeat_the_call(
         assert Outcome(caller.subscribe(waiting.task.id)).failure.reason == "SANDBOX_RESTARTED"
         caller.reply()
     assert server.called == ["delete"]
+
+
+def test_call_that_a_crash_interrupts_is_not_described_as_unapproved(
+    model: ScriptedModel, server: McpServer, tmp_path: Path
+) -> None:
+    env = environment(model, server)
+    with running(env, tmp_path / "live") as caller:
+        waiting = caller.ask("delete:a")
+        # The server records a call before it answers, so this copies the state in the middle of the call.
+        server.calls = Mock(append=lambda _: shutil.copytree(tmp_path / "live", tmp_path / "crashed"))
+        answer(caller, waiting, "a")
+    with running(env, tmp_path / "crashed") as caller:
+        caller.reply()
+    (result,) = model.requests[-1].texts("tool")
+    assert "approval" not in result
 
 
 @pytest.mark.parametrize("provider", ["openai", "mistral", "anthropic"])

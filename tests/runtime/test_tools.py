@@ -8,10 +8,12 @@ import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from unittest.mock import Mock
 
 import grpc
 import pytest
 import requests
+from mcp.server.mcpserver.exceptions import ToolError
 
 from kagent_apply.loop import run_on_loop
 from kagent_local.conformance.mcp_server import McpServer, serving_mcp
@@ -134,6 +136,17 @@ def test_placeholder_in_prompt_is_not_expanded(project: Project, tmp_path: Path)
 def test_secret_in_tool_result_is_redacted(actor: Caller) -> None:
     token = SECRETS["mcp", "token"].removeprefix("Bearer ")
     assert json.loads(actor.reply(call("search", task=token)))["task"] == "[redacted]"
+
+
+def test_secret_in_tool_error_is_redacted(
+    project: Project, actor: Caller, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    token = SECRETS["mcp", "token"].removeprefix("Bearer ")
+    # The tool fails when it records its call.
+    monkeypatch.setattr(project.http, "calls", Mock(append=Mock(side_effect=ToolError(f"{token} expired"))))
+    outcome = actor.ask(call("search"))
+    assert "[redacted] expired" in outcome.text
+    assert token not in str(outcome.events)
 
 
 def test_dedicated_call_sends_token_and_call_id(project: Project, actor: Caller, tmp_path: Path) -> None:

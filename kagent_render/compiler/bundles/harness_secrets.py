@@ -124,7 +124,7 @@ def _check_header_name(header: SecretHeader, rules: Sequence[_Rule]) -> Iterator
     A server quotes an ordinary header in its errors, as in "no such organization: VALUE". The agent's author
     could then read the Secret there.
     """
-    allowed = set()
+    allowed: set[str] = set()
     for _, entry in rules:
         if _may_receive(entry, header.destination):
             allowed.update([entry.header] if entry.header else dict(KEY_HEADERS.get(entry.name, ())))

@@ -1,5 +1,7 @@
 """Every field of every schema takes effect and changes a readable line of the lock, or gets a diagnostic.
 
+kagent-runtime must also accept whatever is rendered for it.
+
 A new field is swept by itself. If it needs a special value or other fields, add them to `samples.py`.
 """
 
@@ -11,7 +13,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
+from kagent_runtime.config import parse_config
 from tests.render.sweep.projects import (
     CONFIG,
     PLUGINS,
@@ -77,6 +81,15 @@ def judge(edit: Edit, before: Outcome, after: Outcome, *, deploys_sources: bool)
     return "hidden" if old == new else "legible"
 
 
+def parse_runtime_configs(outcome: Outcome) -> int:
+    """Give the runtime the variables of each ActorTemplate that starts it, and return how many do."""
+    templates = [text for text in outcome.others if "/bin/kagent-runtime" in text and "containers:" in text]
+    for text in templates:
+        (container,) = yaml.load(text, yaml.CSafeLoader)["spec"]["containers"]
+        parse_config({entry["name"]: entry.get("value", "") for entry in container["env"]})
+    return len(templates)
+
+
 @pytest.mark.parametrize(("api", "config"), PROJECTS.values(), ids=PROJECTS)
 def test_every_field_is_legible_or_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, api: str, config: dict[str, Any]
@@ -89,7 +102,7 @@ def test_every_field_is_legible_or_reported(
     if api != PLUGINS:  # A project has only one RenderConfig, so each setting is rendered by itself.
         settings = list_edits(find_spec(CONFIG, "RenderConfig"), "RenderConfig")
         batches += ([edit] for edit in settings if SETTINGS.match(edit.name))
-    verdicts = defaultdict(list)
+    verdicts, parsed = defaultdict(list), 0
     for number, edits in enumerate(batches):
         old = [build_objects(api, config, edit, edit.before) for edit in edits]
         new = [build_objects(api, config, edit, edit.after) for edit in edits]
@@ -100,5 +113,8 @@ def test_every_field_is_legible_or_reported(
         for edit, before, after in zip(edits, *sides, strict=True):
             verdict = judge(edit, before, after, deploys_sources=config.get("target") == "kagent/v1")
             verdicts[verdict].append(edit.name)
+            parsed += parse_runtime_configs(before) + parse_runtime_configs(after)
     assert (verdicts["hidden"], verdicts["ignored"]) == ([], [])
     assert len(verdicts["untested"]) * 5 < len(verdicts["legible"]), verdicts["untested"]
+    if config.get("target") == "ateapi/v1":
+        assert parsed > len(verdicts["legible"])
