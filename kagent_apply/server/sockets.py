@@ -20,6 +20,7 @@ import asyncio
 import os
 import select
 import socket
+import struct
 import sys
 import time
 from collections.abc import Collection, Iterator
@@ -93,6 +94,8 @@ def disconnect(ports: Collection[int], peers: Collection[str], cause: str) -> No
         if peer in unwanted:
             log_refusal(f"closed the connection, because {cause}", peer)
             with suppress(OSError):  # The client has just left.
+                # Without a reset, the kernel would keep the unread replies, and a sending client would hang.
+                connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                 connection.shutdown(socket.SHUT_RDWR)
 
 
