@@ -43,7 +43,7 @@ from kagent_runtime.engine import (
     history_path,
     redact,
 )
-from kagent_runtime.history import History, Outcome, read_arguments, record_partial_reply
+from kagent_runtime.history import History, Outcome, read_arguments, record_partial_reply, repair_call
 from kagent_runtime.model_errors import INVALID_RESPONSE
 from kagent_runtime.protocol import Activity, Refusal
 from kagent_runtime.protocol.approvals import Decision
@@ -147,7 +147,6 @@ class _Conversation:
         self._path = history_path(progress.turn.directory, agent.binding)
         self._history = agent.read_history(self._path)
         self._caller = agent.create_caller(progress.turn, self._show)
-        self._notice_prefix = f"sub-agent `{agent.binding}`: " if agent.binding else ""
         config = agent.config
         instructions = f"{config.instruction}\n\n{notes}" if notes else config.instruction
         # `strict=False`, because in strict mode a provider would allow no keys in a free-form object.
@@ -215,13 +214,15 @@ class _Conversation:
         # This is not a failure, because some models have nothing to add once their calls have succeeded.
         if is_empty:
             self._progress.turn.notify(
-                f"{self._notice_prefix}the model's last response was empty, so its work may be unfinished;"
-                " the server may have discarded a malformed tool call"
+                "the model's last response was empty, so its work may be unfinished;"
+                " the server may have discarded a malformed tool call",
+                self._agent.binding,
             )
         elif response.finish_reason == "tool_call":
             self._progress.turn.notify(
-                f"{self._notice_prefix}the model tried to call a tool, but the server sent no readable call,"
-                " so its work may be unfinished"
+                "the model tried to call a tool, but the server sent no readable call,"
+                " so its work may be unfinished",
+                self._agent.binding,
             )
 
     async def _respond(self) -> ModelResponse:
@@ -230,6 +231,8 @@ class _Conversation:
         try:
             response = await self._ladder.send()
             if response.finish_reason == "length":
+                explanation = "The call did not run, because its response was cut off."
+                self._record_dropped(response.tool_calls, Refusal.RESPONSE_CUT_OFF, explanation)
                 raise self._error("MODEL_OUTPUT_LIMIT")
         except (TurnError, asyncio.CancelledError):
             # Keep the text that the user has already seen, because the next message often refers to it, as in
@@ -245,11 +248,11 @@ class _Conversation:
             if extra:
                 dropped = set(map(id, extra[1:]))
                 response.parts = [part for part in response.parts if id(part) not in dropped]
-                turn.refused[Refusal.TOO_MANY_CALLS] += len(extra)
-                names = ", ".join(map(escape_name, sorted({call.tool_name for call in extra})))
+                self._record_dropped(extra, Refusal.TOO_MANY_CALLS, _TOO_MANY_CALLS)
                 turn.notify(
-                    f"{self._notice_prefix}the model exceeded the limit of {MAX_CALLS_PER_RESPONSE} tool"
-                    f" calls in one response; the rest did not run ({names})"
+                    f"the model exceeded the limit of {MAX_CALLS_PER_RESPONSE} tool calls in one response;"
+                    " the rest did not run",
+                    self._agent.binding,
                 )
             history.add_response(response)
             turn.has_response |= history.messages[-1] is response  # An empty response is not added.
@@ -346,9 +349,22 @@ class _Conversation:
         turn.report(replace(activity, phase="refused", detail=explanation))
         turn.refused[reason] += 1
         # A client that does not stream sees no events, and neither does the parent of a Dedicated sub-agent.
-        turn.add_notice(
-            f"{self._notice_prefix}the model's call to `{name}` was refused ({reason.replace('_', ' ')})"
-        )
+        notice = f"the model's call to `{name}` was refused ({reason.replace('_', ' ')})"
+        turn.notify(notice, self._agent.binding, stream=False)
+
+    def _record_dropped(self, calls: list[ToolCallPart], reason: Refusal, explanation: str) -> None:
+        """Record calls that are dropped from a response.
+
+        A model that is stuck can write thousands, so only the first call to each tool gets events.
+        """
+        recorded = self._progress.dropped_tools
+        for call in calls:
+            repair_call(call)
+            if call.tool_name in recorded or len(recorded) >= MAX_CALLS_PER_TURN:
+                self._progress.turn.refused[reason] += 1
+            else:
+                recorded.add(call.tool_name)
+                self._record_refusal(call, None, reason, explanation)
 
     def _error(self, reason: str, detail: str = "") -> TurnError:
         return self._caller.error(self._agent.config.model, reason, detail=detail)

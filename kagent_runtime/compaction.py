@@ -13,6 +13,7 @@ from kagent_runtime.history import History, measure, transcript
 from kagent_runtime.model_errors import RATE_LIMITED
 from kagent_runtime.requests import Caller, Context, build_request
 from kagent_runtime.tools import shorten
+from kagent_runtime.truncation import report_truncation
 
 _CHARACTERS_PER_TOKEN: Final = 4
 _OLD_RESULT_LENGTH: Final = 400
@@ -110,10 +111,9 @@ class Compactor:
         template = self.settings.prompt_template or _SUMMARIZE.format(words=min(400, length // 8))
         text = shorten(f"{summary}\n{transcript(removed)}".strip(), limit)
         prompt = History.of(template.replace("{conversation_history}", text))
+        request = build_request(prompt, Context(self.settings.model or model))
         try:
-            response = await self.summarizer.send(
-                build_request(prompt, Context(self.settings.model or model))
-            )
+            response = await self.summarizer.send(request)
         except TurnError as error:
             if is_urgent and error.failure.reason == RATE_LIMITED:
                 raise
@@ -121,6 +121,7 @@ class Compactor:
             return ""
         finally:
             await self.summarizer.close()
+        report_truncation(request, response, self.summarizer.turn)
         if response.finish_reason == "content_filter":  # A guardrail's message is no summary.
             return ""
         return shorten((response.text or "").encode(errors="replace").decode().strip(), length)

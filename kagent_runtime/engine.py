@@ -86,17 +86,19 @@ class Turn:
     files: Files = field(default_factory=dict, repr=False)
     has_response: bool = False
 
-    def notify(self, message: str) -> None:
-        """Tell the user, once per task, about a problem that does not stop the turn."""
+    def notify(self, message: str, agent: str = "", *, stream: bool = True) -> None:
+        """Tell the user, once per task, about a problem that does not stop the turn.
+
+        `agent` names the sub-agent that has the problem. If another event already shows the problem, set
+        `stream` to false, so that the notice appears only in the task's metadata.
+        """
+        if agent:
+            message = f"sub-agent `{agent}`: {message}"
         message = redact(message)[:_MAX_NOTICE_LENGTH].encode(errors="replace").decode()
         if message not in self.notices:
-            self.report(Activity("", "notice", "", "completed", message))
-        self.add_notice(message)
-
-    def add_notice(self, message: str) -> None:
-        """List a notice in the task's metadata only, because another event already shows it in the stream."""
-        if message not in self.notices:
             self.notices.append(message)
+            if stream:
+                self.report(Activity("", "notice", "", "completed", message))
 
 
 @dataclass(slots=True)
@@ -106,11 +108,13 @@ class Progress:
     Attributes:
         decisions: The user's approvals and denials that no agent has used yet.
         waiting: The tool calls that need approval before the turn can continue.
+        dropped_tools: The tools for which a call that was dropped from a response has been recorded.
     """
 
     turn: Turn
     decisions: list[Decision]
     waiting: list[ToolCall] = field(default_factory=list)
+    dropped_tools: set[str] = field(default_factory=set)
     requests: int = 0
     calls: int = 0
     has_text: bool = False

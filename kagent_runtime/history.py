@@ -26,9 +26,9 @@ from pydantic_ai.messages import (
     ToolReturnPart,
     UserPromptPart,
 )
-from pydantic_core import from_json
 
 from kagent_runtime.engine import TurnError, write_durably
+from kagent_runtime.protocol import parse_arguments
 from kagent_runtime.protocol.attachments import MAX_FILES, Files, find_labels
 from kagent_runtime.replay import CONTINUED, PastTurn, withdrawn_result
 from kagent_runtime.tools import legal_name, shorten
@@ -167,11 +167,7 @@ class History(BaseModel):
             if isinstance(part, TextPart | ThinkingPart):
                 part.content = _join_surrogates(part.content)
             elif isinstance(part, ToolCallPart):
-                part.tool_name = _join_surrogates(str(part.tool_name))
-                # Some clients parse the arguments. As text, they can be saved however malformed they are.
-                if not isinstance(part.args, str | None):
-                    part.args = json.dumps(part.args, ensure_ascii=False)
-                part.args = _join_surrogates(part.args or "")
+                repair_call(part)
                 if not part.tool_call_id or part.tool_call_id in used:
                     part.tool_call_id = secrets.token_hex(5)[:9]  # Mistral requires nine characters.
                 used.add(part.tool_call_id)
@@ -325,17 +321,16 @@ def transcript(messages: Sequence[ModelMessage]) -> str:
 
 def read_arguments(call: ToolCallPart) -> dict[str, Any] | None:
     """Return a call's arguments, or None if they are not a JSON object."""
-    try:
-        # Refuse what could not be sent on to a tool or back to the provider. Unlike `json.loads`, `from_json`
-        # rejects half of a surrogate pair and hundreds of levels of nesting. `dumps` rejects NaN and 1e999,
-        # which the MCP SDK would send as null.
-        arguments = (
-            from_json(call.args.encode()) if isinstance(call.args, str) and call.args else call.args or {}
-        )
-        json.dumps(arguments, allow_nan=False)
-    except ValueError:
-        return None
-    return arguments if isinstance(arguments, dict) else None
+    return parse_arguments(call.args or "{}") if isinstance(call.args, str | None) else call.args
+
+
+def repair_call(call: ToolCallPart) -> None:
+    """Turn a call's name, ID and arguments into valid text, which can be saved whatever the server sent."""
+    if not isinstance(call.args, str | None):  # Some clients parse the arguments.
+        call.args = json.dumps(call.args, ensure_ascii=False)
+    call.args = _join_surrogates(call.args or "")
+    call.tool_name = _join_surrogates(str(call.tool_name))
+    call.tool_call_id = _join_surrogates(str(call.tool_call_id or ""))
 
 
 def _parts(messages: Sequence[ModelMessage]) -> Iterator[Any]:

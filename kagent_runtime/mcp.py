@@ -55,7 +55,7 @@ from kagent_runtime.model_errors import explain_gateway_status, sanitize_error
 from kagent_runtime.pins import Definition, check_arguments, describe_drift, read_pin
 from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY, usage
 from kagent_runtime.protocol.attachments import MAX_FILE_BYTES, classify, label
-from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, task_argument
+from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, check_task
 from kagent_runtime.transport import CheckedTransport
 
 MAX_RESPONSE_BYTES: Final = 16 << 20
@@ -721,11 +721,16 @@ class _DedicatedAgent:
     async def tool(self) -> AgentTool:
         offered = await self._retry(lambda session: session.list_tools(), long_running=False)
         return AgentTool(
-            "dedicated", self._name, offered["invoke"].get("description", ""), TASK_SCHEMA, self._invoke
+            "dedicated",
+            self._name,
+            offered["invoke"].get("description", ""),
+            TASK_SCHEMA,
+            self._invoke,
+            check_task,
         )
 
     async def _invoke(self, arguments: dict[str, Any]) -> str:
-        task, meta = task_argument(arguments), {CALL_ID_KEY: str(uuid4())}
+        task, meta = arguments["task"], {CALL_ID_KEY: str(uuid4())}
         try:
             async with self._busy, asyncio.timeout(self._params.sse_read_timeout):
                 result = await self._retry(
@@ -735,7 +740,7 @@ class _DedicatedAgent:
             raise ToolError("The agent did not answer in time. Give it a smaller task.") from None
         self._turn.usage.merge((result.meta or {}).get(usage.EXTENSION))
         for notice in (result.meta or {}).get(NOTICES_KEY, ()):
-            self._turn.notify(f"sub-agent `{self._name}`: {notice}")
+            self._turn.notify(str(notice), self._name)
         return _result_text(result, self._turn)
 
     async def _retry(

@@ -32,7 +32,7 @@ _ENFORCED: Final = (
     *("type", "enum", "const"),
     *("properties", "additionalProperties", "items", "prefixItems", "allOf", "anyOf", "$ref"),
 )
-"""The JSON Schema keywords that `find_invalid` checks, in addition to `required`.
+"""The JSON Schema keywords that `find_invalid` checks, besides those for required arguments.
 
 The first three restrict a value, and the others lead to nested schemas. Any other keyword, such as `maximum`,
 is left for the server to check.
@@ -126,7 +126,7 @@ def find_invalid(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> lis
     # The validator raises an exception when it reaches a malformed part of the schema. That must not block
     # the tool, nor let the other arguments go unchecked. So check each argument alone, then only whether one
     # is missing, and then all together.
-    required = {"required": Draft202012Validator.VALIDATORS["required"]}
+    required = {name: Draft202012Validator.VALIDATORS[name] for name in ("required", "dependentRequired")}
     single_arguments: list[Mapping[str, Any]] = [{name: value} for name, value in arguments.items()]
     passes = [(keywords, single_arguments), (required, [arguments]), (keywords | required, [arguments])]
     translated = json.loads(json.dumps(schema), object_hook=translate)

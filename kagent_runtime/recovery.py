@@ -36,6 +36,7 @@ from kagent_runtime.protocol import Activity
 from kagent_runtime.protocol.attachments import Files, label_name
 from kagent_runtime.replay import WITHDRAWN
 from kagent_runtime.requests import Caller, Context, build_request
+from kagent_runtime.truncation import report_truncation
 
 PROBE: Final = "Reply with OK."
 """The message that tests whether a provider answers at all."""
@@ -275,6 +276,7 @@ class Ladder:
             if self.caller.text or reason in (RATE_LIMITED, REFUSED) or not reason.startswith("MODEL_"):
                 raise
             return error
+        report_truncation(request, response, self.caller.turn, self.agent)
         # Record what this response answers, so that `build_request` knows when its reasoning is valid.
         prefix = "" if self.caller.has_diverged else request.prefixes[-1]
         response.metadata = {"origin": request.context.origin, "prefix": prefix}

@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from a2a.types.a2a_pb2 import StreamResponse
-from pydantic_core import from_json
 
 from kagent_runtime import protocol
 from kagent_runtime.protocol import approvals
@@ -172,8 +171,5 @@ def _read_call(activity: protocol.Activity) -> PastCall:
         return PastCall("load_skill", {"name": activity.name, "path": activity.detail})
     if activity.kind != "tool":
         return PastCall(activity.name, {"task": activity.detail})
-    try:
-        arguments = from_json(activity.detail)
-    except ValueError:  # Very long arguments are cut off, and those of a refused call can be any text.
-        arguments = None
-    return PastCall(activity.name, arguments if isinstance(arguments, dict) else {}, activity.server)
+    # Very long arguments are cut off in an event, and those of a refused call can be any text.
+    return PastCall(activity.name, protocol.parse_arguments(activity.detail) or {}, activity.server)

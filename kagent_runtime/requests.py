@@ -47,7 +47,6 @@ from kagent_runtime.providers import endpoint_variables
 from kagent_runtime.rate_limits import QuotaWait, explain_lasting_limit
 from kagent_runtime.replay import INTERRUPTED, NO_REPLY
 from kagent_runtime.tools import legal_name
-from kagent_runtime.truncation import is_truncated
 
 _SUMMARY: Final = "<summary-of-earlier-conversation>\n{}\n</summary-of-earlier-conversation>\n\n"
 _PLAIN_RESULT: Final = (
@@ -122,8 +121,7 @@ class Caller(ABC):
     async def send(self, request: Request, *, retry: bool = True) -> ModelResponse:
         """Return the model's response. If the provider reports a rate limit, wait and send the request again.
 
-        If `retry` is true, the request is also retried during a brief outage of the provider. If the
-        server seems to have read only part of the request, the user gets a notice.
+        If `retry` is true, the request is also retried during a brief outage of the provider.
 
         Raises:
             TurnError: The model failed.
@@ -131,8 +129,7 @@ class Caller(ABC):
         quota = QuotaWait()
         while True:
             try:
-                response = await self._send(request, retry=retry)
-                break
+                return await self._send(request, retry=retry)
             except ModelError as error:
                 # Another attempt would repeat the text that the user has seen.
                 if self.text:
@@ -142,13 +139,6 @@ class Caller(ABC):
                     raise explain_lasting_limit(error, measure(request.messages)) from None
             self.announce_wait(request.context.model, delay)
             await asyncio.sleep(delay)
-        if is_truncated(request, response.usage):
-            self.turn.notify(
-                f"model `{request.context.model.model}` seems to have read only part of the conversation, so"
-                " it may have missed its prompt or your message; raise the server's context window (in"
-                " Ollama, set OLLAMA_CONTEXT_LENGTH, or `num_ctx` if the model has that parameter)"
-            )
-        return response
 
     @abstractmethod
     async def _send(self, request: Request, *, retry: bool) -> ModelResponse:
@@ -167,7 +157,7 @@ class Caller(ABC):
     def announce_wait(self, model: ModelConfig, seconds: float) -> None:
         """Tell the user about each wait for a rate limit. The task's notices list only the first."""
         message = f"waiting for the rate limit of model `{model.model}`"
-        self.turn.add_notice(message)
+        self.turn.notify(message, stream=False)
         self.turn.report(Activity("", "notice", "", "completed", f"{message}; retrying in {seconds:.0f} s"))
 
     async def close(self) -> None:  # noqa: B027 - optional

@@ -169,17 +169,15 @@ def shared_tool(child: AgentConfig, answer: Callable[[str], Awaitable[str]]) -> 
     """Build the tool that gives a task to a Shared sub-agent. `answer` runs the sub-agent."""
 
     async def call(arguments: dict[str, Any]) -> str:
-        return await answer(task_argument(arguments)) or "The agent finished without a reply."
+        return await answer(arguments["task"]) or "The agent finished without a reply."
 
-    return AgentTool("shared", child.name, child.description, TASK_SCHEMA, call)
+    return AgentTool("shared", child.name, child.description, TASK_SCHEMA, call, check_task)
 
 
-def task_argument(arguments: Mapping[str, Any]) -> str:
-    """Return the `task` text from a model's call to a sub-agent. Raise ToolError if there is none."""
+def check_task(arguments: Mapping[str, Any]) -> str:
+    """Return what is wrong with a model's call to a sub-agent, or an empty string if it has a task."""
     task = arguments.get("task")
-    if not isinstance(task, str) or not task.strip():
-        raise ToolError("`task` must be a non-empty string.")
-    return task
+    return "" if isinstance(task, str) and task.strip() else "`task` must be a non-empty string."
 
 
 def skill_tool(configs: Sequence[SkillConfig], directory: Path) -> AgentTool:

@@ -12,15 +12,14 @@ alarm, which is why the result is only a notice.
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pydantic_ai.messages import ModelResponse, TextPart, ToolReturnPart, UserPromptPart
 from pydantic_ai.usage import RequestUsage
 
+from kagent_runtime.engine import Turn
 from kagent_runtime.history import part_text
-
-if TYPE_CHECKING:
-    from kagent_runtime.requests import Request
+from kagent_runtime.requests import Request
 
 _TOKEN: Final = re.compile(
     r"""
@@ -41,7 +40,18 @@ _TOLERATED_TOKENS: Final = 32
 _USUAL_WINDOWS: Final = frozenset(2**power for power in range(11, 19))
 
 
-def is_truncated(request: Request, usage: RequestUsage) -> bool:
+def report_truncation(request: Request, response: ModelResponse, turn: Turn, agent: str = "") -> None:
+    """Notify the user if the server seems to have cut `request`. `agent` names a Shared sub-agent."""
+    if _is_truncated(request, response.usage):
+        turn.notify(
+            f"model `{request.context.model.model}` seems to have read only part of the conversation, so it"
+            " may have missed its prompt or your message; raise the server's context window (in Ollama, set"
+            " OLLAMA_CONTEXT_LENGTH, or `num_ctx` if the model has that parameter)",
+            agent,
+        )
+
+
+def _is_truncated(request: Request, usage: RequestUsage) -> bool:
     """Return whether the `usage` of a response suggests that the server did not read all of `request`."""
     if usage.input_tokens < _MIN_REAL_COUNT:
         return False

@@ -69,7 +69,7 @@ class PlainView:
 
     def note(self, line: str, style: str, *, wrap: bool = False) -> None:  # noqa: ARG002
         """Print a progress line, such as a tool call, to stderr."""
-        # A notice often follows the reply's last word. Start a line, in case both streams go to one log.
+        # A note that wraps is a paragraph. It needs a line of its own if both streams go to one log.
         click.echo(f"\n{line}" if wrap and self._in_line else line, err=True)
 
     def close(self) -> None:

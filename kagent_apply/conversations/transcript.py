@@ -5,15 +5,12 @@ See docs/guides/running-locally.md for the keys.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import asdict
 from typing import Any
 
 from a2a.types import a2a_pb2
 from google.protobuf.json_format import MessageToDict
-from pydantic_core import from_json
 
 from kagent_apply.conversations.log import build_task
 from kagent_apply.store.tasks import StoredTask, TaskStore
@@ -98,11 +95,9 @@ def _record_start(activity: protocol.Activity, calls: list[Json]) -> Json:
     """Add a started tool call to `calls`, unless its approval request already did. Return its entry."""
     arguments: object = {"path" if activity.kind == "skill" else "task": activity.detail}
     if activity.kind == "tool":
-        arguments = activity.detail
-        with suppress(ValueError):  # Arguments that are malformed or were shortened stay text.
-            parsed = from_json(activity.detail)
-            json.dumps(parsed, allow_nan=False)  # NaN would make the whole transcript invalid JSON.
-            arguments = parsed
+        arguments = protocol.parse_arguments(activity.detail)
+        if arguments is None:  # Arguments that are malformed or were shortened stay text.
+            arguments = activity.detail
     new = _describe_call(activity.kind, activity.name, activity.server, activity.agent, arguments)
     same = ("name", "server", "agent", "arguments")
     approved = (

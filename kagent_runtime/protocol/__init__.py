@@ -9,6 +9,7 @@ change here must work with an older image on the other side.
 
 from __future__ import annotations
 
+import json
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, fields
 from enum import StrEnum
@@ -82,6 +83,7 @@ class Refusal(StrEnum):
     UNREADABLE_ARGUMENTS = "unreadable_arguments"
     INVALID_ARGUMENTS = "invalid_arguments"
     TOO_MANY_CALLS = "too_many_calls"
+    RESPONSE_CUT_OFF = "response_cut_off"
 
 
 @dataclass(frozen=True, slots=True)
@@ -286,6 +288,19 @@ def read_activity(status: a2a_pb2.TaskStatus) -> Activity | None:
 def read_failure(status: a2a_pb2.TaskStatus) -> Failure | None:
     """Return the reason, message and hint in a failed task's status, or None if it has none."""
     return _read_record(status, _FAILURE_KEY, Failure)
+
+
+def parse_arguments(text: str) -> dict[str, Any] | None:
+    """Return a tool call's arguments, or None if `text` is not a JSON object that can be passed on safely."""
+    from pydantic_core import from_json  # Slow to import, and clients do not need it.
+
+    try:
+        # Unlike `json.loads`, this rejects half of a surrogate pair and hundreds of levels of nesting.
+        arguments = from_json(text.encode())
+        json.dumps(arguments, allow_nan=False)  # The MCP SDK would send NaN and 1e999 as null.
+    except ValueError:
+        return None
+    return arguments if isinstance(arguments, dict) else None
 
 
 def read_refusals(task: a2a_pb2.Task) -> dict[str, int]:

@@ -5,7 +5,8 @@ response. Without them, a request that is too large ever to fit a quota would lo
 limit, and a refusal would look like success. `codex.py` therefore points Codex at this relay, and reads those
 details from `Relay.latest`.
 
-The relay makes one change to a request: `_move_prompt` puts the prompt where every server reads it.
+The relay changes two things. It moves the prompt to where every server reads it, and it keeps Codex from
+dropping a malformed tool call.
 
 The relay listens on the loopback interface while Codex runs. It contacts only the origin (scheme, host and
 port) of the configured model, and holds no API key of its own.
@@ -41,13 +42,11 @@ class Outcome:
         failure: The provider's response, if it is an error or a redirect that was not followed.
         network_error: Why the connection to the provider failed, or empty.
         refusal: The model's explanation, if it refused to answer.
-        has_calls: Whether the response has a tool call. Codex silently drops one that it cannot parse.
     """
 
     failure: httpx2.Response | None = None
     network_error: str = ""
     refusal: str | None = None
-    has_calls: bool = False
 
 
 class Relay:
@@ -160,18 +159,17 @@ async def _pass_back(response: httpx2.Response, codex: _Connection, outcome: Out
     unfinished = b""
     async for chunk in response.aiter_bytes():
         *lines, unfinished = (unfinished + chunk).split(b"\n")
-        for line in lines:
-            _record_event(line, outcome)
-        await codex.send(h11.Data(chunk))
+        await codex.send(h11.Data(b"".join(_inspect_line(line, outcome) + b"\n" for line in lines)))
+    await codex.send(h11.Data(unfinished))
     await codex.send(h11.EndOfMessage())
 
 
-def _record_event(line: bytes, outcome: Outcome) -> None:
-    """Update `outcome` if this line of an event stream completes a refusal or a tool call."""
+def _inspect_line(line: bytes, outcome: Outcome) -> bytes:
+    """Return a line of an event stream as Codex must get it. If it completes a refusal, update `outcome`."""
     try:
         event = json.loads(line.removeprefix(b"data:"))
-    except ValueError:
-        return
+    except (ValueError, RecursionError):
+        return line
     match event:
         case {"type": "response.refusal.done", "refusal": str(text)}:
             outcome.refusal = text
@@ -180,8 +178,22 @@ def _record_event(line: bytes, outcome: Outcome) -> None:
             "item": {"content": [*_, {"type": "refusal", "refusal": str(text)}]},
         }:
             outcome.refusal = text
-        case {"type": "response.output_item.done", "item": {"type": str(kind)}} if kind.endswith("_call"):
-            outcome.has_calls = True
+        case {"type": "response.output_item.done", "item": {"type": "function_call"} as call}:
+            # Codex silently drops a call unless these fields are valid text. The agent loop must see the
+            # call, so that it can refuse and record it.
+            for name in ("name", "arguments", "call_id"):
+                if not isinstance(call.setdefault(name, ""), str):
+                    call[name] = json.dumps(call[name])
+            call["arguments"] = call["arguments"].encode(errors="backslashreplace").decode()
+            return _encode_event(event)
+        case {"type": "response.completed"}:  # It repeats the calls.
+            return _encode_event(event)
+    return line
+
+
+def _encode_event(event: object) -> bytes:
+    """Return the line for an event, without any half of a surrogate pair, which Codex cannot parse."""
+    return b"data: " + json.dumps(event, ensure_ascii=False).encode(errors="replace")
 
 
 def _end_to_end(headers: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:

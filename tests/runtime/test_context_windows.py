@@ -133,6 +133,8 @@ def test_every_engine_recognizes_the_overflow_of_llama_cpp(world: World, tmp_pat
     [
         (REJECTED, 408, "Please reduce the length of the prompt.", UNAVAILABLE),
         (REJECTED, 400, "The request took too long.", UNAVAILABLE),
+        (REJECTED, 400, "Timeout while processing input tokens", UNAVAILABLE),
+        (REJECTED, 400, "maximum context length is 4096 tokens. request_timeout=600", TOO_LARGE),
         (REJECTED, 499, "context deadline exceeded", UNAVAILABLE),
         (TOO_LARGE, 400, "litellm.Timeout: no fallback with a larger context window", UNAVAILABLE),
         (UNAVAILABLE, 400, "Unknown parameter: timeout", REJECTED),

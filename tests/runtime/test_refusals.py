@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -16,7 +17,7 @@ from kagent_runtime.protocol import NOTICES_KEY, Activity, read_activity, read_r
 from kagent_runtime.protocol.approvals import pending_calls
 from tests.runtime.actors import Outcome
 from tests.runtime.replies import answering, chunks
-from tests.runtime.strict import CLIS, Answer, World, encode_answer, open_world
+from tests.runtime.strict import CLIS, Answer, Ends, World, encode_answer, open_world
 
 ENGINES = ["chat", *(pytest.param(engine, marks=pytest.mark.process) for engine in CLIS)]
 SCHEMA = {"type": "object", "properties": {"task": {"type": "string"}}, "required": ["task"]}
@@ -119,11 +120,11 @@ def test_awkward_arguments_can_be_approved(world: World, tmp_path: Path, value: 
 
 
 def test_call_cannot_hide_beyond_the_limit(world: World, tmp_path: Path) -> None:
-    world.provider.script = answering([Call("read")] * 33 + [Call("drop_ledger")])
+    world.provider.script = answering([Call("read")] * 40 + [Call("drop_ledger")])
     with world.run(tmp_path) as actor:
         outcome = actor.ask()
-    assert read_refusals(outcome.task) == {"too_many_calls": 2}
-    assert "drop_ledger" in outcome.notices[0]
+    assert read_refusals(outcome.task) == {"too_many_calls": 9}
+    assert [activity.name for activity in activities(outcome, "refused")] == ["read", "drop_ledger"]
 
 
 @pytest.mark.parametrize(
@@ -178,12 +179,32 @@ def test_announced_call_that_never_arrives_gets_a_notice(world: World, tmp_path:
         assert "no readable call" in actor.ask().notices[0]
 
 
+@pytest.mark.parametrize("api", ENGINES)
+def test_call_with_a_malformed_id_is_recorded(world: World, tmp_path: Path, api: str) -> None:
+    response = encode_answer(CLIS.get(api, api), Call("drop_ledger"))
+    body = re.sub(r"(call|toolu)_\w{32}", r"\\ud800", str(response.body))
+    world.provider.script = lambda prompt: "Done." if len(prompt.parts) > 1 else replace(response, body=body)
+    with world.run(tmp_path, api) as actor:
+        outcome = actor.ask()
+    world.provider.violations.clear()  # The provider rejects its own ID, and the runtime recovers.
+    assert (outcome.text, read_refusals(outcome.task)) == ("Done.", {"unknown_tool": 1})
+
+
 @pytest.mark.process
-def test_call_that_codex_discards_gets_a_notice(world: World, tmp_path: Path) -> None:
-    response = encode_answer("responses", ["I will roll it back.", Call("read")])
-    world.provider.script = answering(replace(response, body=str(response.body).replace('"{}"', "[]")))
+def test_codex_does_not_drop_a_malformed_call_beside_a_valid_one(world: World, tmp_path: Path) -> None:
+    response = encode_answer("responses", [Call("read", {"task": "logs"}), Call("drop_ledger")])
+    body = str(response.body).replace('"{}"', "[]")
+    world.provider.script = lambda prompt: "Done." if prompt.results else replace(response, body=body)
     with world.run(tmp_path, "codex") as actor:
-        assert "no readable call" in actor.ask().notices[0]
+        assert read_refusals(actor.ask().task) == {"unknown_tool": 1}
+    assert world.server.tasks == ["logs"]
+
+
+def test_call_in_a_response_that_is_cut_off_is_recorded(world: World, tmp_path: Path) -> None:
+    world.provider.script = answering(Call("helper"), Ends("length", [Call("read")]))
+    with world.run(tmp_path) as actor:
+        assert read_refusals(actor.ask().task) == {"invalid_arguments": 1, "response_cut_off": 1}
+    assert not world.server.calls
 
 
 def test_call_that_gemini_discards_gets_a_notice(world: World, tmp_path: Path) -> None:
