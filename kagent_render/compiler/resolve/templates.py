@@ -41,12 +41,12 @@ class UsedInput:
 
     Attributes:
         keys: The keys that were read from a ConfigMap, or that a model needs from a Secret.
-        setting: The header or field that gets the value of a ConfigMap's key. None if the prompt does.
+        is_setting: Whether a header or a field gets the value of a ConfigMap's key, instead of the prompt.
     """
 
     source: ManifestObject
     keys: tuple[str, ...] = ()
-    setting: str | None = None
+    is_setting: bool = False
 
 
 @value_class
@@ -171,7 +171,7 @@ class _Resolver:
         source: Mapping[str, Any] | str | Diagnostic
         if isinstance(declared, ConfigMapKeyRef):
             field = Provenance(template.document, ("spec", "outputSchemaFrom"))
-            source = self._config_map_value(declared, template, field.field, "outputSchema")
+            source = self._config_map_value(declared, template, field.field)
         else:
             field, source = Provenance(template.document, ("spec", "outputSchema")), declared
         if self.blocked:
@@ -272,14 +272,14 @@ class _Resolver:
         return self._index.secrets.get((self._template.namespace, name))
 
     def _endpoint(self, reference: ConfigMapKeyRef, model: ModelConfig) -> str | Diagnostic:
-        return self._config_map_value(reference, model, ("spec", "foundry", "endpointFrom"), "endpoint")
+        return self._config_map_value(reference, model, ("spec", "foundry", "endpointFrom"))
 
     def _header(self, reference: ConfigMapKeyRef, server: McpServer, index: int) -> str | Diagnostic:
         field = ("spec", "headersFrom", index, "valueFrom")
-        return self._config_map_value(reference, server, field, server.headers[index].name)
+        return self._config_map_value(reference, server, field)
 
     def _config_map_value(
-        self, reference: ConfigMapKeyRef, referrer: ManifestObject, field: FieldPath, setting: str
+        self, reference: ConfigMapKeyRef, referrer: ManifestObject, field: FieldPath
     ) -> str | Diagnostic:
         config_map = self._config_map(reference.name)
         if config_map is None and self.blocked:
@@ -298,7 +298,7 @@ class _Resolver:
                 f"ConfigMap `{reference.name}` has no key `{reference.key}` in `data`",
                 hint=f"add `data.{reference.key}` to the ConfigMap",
             )
-        self.inputs.append(UsedInput(config_map, (reference.key,), setting))
+        self.inputs.append(UsedInput(config_map, (reference.key,), is_setting=True))
         return config_map.data[reference.key]
 
     def _record_object(self, used: ManifestObject) -> None:

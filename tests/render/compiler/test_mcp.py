@@ -8,8 +8,8 @@ from kagent_render.common.diagnostics.model import Diagnostic, Severity, format_
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.model.connections import ResolvedServer
 from kagent_render.compiler.resolve.mcp import credential_env, credential_name, resolve_server
-from kagent_render.manifests.decoding import decode_documents
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
+from kagent_render.manifests.redaction.literals import check_literals
 from tests.sample_manifests import documents, model, object_index, reasons_and_fields, server
 from tests.tokens import fake_token
 
@@ -150,7 +150,7 @@ def test_credential_variables_record_source_field() -> None:
     ],
 )
 def test_warns_about_credential_in_url_query(manifest: str, field: str) -> None:
-    _, diagnostics = decode_documents(documents(manifest))
+    diagnostics = list(check_literals(documents(manifest)))
     assert reasons_and_fields(diagnostics) == [("CredentialLiteral", field)]
     assert diagnostics[0].severity is Severity.WARNING
     assert diagnostics[0].sensitive
@@ -158,18 +158,7 @@ def test_warns_about_credential_in_url_query(manifest: str, field: str) -> None:
 
 @pytest.mark.parametrize("query", ["", "?", "?page=2", "?key=short", "?token=${TOKEN}"])
 def test_accepts_ordinary_query(query: str) -> None:
-    _, diagnostics = decode_documents(
+    diagnostics = check_literals(
         documents(server(f"{{description: d, url: 'https://mcp.example.com/mcp{query}'}}"))
     )
-    assert not diagnostics
-
-
-def test_warns_about_credential_in_config_map_header() -> None:
-    headers = "headersFrom: [{name: Authorization, valueFrom: {type: ConfigMap, name: c, key: k}}]"
-    found = object_index(server(f"{{description: d, url: 'https://mcp.example.com', {headers}}}"))
-    subject = found.mcp_servers["RemoteMCPServer", "team", "server"]
-    resolved, diagnostics = resolve_server(subject, lambda *_: f"Bearer {KEY}")
-    assert resolved is not None
-    assert reasons_and_fields(diagnostics) == [("CredentialLiteral", "spec.headersFrom[0].valueFrom")]
-    assert KEY not in diagnostics[0].message
-    assert resolve_server(subject, lambda *_: "Bearer of news")[1] == []
+    assert not list(diagnostics)

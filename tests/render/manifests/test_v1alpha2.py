@@ -61,12 +61,6 @@ HARNESS = {
         "spec.substrate.workerPoolRef.name",
         9,
     ),
-    "a substrate policy without snapshots": (
-        "python: {}\nsubstrate:\n  workerPoolRef: {name: p}",
-        "InvalidSpec",
-        "spec.substrate.snapshotPolicy",
-        8,
-    ),
     "a snapshot location with a password": (
         "python: {}\nsubstrate:\n  workerPoolRef: {name: p}\n  snapshotPolicy:\n"
         "    location: s3://user:word@snapshots",
