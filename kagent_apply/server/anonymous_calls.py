@@ -3,6 +3,7 @@
 Anyone can start such an *anonymous* call: a health check, a reflection stream, a call whose token has not
 been checked yet, or one that is being refused. gRPC keeps each call and its headers until the client has read
 the reply. Refusing further calls does not help, because a refusal is just another reply that is not read.
+An error for an authenticated caller counts too, because that caller's limits end before it is sent.
 
 These calls therefore share one budget, and when it is used up, we close the connections that hold the most.
 `sockets.py` explains how, and deals with the calls and connections that never reach our code.

@@ -10,7 +10,7 @@ To gRPC or uvicorn, the client has then left, and they free whatever the connect
 A connection is *anonymous* until a request on it has been authenticated. Several times a second, we close
 
 - every anonymous connection whose client has stopped reading,
-- the anonymous connections that have sent the most, if all of them together have sent too much, and
+- the anonymous gRPC connections that have sent the most, if all of them together have sent too much, and
 - the oldest anonymous connections, if there are too many. Refusing new ones would lock everyone else out.
 """
 
@@ -33,7 +33,10 @@ from kagent_apply.server.auth.refusals import log_refusal
 from kagent_apply.server.http_listener import format_peer
 
 _MAX_ANONYMOUS: Final = 2_000
-_MAX_RECEIVED_BYTES: Final = 32 << 20
+"""With TLS, each connection takes about 100 KB. A lower limit would cut a burst of legitimate clients."""
+_FIRST_CALL_BYTES: Final = 96 << 10
+"""A TLS handshake, a call's headers, and the 64 KiB that HTTP/2 lets a client send before we read."""
+_MAX_RECEIVED_BYTES: Final = 16 << 20
 _MIN_PAUSE_SECONDS: Final = 0.1
 _PAUSE_FACTOR: Final = 20
 """The pause after a check, as a multiple of its CPU time. This limits the cost with many connections."""
@@ -53,16 +56,17 @@ class AnonymousConnections:
         """Leave a connection alone from now on. Its caller's own limits apply to it."""
         self._authenticated.add(unquote(peer))
 
-    async def watch(self, ports: Collection[int]) -> None:
-        """Check the connections to `ports` until this is canceled."""
+    async def watch(self, grpc_port: int, http_port: int) -> None:
+        """Check the connections to both ports until this is canceled."""
         failures = FailureLog("cannot check the connections of clients")
         while True:
             started = time.thread_time()
             with failures:
-                self._check(ports)
+                self._check(grpc_port, http_port)
             await asyncio.sleep(max(_MIN_PAUSE_SECONDS, _PAUSE_FACTOR * (time.thread_time() - started)))
 
-    def _check(self, ports: Collection[int]) -> None:
+    def _check(self, grpc_port: int, http_port: int) -> None:
+        ports = grpc_port, http_port
         authenticated, received_bytes, stalled = set(), {}, []
         for peer, connection in _find_sockets(ports):
             if peer in self._authenticated:
@@ -70,7 +74,7 @@ class AnonymousConnections:
             elif _is_send_buffer_full(connection):
                 stalled.append(peer)
             else:
-                received_bytes[peer] = _count_received_bytes(connection)
+                received_bytes[peer] = _count_excess_bytes(connection, grpc_port)
         self._authenticated = authenticated  # This forgets the connections that have ended.
         known = [peer for peer in self._anonymous if peer in received_bytes]
         self._anonymous = [*known, *(received_bytes.keys() - known)]
@@ -118,9 +122,12 @@ def _is_send_buffer_full(connection: socket.socket) -> bool:
     return not writable.poll(0)
 
 
-def _count_received_bytes(connection: socket.socket) -> int:
-    """Return how much the client has sent so far, or 0 if that is unknown. Only Linux tells us."""
+def _count_excess_bytes(connection: socket.socket, grpc_port: int) -> int:
+    """Return how much a gRPC client has sent beyond an ordinary first call. Only Linux tells us."""
     with suppress(AttributeError, OSError):
-        info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 136)
-        return int.from_bytes(info[128:], sys.byteorder)  # This is `tcpi_bytes_received` in <linux/tcp.h>.
+        # The HTTP listener stops reading by itself, so a large body that has arrived there is no concern.
+        if connection.getsockname()[1] == grpc_port:
+            info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 136)
+            received = int.from_bytes(info[128:], sys.byteorder)  # `tcpi_bytes_received` in <linux/tcp.h>
+            return max(0, received - _FIRST_CALL_BYTES)
     return 0

@@ -234,7 +234,7 @@ class _LibraryRepeatFilter(logging.Filter):
     def filter(self, record: logging.LogRecord) -> bool:
         if record.name.partition(".")[0] == APP_LOGGER:
             return True
-        # Compare the format string, so that changing arguments do not defeat the filter.
-        return self._deduplicator.should_log(
-            f"{record.name} {record.levelno} {str(record.msg)[:512]}", "seen"
-        )
+        # Compare where it was logged. The message may quote a caller, who could vary it without end.
+        error_type = record.exc_info[0] if record.exc_info else None
+        origin = f"{record.name} {record.levelno} {record.pathname}:{record.lineno} {error_type}"
+        return self._deduplicator.should_log(origin, "seen")

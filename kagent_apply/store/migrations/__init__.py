@@ -49,7 +49,7 @@ def migrate(connection: Connection) -> None:
         )
     if is_restored:
         _LOGGER.info("the database was restored; tasks that were unfinished in it will fail")
-        backups.close_open_tasks(connection)
+        backups.discard_stale_state(connection)
     if is_restored or is_outdated:
         backups.record_origin(connection)
 

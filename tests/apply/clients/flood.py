@@ -72,4 +72,4 @@ def _literal(text: str) -> bytes:
         while size >= 128:
             prefix.append(size % 128 + 128)
             size //= 128
-    return bytes([*prefix, size]) + text.encode()
+    return bytes([*prefix, size]) + text.encode("latin-1")

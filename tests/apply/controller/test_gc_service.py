@@ -114,6 +114,16 @@ def test_agent_that_is_removed_during_a_restart_loses_its_templates(store: SqlSt
     assert not store.owned_templates()
 
 
+def test_replica_that_starts_during_an_outage_waits_before_it_deletes(store: SqlStore) -> None:
+    own = template_names(1, "incident-reviewer")
+    timeline = Timeline(store, own, restarts=False)
+    timeline.collect(0, applied=2, serving=2)
+    timeline.restart(Settings())
+    timeline.collector.pause("the API server is unavailable")
+    assert timeline.collect(30) == own
+    assert not timeline.collect(30.2)
+
+
 def test_namespace_that_is_no_longer_served_keeps_its_templates(store: SqlStore) -> None:
     own = template_names(1, "incident-reviewer")
     timeline = Timeline(store, own, restarts=False)

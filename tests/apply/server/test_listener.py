@@ -436,7 +436,7 @@ def test_anonymous_client_that_ignores_the_limit_on_headers_is_disconnected(
         serving(Fakes()) as (server, client),
         closing(AnonymousClient(server.port, small_buffers=False, acknowledges_settings=False)) as hostile,
     ):
-        hostile.call(1, GET, {"authorization": "Bearer nobody", "x-padding": "x" * 600_000})
+        hostile.call(1, GET, {"authorization": "Bearer nobody", "x-padding": "x" * 700_000})
         wait_until(lambda: any("sent too much" in line for line in refusals()))
         assert_responsive(client)
 
@@ -473,3 +473,32 @@ def test_rejects_rpc_without_message(client: Client) -> None:
     with pytest.raises(grpc.RpcError) as caught:
         client.channel.stream_unary(GET)(iter(()), timeout=60)
     assert caught.value.code() is grpc.StatusCode.INVALID_ARGUMENT
+
+
+def test_listener_survives_a_method_name_that_is_not_utf8() -> None:
+    fakes = Fakes()
+    with serving(fakes) as (server, client):
+        stream = watch(client)
+        next(stream)
+        for _ in range(2):
+            crashed = server._grpc._server
+            with closing(AnonymousClient(server.port, small_buffers=False)) as hostile:
+                hostile.call(1, "/\xff\xfe", {})
+                wait_until(lambda: server._grpc._server is not crashed)  # noqa: B023
+            wait_until(lambda: client.call("ListAgentInstances", namespace="payments").code == "OK")
+        fakes.store.down = STORE_DOWN
+        assert next(stream).status == STATUS.NOT_SERVING
+
+
+@pytest.mark.parametrize(
+    "rest", [b"a:\r\n" * 101 + b"\r\n", b"Transfer-Encoding: chunked\r\n\r\nzz\r\n"], ids=["headers", "chunk"]
+)
+@pytest.mark.parametrize("method", [b"GET", b"HEAD"])
+def test_bad_http_request_logs_no_error(method: bytes, rest: bytes, caplog: pytest.LogCaptureFixture) -> None:
+    with (
+        serving(Fakes()) as (server, _),
+        socket.create_connection(("127.0.0.1", int(server.http_url.rpartition(":")[2])), 60) as connection,
+    ):
+        connection.sendall(method + b" / HTTP/1.1\r\nHost: localhost\r\n" + rest)
+        assert connection.recv(12) == b"HTTP/1.1 400"
+    assert "ProtocolError" not in caplog.text
