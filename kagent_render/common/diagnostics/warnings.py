@@ -94,7 +94,7 @@ def propose_entry(diagnostics: Iterable[Diagnostic]) -> str | None:
             name = _name_object(diagnostic)
             place = f"object: {_quote(name)}" if name else f"file: {_quote(_name_file(diagnostic))}"
             field = f", field: {_quote(diagnostic.field)}" if diagnostic.field else ""
-            return f"- {{reason: {diagnostic.reason}, {place}{field}, why: EXPLAIN WHY}}"
+            return f'- {{reason: {diagnostic.reason}, {place}{field}, why: "EXPLAIN WHY"}}'
     return None
 
 

@@ -124,6 +124,16 @@ def test_replica_that_starts_during_an_outage_waits_before_it_deletes(store: Sql
     assert not timeline.collect(30.2)
 
 
+def test_earlier_templates_stay_while_a_rollout_is_unfinished(store: SqlStore) -> None:
+    own = template_names(1, "incident-reviewer")
+    timeline = Timeline(store, own, restarts=False)
+    timeline.collect(0, applied=1, serving=1)
+    timeline.collect(1, applied=2, serving=1)
+    assert timeline.collect(48, applied=2, serving=1) == own
+    timeline.collect(49, applied=2, serving=2)
+    assert not timeline.collect(74, applied=2, serving=2)
+
+
 def test_namespace_that_is_no_longer_served_keeps_its_templates(store: SqlStore) -> None:
     own = template_names(1, "incident-reviewer")
     timeline = Timeline(store, own, restarts=False)
