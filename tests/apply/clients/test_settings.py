@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import http.client
 import json
 import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
@@ -80,6 +82,16 @@ def test_headers_above_the_limit_are_refused(service: Service, size: int) -> Non
         pytest.raises(RequestError, match=f"limit of {MAX_HEADER_BYTES >> 10} KiB"),
     ):
         client.list_revisions()
+
+
+def test_large_request_with_a_bad_token_gets_its_401(service: Service, proxy: RunningServer) -> None:
+    for server in service.server, proxy:
+        with closing(http.client.HTTPConnection("127.0.0.1", port_of(server.http_url), 60)) as connection:
+            headers = {"authorization": "Bearer expired", "content-type": "application/json"}
+            connection.request("POST", "/agents/agent-team/assistant/", bytes(4 << 20), headers)
+            with connection.getresponse() as response:
+                assert response.status == 401
+                assert response.will_close or server is proxy
 
 
 def test_client_may_ping_without_a_call(service: Service) -> None:
