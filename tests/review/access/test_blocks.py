@@ -2,11 +2,12 @@
 
 from pathlib import Path
 
+import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from tests.git_repositories import commit_all, git
 from tests.review.access.objects import ADMIN, agent, manifest, model, uses
-from tests.review.access.scenarios import env, files, hosted, kmcp, pod, project, tools
+from tests.review.access.scenarios import GAINS, env, files, hosted, kmcp, pod, project, tools
 from tests.review.access.verdicts import review
 from tests.review.inventory.repository import Repository
 from tests.running import run
@@ -82,3 +83,20 @@ def test_agent_is_labeled_by_its_own_project(tmp_path: Path) -> None:
     assert "affects lab/assistant in lab\n" in run("diff", "--offline", "--path", "lab", cwd=tmp_path).out
     for command in (["show", "-o", "markdown"], ["graph", "-o", "dot"]):
         assert "staging" not in run(*command, "--offline", cwd=tmp_path / "lab").out
+
+
+@pytest.mark.parametrize(
+    ("rule", "name", "words"),
+    [
+        ("ability", "binding that was left out", "resources: "),
+        ("ability", "clusters exchange directories", "~ path: "),
+        ("exposure", "trusted proxy removed", "- Deployment "),
+        ("exposure", "ALB made public", "internet-facing"),
+        ("exposure", "route of a removed environment", "~ file: envs/dev/route.yaml → envs/prod/route.yaml"),
+        ("exposure", "login limited to one rule of its route", "sectionName"),
+        ("exposure", "mesh policy moved to other Pods", "~ selector."),
+    ],
+)
+def test_indirect_cause_of_a_risk_is_shown(repo: Repository, rule: str, name: str, words: str) -> None:
+    review(repo, *GAINS[rule][name])
+    assert words in read_blocks(repo)
