@@ -134,7 +134,7 @@ def test_erasing_front_door_toolsets_is_reported(platform: Path, front_door: boo
     assert ("PluginConfigErases" in found) is reported
 
 
-LITERAL = f"{{name: API_TOKEN, value: {fake_token('sk-', 30)}}}"
+LITERAL = f"{{name: API_TOKEN, value: {fake_token('', 30)}}}"
 
 
 def test_strict_credential_in_a_plugin_blocks_its_agent(platform: Path) -> None:

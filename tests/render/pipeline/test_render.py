@@ -10,6 +10,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from tests.fleets import write_fleet_team
 from tests.git_repositories import git
 from tests.render.team import (
     INPUTS,
@@ -288,10 +289,10 @@ def test_prints_agent_trees_and_summary(tmp_path: Path) -> None:
     drawing = result.err.splitlines()[-6:]
     revision = lock_spec(directory)["revision"][:19]
     assert drawing[-4:] == [
-        f"team/lead    {revision}",
+        f"team/lead    {revision}  new",
         "├─ helper    Shared     helper, same sandbox",
         "└─ critic    Dedicated  critic, own sandbox",
-        "✓ 3 agents prepared, wrote 13 files",
+        "✓ 3 agents prepared, wrote 14 files",
     ]
     assert run("render", cwd=directory).err.splitlines()[-1] == ("✓ 3 agents prepared, nothing to write")
 
@@ -312,6 +313,7 @@ def test_many_pairs_are_listed_only_with_verbose(tmp_path: Path) -> None:
     member = (directory / "helper.yaml").read_text()
     for number in range(12):
         (directory / f"m{number}.yaml").write_text(member.replace("helper", f"m{number}"))
+    run("render", cwd=directory)
     text = run("render", cwd=directory).err
     assert "team/m1 " not in text
     assert "15 agents prepared" in text
@@ -324,7 +326,7 @@ def test_root_without_pairs_succeeds(tmp_path: Path) -> None:
         (directory / f"{name}.yaml").unlink()
     result = run("render", cwd=directory)
     assert result.status == 0
-    assert result.err == "✓ no agents prepared, nothing to write\n"
+    assert result.err == "✓ no agents prepared, wrote 4 files\n"
     assert run("check", cwd=directory).err == "✓ no agents\n"
 
 
@@ -423,3 +425,12 @@ def test_harness_is_named_only_if_a_template_has_several(incident: Path) -> None
         "agent-team/python-runtime/incident-reviewer",
         "agent-team/second/incident-reviewer",
     }
+
+
+def test_large_project_lists_the_agents_that_changed(tmp_path: Path) -> None:
+    write_fleet_team(tmp_path, "port", [f"tug-{number}" for number in range(13)])
+    write_fleet_team(tmp_path, "yard", ["welder"])
+    run("render", "--offline", cwd=tmp_path)
+    write_fleet_team(tmp_path, "yard", ["painter", "welder"], version=2)
+    *lines, _summary = run("render", "--offline", cwd=tmp_path).err.splitlines()
+    assert [line.split()[::2] for line in lines] == [["yard/painter", "new"], ["yard/welder", "changed"]]

@@ -12,6 +12,7 @@ from kagent_apply.backends.driver import Actor, ActorName, ActorState
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.compiler.targets.ateapi_v1 import POOL_LABEL, POOL_NAMESPACE_LABEL
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2
 from tests.apply.backends.substrate.fake_control import FakeClock, FakeControl, FakeTransport
 from tests.apply.backends.substrate.fake_v1 import V1Control
@@ -32,7 +33,7 @@ TIMEOUT = 10.0
 GET = "GetActor"
 DOCUMENT: Mapping[str, Any] = {
     "metadata": {"atespace": "team", "name": TEMPLATE},
-    "workerSelector": {"matchLabels": {"kagent.dev/worker-pool": "shared"}},
+    "workerSelector": {"matchLabels": {POOL_LABEL: "a", POOL_NAMESPACE_LABEL: "team"}},
     "containers": [
         {
             "name": "kagent",
@@ -93,7 +94,7 @@ def make_harness(control: FakeControl, *, probed: bool = True) -> DriverHarness:
     """Create a driver for a fake server, by default with the version check already done."""
     clock = FakeClock()
     transport = FakeTransport(control, clock)
-    driver = V1Driver(transport, clock)
+    driver = V1Driver(transport, clock, shared_pools=("workers/a", "workers/b", "team/a"))
     if probed:
         driver.ping(1)
         control.calls.clear()
