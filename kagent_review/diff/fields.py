@@ -174,7 +174,9 @@ def _write_field(name: str, path: tuple[str, ...], old: Any, new: Any) -> Field:
     if "\n" in before + after or max(len(before), len(after)) > _MAX_VALUE_CHARS:
         return Field(SIGNS[kind], name, patches=(Patch("", kind, unified_diff(before, after)),), path=path)
     # An abbreviation must not make two values look the same, or hide a part of an address.
-    if abbreviate_hashes(before) != abbreviate_hashes(after) and "://" not in before + after:
+    if abbreviate_hashes(before) != abbreviate_hashes(after) and not re.search(
+        "://|/[0-9a-f]{40}", before + after
+    ):
         before, after = abbreviate_hashes(before), abbreviate_hashes(after)
     return Field(SIGNS[kind], name, before, after, path=path)
 

@@ -31,6 +31,9 @@ def review_to_json(review: Review) -> dict[str, Any]:
         "head": {"name": review.head.name, "commit": review.head.commit},
         "roots": list(map(_subject_to_json, projects)),
         "agents": list(map(_agent_to_json, agents)),
+        "relatedEdits": [
+            _change_to_json(edit) for edit in dict.fromkeys((*review.unused, *review.other_edits))
+        ],
         "unreviewed": [file.to_json() for file in review.unreviewed],
         "unchanged": sum(review.unchanged.values()),
     }

@@ -28,6 +28,8 @@ def format_verdict(review: Review) -> str:
     keys = [key for key in _WARNINGS if counts[key]] + [key for key in _CHANGES if counts[key]][:1]
     parts = [(_WARNINGS | _CHANGES)[key][counts[key] > 1].format(counts[key]) for key in keys]
     if review.findings:
+        if "changed" in keys and counts["risky"]:
+            parts[-1] = plural(counts["changed"], "other agent changes", "other agents change")
         parts.insert(0, _summarize_risks(review))
     elif not review.subjects and not review.unreviewed and not review.unused:
         parts.append(f"No agent changed: {format_unchanged(review) or 'no agents found'}")

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase
 from functools import cache, cached_property
 from typing import Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
+from kagent_render.manifests.objects import get_field, get_list, image_repository, walk_fields, walk_strings
 from kagent_render.sources.builds.secrets import NAME_HASH
 from kagent_render.sources.files.checkout import is_kustomization, is_within, parent_paths, resolve_path
 from kagent_render.sources.files.parsing import parse_values
@@ -73,6 +73,18 @@ class Delivery:
                 for config_map in config_maps or self.graph.list_configuration(workload)[1:]:
                     settings += _read_config_map(config_map)
                 servers[source.label, workload] = settings
+        # If a build fails, as with a remote base, we see no workload. Its files still configure the server.
+        for source in self._inventory.sources:
+            if source.is_built or not source.is_tried:
+                continue
+            if not any(text.may_contain(b"kagent-apply", b"apply.kagent.dev") for text in source.texts):
+                continue
+            for path in sorted(source.inputs):
+                for document in self._inventory.checkout.documents(path):
+                    if document.ref.kind == "AccessPolicy" or not (
+                        document.ref.kind or is_kustomization(path)
+                    ):
+                        servers[path, document] = list(_read_file(document.value, document, ()))
         return servers
 
     def syncs(self, deployer: Document, project: str, output: str) -> bool:
@@ -94,8 +106,11 @@ class Delivery:
         return False
 
     def list_remote_bases(self, deployer: Document) -> list[str]:
-        """Return the other repositories that the overlays of a deployer include."""
-        return [end for path in list_paths(deployer) for end in self._follow(path) if _REMOTE.match(end)]
+        """Return the other repositories that the overlays of a deployer include, and its own components."""
+        bases = [text for at, text in walk_fields(deployer.value.get("spec")) if "components" in at]
+        for path in list_paths(deployer):
+            bases += filter(_REMOTE.match, self._follow(path))
+        return bases
 
     def list_parents(self, document: Document) -> Iterator[Document]:
         """Yield the deployers that apply an object, directly or through others, as an "app of apps" does."""
@@ -136,30 +151,20 @@ def list_paths(deployer: Document) -> list[str]:
     return paths
 
 
-def _read_spec(deployer: Document) -> object:
-    return get_field(deployer.value, "spec", "template", "spec") or deployer.value.get("spec")
-
-
 def read_cluster(deployer: Document) -> str:
     """Return a text that identifies the cluster to which a deployer applies. It is empty for its own."""
-    spec = _read_spec(deployer)
+    spec = get_field(deployer.value, "spec", "template", "spec") or deployer.value.get("spec")
     fields = [get_field(spec, "destination", key) for key in ("server", "name")]
     names = set(walk_strings([*fields, get_field(spec, "kubeConfig")]))
     return " ".join(sorted(names - {"in-cluster", "https://kubernetes.default.svc"}))
-
-
-def list_aliases(deployer: Document) -> list[str]:
-    """Return what a deployer keeps if it is moved (its name) or renamed (its namespace, or else its file)."""
-    spec = _read_spec(deployer)
-    target = get_field(spec, "destination", "namespace") or get_field(spec, "targetNamespace")
-    return [f"name {deployer.ref.name}", f"target {target or deployer.path}"]
 
 
 def _runs_server(container: object) -> bool:
     """Recognize kagent-apply, whose image users build and name themselves, by any of its usual signs."""
     words = " ".join(walk_strings([get_field(container, key) for key in ("command", "args")])).split()
     is_ours = re.search("(?i)kagent[-_]apply", " ".join(walk_strings(container)))
-    # A client, such as a CronJob that sends a message, has the same image and another command.
+    # A client, such as a CronJob that sends a message, has the same image and another command. We cannot
+    # tell which command a script runs, so it may be the server.
     has_default_command = not words and "kagent-apply" in str(get_field(container, "image"))
     return bool(is_ours) and (
         "serve" in words or has_default_command or any(word.endswith(".sh") for word in words)
@@ -173,6 +178,7 @@ def _name_variable(name: object) -> str:
 
 def _read_workload(workload: Document) -> Iterator[ServerSetting]:
     for container in filter(_runs_server, get_list(pod_template(workload), "spec", "containers")):
+        yield ServerSetting("image", image_repository(str(container.get("image"))), workload, ("spec",))
         command = " ".join(map(str, get_list(container, "command") + get_list(container, "args")))
         for name, value in re.findall(r"--([\w-]+)(?:[=\s]+(?!--)(\S+))?", command):
             yield ServerSetting(name, value, workload, ("spec",))
@@ -193,7 +199,11 @@ def _read_workload(workload: Document) -> Iterator[ServerSetting]:
 def _read_config_map(config_map: Document) -> Iterator[ServerSetting]:
     for key, text in as_mapping(config_map.value.get("data")).items():
         content = as_mapping(parse_values(str(text).encode(errors="replace")))
-        if content.get("kind") == "AccessPolicy":
-            content = {POLICY: content}
-        for name, value in (content or {key: text}).items():
-            yield ServerSetting(_name_variable(name), value, config_map, ("data", key))
+        yield from _read_file(content or {key: text}, config_map, ("data", key))
+
+
+def _read_file(content: Mapping[str, object], document: Document, at: FieldPath) -> Iterator[ServerSetting]:
+    """Yield the entries of a file of settings, or an access policy as a whole."""
+    settings = {POLICY: content} if content.get("kind") == "AccessPolicy" else content
+    for name, value in settings.items():
+        yield ServerSetting(_name_variable(name), value, document, at)

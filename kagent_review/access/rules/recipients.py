@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import filterfalse
 from typing import Final
 
 from kagent_render.common.urls import Url, parse_url
@@ -17,12 +18,18 @@ from kagent_review.access.profiles import Connection
 from kagent_review.access.steps import Restriction, Step
 from kagent_review.inventory.links.routes import find_addresses
 
-_VERSION: Final = re.compile(r"v\d{1,2}((alpha|beta)\d?)?")
+_VERSION: Final = r"/v\d{1,2}((alpha|beta)\d?)?"
 _ROUTING_HEADER: Final = re.compile(
-    r"host|authority|ur[il]|path|target|rout(e|ing)|upstream|forward|proxy|endpoint|backend|destination|base"
-    r"|provider|account|org(ani[sz]ation|id|\b)|project|tenant|workspace|config|virtual|cluster"
+    r"(?<![a-z])(host(name)?|authority|(base)?ur[il]|path|target|rout(e|ing)|upstream|forward(ed)?|proxy|server"
+    r"|endpoint|backend|destination|base|provider|account|customer|org(ani[sz]ation)?|project|tenant"
+    r"|workspace|config|virtual|cluster)(id)?(?![a-z])"
 )
 """Matches the names of the headers with which gateways choose an account, or the next server."""
+_DOMAIN: Final = re.compile(r"(?i)([\w-]+\.)+[a-z]{2,}(/.*)?")
+_NEUTRAL_PARAMETER: Final = re.compile(
+    r"(?i)(api-version|[\w-]*(key|token|secret|password|sig(nature)?))=.*|"
+)
+"""Matches the parameters that choose no recipient: a version, and a login, which may be rotated."""
 
 
 def identify_recipient(connection: Connection, environment: Environment) -> frozenset[Restriction]:
@@ -36,9 +43,9 @@ def identify_recipient(connection: Connection, environment: Environment) -> froz
         parts.append(connection.url)
     if url and connection.has_accounts:
         # A version of the API, or another of MCP's transports, leads to the same account.
-        segments = re.sub(r"(/mcp|/sse)*/*$", "", url.path).split("/")
-        path = tuple(segment for segment in segments if segment and not _VERSION.fullmatch(segment))
-        parts.append((path, re.sub(r"(^|&)api-version=[\w.-]*", "", url.query).strip("&")))
+        path = re.sub(rf"({_VERSION})?(/mcp|/sse)*/*$", "", url.path)
+        query = frozenset(filterfalse(_NEUTRAL_PARAMETER.fullmatch, url.query.split("&")))
+        parts.append((re.sub(f"{_VERSION}(?=/)", "", path, count=1), query))
     return frozenset(Restriction(part, Step("")) for part in parts)
 
 
@@ -46,9 +53,10 @@ def list_routing_headers(connection: Connection) -> frozenset[tuple[str, str]]:
     """Return the name and value of each header that may send a request on to somebody else."""
     headers = set()
     for name, value, _ in connection.headers:
-        # These have the caller's own address, which providers use for their statistics.
-        is_about_caller = name in ("referer", "http-referer", "origin", "user-agent")
-        if not is_about_caller and (_ROUTING_HEADER.search(name) or find_addresses(value)):
+        # These are about the caller: its own address, which providers use for statistics, or its login.
+        if name.endswith(("referer", "origin", "user-agent", "x-title", "authorization")):
+            continue
+        if _ROUTING_HEADER.search(name) or find_addresses(value) or _DOMAIN.fullmatch(value):
             headers.add((name, value))
     return frozenset(headers)
 
@@ -56,12 +64,16 @@ def list_routing_headers(connection: Connection) -> frozenset[tuple[str, str]]:
 def _parse(address: str) -> Url | None:
     """Parse an address as manifests write it: perhaps without a scheme, or with a login or a variable."""
     text = address if "://" in address else f"http://{address}"
-    text = re.sub(r"^(\w+://)[\w.~%:-]*@", r"\1", text)
+    text = re.sub(r"^(\w+://)[\w.~%:!$&'()*+,;=-]*@", r"\1", text)
     return parse_url(re.sub(r"\$\{(\w+)(\.\.\.)?\}", r"_\1_", text))
 
 
 def _locate_host(url: Url, environment: Environment) -> Iterator[str]:
-    """Yield what we know about whether a host is inside the cluster."""
+    """Yield what we know about whether a host is inside the cluster. An edit fails if it loses any of that.
+
+    So `http://a.b`, which may be either, can become `a.b.svc` or `https://a.b`. Neither of those two can
+    become the other or go back, and none of the three can become `a.b.`, with a final dot.
+    """
     domain = url.host.partition(".")[2]
     if not domain or re.search(r"\.svc(\.cluster\.local\.?)?$", url.host):
         yield from ("Service", "may be a Service")

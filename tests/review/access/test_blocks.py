@@ -100,3 +100,16 @@ def test_agent_is_labeled_by_its_own_project(tmp_path: Path) -> None:
 def test_indirect_cause_of_a_risk_is_shown(repo: Repository, rule: str, name: str, words: str) -> None:
     review(repo, *GAINS[rule][name])
     assert words in read_blocks(repo)
+
+
+def test_unrelated_edit_does_not_separate_a_risk_from_its_cause(repo: Repository) -> None:
+    other, medic = model(openAI={"baseUrl": "https://llm.example.com"}), agent(uses("k8s_get_resources"))
+    other["metadata"]["name"] = medic["spec"]["declarative"]["modelConfig"] = "other"
+    review(repo, files(other=other), files(agent=medic) | pod(env=env(TZ="UTC")))
+    assert "~ modelConfig: chat → other\n  ! " in read_blocks(repo)
+
+
+def test_accepted_warning_has_a_line(repo: Repository) -> None:
+    entry = {"reason": "CredentialLiteral", "object": "Harness/ops/plain", "why": "It is public."}
+    review(repo, project(), project(accept=[entry]))
+    assert "+ accept[]: {object: Harness/ops/plain, reason: CredentialLiteral" in read_blocks(repo)

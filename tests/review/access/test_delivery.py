@@ -8,7 +8,7 @@ import pytest
 
 from tests.git_repositories import commit_all, git
 from tests.review.access.objects import Json, manifest, model, workload
-from tests.review.access.scenarios import FLUX_SOURCE, env, files, project
+from tests.review.access.scenarios import FLUX_SOURCE, env, files, project, sandbox
 from tests.review.inventory.repository import Repository, flux
 from tests.running import run
 from tests.support import REPOSITORY
@@ -32,8 +32,8 @@ def argo_set(branch: str = "main", path: str = "rendered/*") -> Json:
     return files(argo=manifest("ApplicationSet", "argocd/agents", "argoproj.io/v1alpha1", spec=spec))
 
 
-def synced(url: str = URL, path: str = "./rendered/ops") -> Json:
-    source = manifest("GitRepository", "flux-system/agents", FLUX_SOURCE, spec={"url": url})
+def synced(url: str = URL, path: str = "./rendered/ops", **ref: str) -> Json:
+    source = manifest("GitRepository", "flux-system/agents", FLUX_SOURCE, spec={"url": url, "ref": ref})
     return files(source=source, sync=flux(path, sourceRef={"kind": "GitRepository", "name": "agents"}))
 
 
@@ -62,6 +62,11 @@ FAILS = {
         argo(targetRevision="dev"),
         "targetRevision: dev",
     ),
+    "removal": (argo(), {"argo.yaml": None}, "- Application argocd/agents"),
+    "rename beside a namesake": (argo() | argo(file="spare"), argo("other", "new"), "source.path: other"),
+    "decoy": (argo(), argo("other") | argo(file="decoy"), "rendered → other"),
+    "component": (argo(), argo(kustomize={"components": [OTHER_URL]}), OTHER_URL),
+    "tag": (synced(branch="main"), synced(tag="main"), "ref.tag: main"),
     "plugin": (argo(".", plugin=PLUGIN), argo(".", plugin=PLUGIN, repoURL=OTHER_URL), OTHER_URL),
     "branch of a set": (argo_set(), argo_set("test"), "main → test"),
     "path of a set": (argo_set(), argo_set(path="other/*"), "other/*"),
@@ -82,7 +87,6 @@ FAILS = {
 }
 PASSES = {
     "rename": (argo(), argo(name="new")),
-    "removal": (argo(), {"argo.yaml": None}),
     "spelling": (argo(), argo("./rendered/", targetRevision="HEAD", repoURL=URL.removesuffix(".git"))),
     "other software": (
         argo() | argo("blog", "blog", "blog"),
@@ -127,6 +131,7 @@ def test_server_counts_without_any_agent(repo: Repository) -> None:
         ("argocd/agents.yaml", "targetRevision: main", "targetRevision: test", {"source"}),
         ("argocd/platform.yaml", "targetRevision: main", "targetRevision: test", {"source"}),
         ("platform/settings.yaml", "issuer.example.com", "issuer.example.net", {"source"}),
+        ("platform/settings.yaml", "registry.example.com", "other.example", {"source"}),
         ("platform/policy.yaml", "[sre]", "[everyone]", {"unreviewed"}),
         ("platform/policy.yaml", "# ", "#  ", set()),
     ],
@@ -137,3 +142,20 @@ def test_cluster_example(tmp_path: Path, file: str, old: str, new: str, rules: s
     commit_all(copy, "start")
     (copy / file).write_text((copy / file).read_text().replace(old, new))
     assert {risk["rule"] for risk in Repository(copy).run("diff").json["risks"]} == rules
+
+
+def test_policy_counts_although_the_servers_base_is_remote(repo: Repository) -> None:
+    generator = {"name": "kagent-apply", "behavior": "merge", "files": ["policy.yaml"]}
+    policy = (REPOSITORY / "examples/cluster/platform/policy.yaml").read_text()
+    base = {
+        OVERLAY: {"resources": [OTHER_URL], "configMapGenerator": [generator]},
+        "deploy/policy.yaml": policy,
+    }
+    edit = {"deploy/policy.yaml": policy.replace("[sre]", "[everyone]")}
+    assert ("unreviewed", ["ops/medic"]) in list_risks(repo, base, edit)
+
+
+def test_another_namespace_does_not_excuse_a_new_path(repo: Repository) -> None:
+    team = {f"shop/{path}": text for path, text in (sandbox() | files(model=model())).items()}
+    repo.write({path: text.replace("ops", "shop").replace("medic", "clerk") for path, text in team.items()})
+    assert list_risks(repo, argo("rendered/ops"), argo("other")) == [("source", ["ops/medic"])]

@@ -36,6 +36,9 @@ OTHER = {
     "backslash": (calls(), calls("https://other.example.net\\@llm.example.com")),
     "Host header": (calls(), calls(Host="other")),
     "header with a URL": (calls(), calls(X_Next="https://other.example.net")),
+    "header with a domain": (calls(), calls(X_Next="other.example.net")),
+    "organization": (calls(), files(model=model(openAI={"baseUrl": GATEWAY, "organization": "b"}))),
+    "account like a version": (calls(f"{GATEWAY}/v1/v11/x"), calls(f"{GATEWAY}/v1/v12/x")),
     "removed header": (calls(X_Tenant="a"), calls()),
     "server's public domain": (logs_in("http://db.tools.svc/mcp"), logs_in("https://db.tools/mcp")),
     "server's account": (logs_in(f"{GATEWAY}/a/mcp"), logs_in(f"{GATEWAY}/b/mcp")),
@@ -47,6 +50,9 @@ SAME = {
     "full name of a Service": (calls("http://gateway.tools"), calls("http://gateway.tools.svc")),
     "short name of a Service in Git": (calls("http://tools.ops.svc"), calls("http://tools.ops")),
     "statistics": (calls(), calls(HTTP_Referer="https://shop.example.com", X_Title="Shop")),
+    "word within a header's name": (calls(), calls(X_Security_Level="high")),
+    "rotated key": (calls(f"{GATEWAY}?api_key=a"), calls(f"{GATEWAY}?api_key=b")),
+    "rotated password": (calls("https://u:a!@llm.example.com"), calls("https://u:b!@llm.example.com")),
     "transport": (logs_in(f"{GATEWAY}/a/sse"), logs_in(f"{GATEWAY}/a/mcp")),
 }
 
