@@ -218,7 +218,7 @@ def format_footer(review: Review) -> str:
         if untouched := list_untouched_environments(review):
             parts.append(f"no agent changes{format_environments(untouched)}")
     if review.subjects and review.widens and not (review.findings or review.explains_widening):
-        parts.append("`diff -v` marks the fields that are not known to be harmless")
+        parts.append("-v marks the fields that may add access")
     if review.base.lacks_merge_base:
         parts.append("no merge base was found, so the base is the branch's tip; run `git fetch --unshallow`")
     return " · ".join(parts)
