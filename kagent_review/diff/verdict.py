@@ -28,6 +28,8 @@ def format_verdict(review: Review) -> str:
     keys = [key for key in _WARNINGS if counts[key]] + [key for key in _CHANGES if counts[key]][:1]
     parts = [(_WARNINGS | _CHANGES)[key][counts[key] > 1].format(counts[key]) for key in keys]
     if review.findings:
+        if "changed" in keys and counts["risky"]:
+            parts[-1] = plural(counts["changed"], "other agent changes", "other agents change")
         parts.insert(0, _summarize_risks(review))
     elif not review.subjects and not review.unreviewed and not review.unused:
         parts.append(f"No agent changed: {format_unchanged(review) or 'no agents found'}")
@@ -215,6 +217,8 @@ def format_footer(review: Review) -> str:
             parts.append(unchanged)
         if untouched := list_untouched_environments(review):
             parts.append(f"no agent changes{format_environments(untouched)}")
+    if review.subjects and review.widens and not (review.findings or review.explains_widening):
+        parts.append("-v marks the fields that may add access")
     if review.base.lacks_merge_base:
         parts.append("no merge base was found, so the base is the branch's tip; run `git fetch --unshallow`")
     return " · ".join(parts)
