@@ -64,8 +64,13 @@ def _collect(
         for pipe, output in ((process.stdout, stdout), (process.stderr, stderr)):
             assert pipe is not None
             selector.register(pipe, selectors.EVENT_READ, output)
-        # A background child, such as a credential cache, can keep the pipes open after the program exits.
-        while selector.get_map() and ((ready := selector.select(_POLL_SECONDS)) or process.poll() is None):
+        while selector.get_map():
+            # A background child, such as a credential cache, can keep the pipes open after the program exits.
+            # Ask first whether it has exited, or we would lose what it prints between the two questions.
+            has_exited = process.poll() is not None
+            ready = selector.select(_POLL_SECONDS)
+            if has_exited and not ready:
+                break
             for key, _ in ready:
                 idle = Deadline.after(idle_timeout)
                 if chunk := os.read(key.fd, CHUNK_BYTES):

@@ -127,7 +127,7 @@ spec:
                           description: Whether the key may be missing. Defaults to false.
                           type: boolean
                         url:
-                          description: Server that receives the Secret, such as `https://api.github.com`. Omit it for a model's key.
+                          description: The only server that receives the Secret. For a model's key, it defaults to the provider's own.
                           type: string
                           maxLength: 270
                           pattern: ^https?://([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.)*[a-z]([-a-z0-9]{0,61}[a-z0-9])?(:[1-9][0-9]{0,4})?$
@@ -145,8 +145,8 @@ spec:
                       - key
                       x-kubernetes-map-type: atomic
                       x-kubernetes-validations:
-                      - message: "`url` and `header` must be set together, and `prefix` needs both"
-                        rule: "has(self.url) ? has(self.header) : !has(self.header) && !has(self.prefix)"
+                      - message: "`header` needs `url`, and `prefix` needs `header`"
+                        rule: "has(self.header) ? has(self.url) : !has(self.prefix)"
                     name:
                       description: The variable's name.
                       type: string
@@ -469,7 +469,7 @@ spec:
                           description: Whether the key may be missing. Defaults to false.
                           type: boolean
                         url:
-                          description: Server that receives the Secret, such as `https://api.github.com`. Omit it for a model's key.
+                          description: The only server that receives the Secret. For a model's key, it defaults to the provider's own.
                           type: string
                           maxLength: 270
                           pattern: ^https?://([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?\.)*[a-z]([-a-z0-9]{0,61}[a-z0-9])?(:[1-9][0-9]{0,4})?$
@@ -487,8 +487,8 @@ spec:
                       - key
                       x-kubernetes-map-type: atomic
                       x-kubernetes-validations:
-                      - message: "`url` and `header` must be set together, and `prefix` needs both"
-                        rule: "has(self.url) ? has(self.header) : !has(self.header) && !has(self.prefix)"
+                      - message: "`header` needs `url`, and `prefix` needs `header`"
+                        rule: "has(self.header) ? has(self.url) : !has(self.prefix)"
                     name:
                       description: The variable's name.
                       type: string
@@ -539,7 +539,6 @@ spec:
                         default: ""
                     x-kubernetes-map-type: atomic
                 required:
-                - snapshotPolicy
                 - workerPoolRef
                 x-kubernetes-validations:
                 - fieldPath: .workerPoolRef.name

@@ -46,7 +46,9 @@ def test_every_object_is_stored(servers_with_all_crds: dict[str, ApiServer]) -> 
     rejected: dict[str, Any] = {}
     for document in _OBJECTS:
         version = document.ref.api_version.rpartition("/")[2]
-        response = servers_with_all_crds[version].create(document.value)
+        # A manifest in a kustomize base gets its namespace from an overlay.
+        metadata = {"namespace": "default", **document.value["metadata"]}
+        response = servers_with_all_crds[version].create({**document.value, "metadata": metadata})
         if response.refused:
             rejected[_name(document)] = response.message
     assert rejected == {}

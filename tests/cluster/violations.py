@@ -123,14 +123,13 @@ HARNESS: Final = (
     V("env.0.value", 1, "env[0].value"),
     V("env.1.credentialRef.name", "", "env[1].credentialRef.name"),
     V("env.1.credentialRef.name", REMOVE, "env[1].credentialRef.name"),
-    V("env.1.credentialRef.url", "https://api.example.com", "env[1].credentialRef"),
+    V("env.1.credentialRef.header", "X-Token", "env[1].credentialRef"),
     V("env.1.credentialRef.key", REMOVE, "env[1].credentialRef.key"),
     V("workload.image", "registry.example.com/x:1"),
     V("workload.image", f"user:word@registry.example.com/x@sha256:{ZEROS}"),
     V("substrate.workerPoolRef.name", ""),
     V("substrate.workerPoolRef", {}, "substrate.workerPoolRef.name"),
     V("substrate.workerPoolRef", REMOVE),
-    V("substrate.snapshotPolicy", REMOVE),
     V("substrate.snapshotPolicy.location", REMOVE),
     V("substrate.snapshotPolicy.location", "a b"),
     V("substrate.snapshotPolicy.location", "s3://user:word@snapshots/x"),
@@ -230,7 +229,12 @@ VIOLATIONS: Final = [
     *((("v1alpha2", "Harness"), violation) for violation in HARNESS),
     *(
         (("v1alpha3", "Harness"), violation)
-        for violation in (*HARNESS, V("workload", REMOVE), V("substrate", REMOVE))
+        for violation in (
+            *HARNESS,
+            V("workload", REMOVE),
+            V("substrate", REMOVE),
+            V("substrate.snapshotPolicy", REMOVE),
+        )
     ),
     *((("v1alpha2", "AgentTemplate"), violation) for violation in TEMPLATE),
     (("v1alpha2", "AgentTemplate"), V("plugins.0.skills", REMOVE, "plugins[0].skills")),

@@ -27,7 +27,9 @@ def test_readme_works_with_the_defaults_of_git_3(monkeypatch: pytest.MonkeyPatch
         shell.environment["PATH"] = f"{ENVIRONMENT['PATH'].partition(':')[0]}:{shell.environment['PATH']}"
         # Commit IDs are longer here, so only the exit statuses are checked.
         follow_page("README.md", shell)
-        formats = git(shell.home / "my-agents", "rev-parse", "--show-ref-format", "--show-object-format")
+        formats = git(
+            shell.home / "incident-agents", "rev-parse", "--show-ref-format", "--show-object-format"
+        )
     assert formats == "reftable\nsha256"
 
 

@@ -138,7 +138,7 @@ def test_commit_fails_until_output_is_staged(hooks: Hooks, render_repo: Path) ->
     passed, output = hooks.commit(render_repo)
     assert not passed
     assert "2 files changed: git add them" in output
-    assert f"  modified    {LOCK}" in output
+    assert f"modified    {LOCK}" in output
     git(render_repo, "add", "rendered")
     assert hooks.commit(render_repo)[0]
     assert is_current(hooks, render_repo)
@@ -178,7 +178,7 @@ def test_untracked_new_lock_blocks_commit(hooks: Hooks, render_repo: Path) -> No
     git(render_repo, "add", "--update")
     passed, output = hooks.commit(render_repo)
     assert not passed
-    assert f"  not staged  {NEW_LOCK}" in output
+    assert f"not staged  {NEW_LOCK}" in output
     git(render_repo, "add", "rendered")
     assert hooks.commit(render_repo)[0]
     assert NEW_LOCK in files_at_head(render_repo)

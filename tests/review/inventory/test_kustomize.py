@@ -28,7 +28,6 @@ from tests.support import find_program
 
 pytestmark = pytest.mark.oracle
 
-NO_PROGRAMS = {"PATH": ""}
 MODEL = """\
 apiVersion: api.kagent.dev/v1alpha3
 kind: ModelConfig
@@ -37,6 +36,13 @@ spec:
   model: large
 """
 URL = "http://127.0.0.1:9/file.yaml"
+
+
+@pytest.fixture
+def only_git(tmp_path: Path) -> dict[str, str]:
+    """Return an environment whose PATH has Git, but no program that builds manifests."""
+    (tmp_path / "git").symlink_to(find_program("git"))
+    return {"PATH": str(tmp_path)}
 
 
 def builtin(kind: str, **fields: Any) -> str:
@@ -81,11 +87,13 @@ def test_overlay_renders_the_same_bytes_as_a_pipe(repo: Repository, fields: dict
     assert repo.render("-f", "-", stdin=built) == rendered != plain
 
 
-def test_program_is_needed_only_for_transformations(repo: Repository, tmp_path: Path) -> None:
+def test_program_is_needed_only_for_transformations(
+    repo: Repository, tmp_path: Path, only_git: dict[str, str]
+) -> None:
     repo.write({"flux.yaml": flux("./prod"), OVERLAY: overlay(resources=["../base", "../rendered"])})
-    repo.render(env=NO_PROGRAMS)
+    repo.render(env=only_git)
     repo.write({OVERLAY: overlay(namespace="prod")})
-    assert repo.findings(env=NO_PROGRAMS) == [("BuildToolMissing", "flux.yaml")]
+    assert repo.findings(env=only_git) == [("BuildToolMissing", "flux.yaml")]
     (tmp_path / "kubectl").symlink_to(find_program("kubectl"))
     assert "atespace: prod" in repo.render(env={"PATH": str(tmp_path)})
 
@@ -161,12 +169,12 @@ def test_error_points_at_the_line_that_sets_the_field(repo: Repository, files: d
     ],
 )
 def test_hostile_overlay_is_rejected_before_any_program_starts(
-    repo: Repository, fields: dict[str, Any]
+    repo: Repository, fields: dict[str, Any], only_git: dict[str, str]
 ) -> None:
     repo.write(
         {OVERLAY: overlay(namespace="prod", **fields), "edited/kustomization.yaml": {"namePrefix": "a"}}
     )
-    assert repo.findings(env=NO_PROGRAMS) == [("BuildUnsupported", OVERLAY)]
+    assert repo.findings(env=only_git) == [("BuildUnsupported", OVERLAY)]
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import ssl
+import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -11,6 +13,7 @@ import pytest
 import trustme
 
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.process import run_unattended
 from kagent_render.common.trust import TRUST_VARIABLE
 from tests.render.artifacts.git.backend import git_backend
 from tests.render.artifacts.git.fetching import fetch, fetch_error
@@ -231,8 +234,19 @@ def test_rewrites_url_to_ssh(base: str, repository: Repository, tmp_path: Path) 
     (tmp_path / "gitconfig").write_text(rule + fake_ssh(tmp_path))
     assert fetch("https://git.invalid/r", repository.commits[0]).files
     assert "git@git.example" in (tmp_path / "ssh-arguments").read_text()
-    outside = f"https://git.invalid/../{repository.directory.parent.name}/r"
-    assert "`insteadOf`" in fetch_error(outside, repository.commits[0]).message
+
+
+def test_url_cannot_leave_the_base_of_a_rule(tmp_path: Path) -> None:
+    rule = '[url "ssh://git@git.example/mirror/"]\ninsteadOf = https://git.invalid/team\n'
+    (tmp_path / "gitconfig").write_text(rule + fake_ssh(tmp_path))
+    assert "`insteadOf`" in fetch_error("https://git.invalid/team../r", "1" * 40).message
+    assert not (tmp_path / "ssh-arguments").exists()
+
+
+def test_output_just_before_the_exit_is_not_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+    # On a busy machine, the program can print and exit between any two of our steps.
+    monkeypatch.setattr(subprocess.Popen, "poll", subprocess.Popen.wait)
+    assert run_unattended(["sh", "-c", "sleep 0.3; echo late"], os.environ, timeout=60).stdout == b"late\n"
 
 
 def test_url_cannot_extend_the_ssh_host_of_a_rule(tmp_path: Path) -> None:

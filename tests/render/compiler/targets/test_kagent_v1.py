@@ -53,6 +53,7 @@ def test_output_deploys_nothing(tmp_path: Path) -> None:
     assert set(tree(tmp_path / "rendered")) == {
         ".gitattributes",
         "kustomization.yaml",
+        "shop/runtime/harness.lock.yaml",
         LOCK.removeprefix("rendered/"),
     }
     assert subprocess.check_output([find_program("kubectl"), "kustomize", tmp_path / "rendered"]) == b""
