@@ -116,7 +116,10 @@ def _describe_tools(server: str, changes: Sequence[Change]) -> Iterator[Field]:
         group = lines[key, sign]
         first, effect = group[0], combine(change.effect for change in group)
         line = _write_field(f"tools[{server}].{key}", (), None, list(dict.fromkeys(map(tool_name, group))))
-        yield replace(line, sign=sign, note=first.note, effect=effect, path=("tools",), owner=first.name)
+        # Deleting the list adds every tool, and the reviewer will find no added line in the manifest.
+        is_unlisted = (key, sign) == (names, "+") and any(change.field[3] == "*" for change in group)
+        note = first.note or ("because none is listed" if is_unlisted else "")
+        yield replace(line, sign=sign, note=note, effect=effect, path=("tools",), owner=first.name)
 
 
 def _describe_change(change: Change) -> Iterator[Field]:

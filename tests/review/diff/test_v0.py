@@ -60,7 +60,7 @@ TEMPLATE = clerk(
     },
 )
 WIDENING: dict[str, tuple[Files, Files, str]] = {
-    "all tools": ({}, clerk(tools=[tool()]), "toolNames: [all tools]"),
+    "all tools": ({}, clerk(tools=[tool()]), "toolNames: [all tools] (because none is listed)"),
     "approval": (
         {},
         clerk(tools=[tool(toolNames=["read", "write"])]),
