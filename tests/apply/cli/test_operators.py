@@ -144,9 +144,9 @@ def test_idle_instances_are_deleted(tmp_path: Path) -> None:
         assert (idle in listed, used in listed) == (False, True)
 
 
-@pytest.mark.parametrize("text", ["1.5h", "1w", "soon"])
+@pytest.mark.parametrize("text", ["1w", "soon"])
 def test_invalid_duration_shows_valid_ones(text: str) -> None:
-    with pytest.raises(ValueError, match="such as `90m`"):
+    with pytest.raises(ValueError, match="such as `90s`"):
         Settings(delete_idle_after=text)  # type: ignore[arg-type]
 
 

@@ -33,7 +33,11 @@ def pool(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pool]:
 def client(cluster: Cluster, pool: Pool) -> Client:
     """Apply the pool's agents, and connect to a server that reads them from the cluster."""
     paths = (pool.directory / "source/rendered").rglob("*.yaml")
-    cluster.apply(yaml.safe_load(path.read_text()) for path in paths if path.stem != "kustomization")
+    cluster.apply(
+        yaml.safe_load(path.read_text())
+        for path in paths
+        if path.stem not in ("kustomization", "harness.lock")
+    )
     server = pool.replica(cluster=True, kubeconfig=cluster.kubeconfig, poll=1).server
     return pool.stack.enter_context(Client(server.address))
 
