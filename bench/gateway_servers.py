@@ -110,11 +110,14 @@ async def sdk(address: str, database: str) -> list[Any]:
 def gateway(address: str, repository: str, state: str) -> None:
     """Run the real server, with the connection to every actor redirected to the source."""
     from kagent_apply import Settings, serve
-    from kagent_apply.backends.driver import Route
+    from kagent_apply.backends.driver import ActorRoute
     from kagent_local.backend.driver import LocalDriver
 
     settings = Settings(repo=repository, state=Path(state), echo=True, listen="127.0.0.1:0", drain=0)
-    with patch.object(LocalDriver, "wake", lambda *_: (Route(address), False)), serve(settings) as server:
+    with (
+        patch.object(LocalDriver, "wake", lambda *_: (ActorRoute(address), False)),
+        serve(settings) as server,
+    ):
         print(server.address, flush=True)
         sys.stdin.read()
 

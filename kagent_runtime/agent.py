@@ -1,7 +1,7 @@
 """The agent loop: call the model, run the tools that it asks for, and repeat until it has an answer.
 
 `tasks.py` calls `AgentEngine.run` for each message. All engines (`python`, `claude` and `codex`) use this
-loop, and differ only in the `Caller` that sends a request to the model. Each request goes through the
+loop, and differ only in the `ModelCaller` that sends a request to the model. Each request goes through the
 `Ladder` in `recovery.py`, which deals with a provider that rejects the conversation.
 
 A Shared sub-agent runs the same loop in the same process, with a conversation of its own. Its parent sees it
@@ -37,9 +37,9 @@ from kagent_runtime.engine import (
     MAX_CALLS_PER_RESPONSE,
     MAX_CALLS_PER_TURN,
     ApprovalRequiredError,
-    Progress,
     Turn,
     TurnError,
+    TurnState,
     history_path,
     redact,
 )
@@ -50,7 +50,7 @@ from kagent_runtime.protocol.approvals import Decision
 from kagent_runtime.providers import list_variants
 from kagent_runtime.recovery import Ladder
 from kagent_runtime.replay import PastTurn
-from kagent_runtime.requests import Caller, Context
+from kagent_runtime.requests import ModelCaller, PromptContext
 from kagent_runtime.toolbox import Toolbox
 from kagent_runtime.tools import AgentTool, RefusedCallError, ToolError, escape_name, shared_tool, shorten
 from kagent_runtime.tracing import span
@@ -71,7 +71,7 @@ class AgentEngine:
 
     async def run(self, turn: Turn) -> None:
         """Answer a message."""
-        progress = Progress(turn, list(turn.decisions))
+        progress = TurnState(turn, list(turn.decisions))
         reply = await self._main.answer(turn.text, progress)
         if output := self._main.config.output:
             from kagent_runtime.output import write_output
@@ -107,7 +107,7 @@ class _Agent:
             # Import it now, so that it is in the snapshot from which sandboxes start.
             import_module("kagent_runtime.output")
 
-    async def answer(self, prompt: str, progress: Progress) -> str:
+    async def answer(self, prompt: str, progress: TurnState) -> str:
         """Answer `prompt`, or resume after the user approved or denied tool calls. Return the reply."""
         async with self._busy:
             # An earlier call to this sub-agent is paused for approval. A new prompt would abandon it.
@@ -131,7 +131,7 @@ class _Agent:
         """Return whether the name `binding` refers to this agent or one of its sub-agents."""
         return binding == self.binding or any(child.includes(binding) for child in self._children)
 
-    def _child_tool(self, child: _Agent, progress: Progress) -> AgentTool:
+    def _child_tool(self, child: _Agent, progress: TurnState) -> AgentTool:
         async def answer(task: str) -> str:
             async with self._child_slot:
                 return await child.answer(task, progress)
@@ -142,7 +142,9 @@ class _Agent:
 class _Conversation:
     """The work that one agent does to answer one message."""
 
-    def __init__(self, agent: _Agent, tools: Mapping[str, AgentTool], notes: str, progress: Progress) -> None:
+    def __init__(
+        self, agent: _Agent, tools: Mapping[str, AgentTool], notes: str, progress: TurnState
+    ) -> None:
         self._agent, self._tools, self._progress = agent, tools, progress
         self._path = history_path(progress.turn.directory, agent.binding)
         self._history = agent.read_history(self._path)
@@ -157,7 +159,8 @@ class _Conversation:
             for name, tool in tools.items()
         ]
         contexts = [
-            Context(model, instructions, definitions, config.output) for model in list_variants(config.model)
+            PromptContext(model, instructions, definitions, config.output)
+            for model in list_variants(config.model)
         ]
         # The user must not see the responses to test requests and summaries, so they get their own caller.
         silent = agent.create_caller(progress.turn, None)
@@ -372,8 +375,8 @@ class _Conversation:
 
 def _load_caller(
     config: AgentConfig, top: AgentConfig
-) -> Callable[[Turn, Callable[[str], None] | None], Caller]:
-    """Import the sandbox's engine, and return a function that creates a `Caller` for the agent `config`.
+) -> Callable[[Turn, Callable[[str], None] | None], ModelCaller]:
+    """Import the sandbox's engine, and return a function that creates a `ModelCaller` for the agent `config`.
 
     The engine is that of `top`, the sandbox's main agent. The other engines are not imported.
     """
@@ -386,8 +389,8 @@ def _load_caller(
 
         return CodexSession
     from kagent_runtime.python.models import import_provider
-    from kagent_runtime.python.requests import ModelCaller
+    from kagent_runtime.python.requests import PydanticAiCaller
 
     import_provider(config.model)
     import_provider(top.compaction.model or config.model)
-    return partial(ModelCaller, clients={}, stream=config.stream)
+    return partial(PydanticAiCaller, clients={}, stream=config.stream)

@@ -7,11 +7,11 @@ from typing import Final
 
 from pydantic_ai.messages import ModelMessage, ModelResponse
 
-from kagent_runtime.config import Compaction, ModelConfig
+from kagent_runtime.config import CompactionConfig, ModelConfig
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import History, measure, transcript
 from kagent_runtime.model_errors import RATE_LIMITED
-from kagent_runtime.requests import Caller, Context, build_request
+from kagent_runtime.requests import ModelCaller, PromptContext, build_request
 from kagent_runtime.tools import shorten
 from kagent_runtime.truncation import report_truncation
 
@@ -33,8 +33,8 @@ _DROPPED: Final = "(Some earlier messages were removed, because they did not fit
 class Compactor:
     """Shortens a conversation by cutting tool results and summarizing old turns with a model."""
 
-    settings: Compaction
-    summarizer: Caller
+    settings: CompactionConfig
+    summarizer: ModelCaller
 
     async def compact_if_due(self, history: History, model: ModelConfig) -> None:
         """Summarize old turns if a configured turn or token limit is reached. On failure, change nothing."""
@@ -111,7 +111,7 @@ class Compactor:
         template = self.settings.prompt_template or _SUMMARIZE.format(words=min(400, length // 8))
         text = shorten(f"{summary}\n{transcript(removed)}".strip(), limit)
         prompt = History.of(template.replace("{conversation_history}", text))
-        request = build_request(prompt, Context(self.settings.model or model))
+        request = build_request(prompt, PromptContext(self.settings.model or model))
         try:
             response = await self.summarizer.send(request)
         except TurnError as error:

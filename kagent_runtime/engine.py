@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from kagent_runtime.errors import ActorError
-from kagent_runtime.protocol import Activity, Failure
+from kagent_runtime.protocol import Activity, TaskFailure
 from kagent_runtime.protocol.approvals import Decision, ToolCall
 from kagent_runtime.protocol.attachments import Files
 from kagent_runtime.protocol.usage import Usage
@@ -38,7 +38,7 @@ class TurnError(ActorError):
 
     def __init__(self, reason: str, message: str, hint: str) -> None:
         super().__init__(message, hint)
-        self.failure = Failure(reason, message, hint)
+        self.failure = TaskFailure(reason, message, hint)
 
 
 class ApprovalRequiredError(Exception):
@@ -49,7 +49,7 @@ class ApprovalRequiredError(Exception):
         self.calls = calls
 
 
-@dataclass(slots=True)
+@dataclass
 class Turn:
     """One user message, and the callbacks for answering it.
 
@@ -101,8 +101,8 @@ class Turn:
                 self.report(Activity("", "notice", "", "completed", message))
 
 
-@dataclass(slots=True)
-class Progress:
+@dataclass
+class TurnState:
     """The state that an agent and its Shared sub-agents have in common while they answer one message.
 
     Attributes:

@@ -43,8 +43,8 @@ from pydantic import BaseModel, ValidationError
 
 from kagent_runtime.config import AgentConfig, ServerConfig, ServerParams
 from kagent_runtime.engine import (
-    Progress,
     Turn,
+    TurnState,
     lost_session_marker,
     redact,
     root_cause,
@@ -103,7 +103,7 @@ class Servers:
         self._servers: dict[str, _Server] = {}
         self._conversation = ""
 
-    async def list_tools(self, agent: AgentConfig, progress: Progress) -> tuple[list[AgentTool], list[str]]:
+    async def list_tools(self, agent: AgentConfig, progress: TurnState) -> tuple[list[AgentTool], list[str]]:
         """Return the tools that an agent's configuration allows, and any problems to tell the model about.
 
         The tools of an unreachable server are marked as unavailable, and the user is notified.
@@ -136,7 +136,7 @@ class Servers:
         return [tool for tools in found for tool in tools], sorted(map(redact, problems))
 
 
-@dataclass(slots=True)
+@dataclass
 class _KnownSession:
     """The MCP session that the model assumes is open.
 
@@ -184,7 +184,7 @@ class _Server:
             self._session.close(terminate=False)
 
     async def select(
-        self, bindings: list[ServerConfig], progress: Progress, problems: list[str]
+        self, bindings: list[ServerConfig], progress: TurnState, problems: list[str]
     ) -> list[AgentTool]:
         """Return this server's tools that the agent may use. Report unavailable ones in `problems`."""
         is_available = True
@@ -289,7 +289,7 @@ class _Server:
             return self._session
 
     async def _call(
-        self, name: str, progress: Progress, known: _KnownSession, arguments: dict[str, Any]
+        self, name: str, progress: TurnState, known: _KnownSession, arguments: dict[str, Any]
     ) -> str:
         """Call a tool, unless the model requested the call for an MCP session that has since been lost.
 

@@ -14,7 +14,7 @@ from kagent_runtime import missing_extra
 from kagent_runtime.engine import EchoEngine, Engine, redact
 from kagent_runtime.errors import ConfigError
 from kagent_runtime.server import CARD_VARIABLE, create_server
-from kagent_runtime.tasks import Actor
+from kagent_runtime.tasks import TaskRunner
 
 _logger = logging.getLogger(__name__)
 
@@ -32,7 +32,9 @@ def run(engine_name: str | None) -> None:
     logging.getLogger(__package__).setLevel(logging.DEBUG)
     directory = Path(os.environ.get("KAGENT_DATA_DIR", "/data"))
     asyncio.run(
-        _serve(Actor(load_engine(engine_name, os.environ), directory, os.environ.get(CARD_VARIABLE, "{}")))
+        _serve(
+            TaskRunner(load_engine(engine_name, os.environ), directory, os.environ.get(CARD_VARIABLE, "{}"))
+        )
     )
 
 
@@ -68,8 +70,8 @@ def load_engine(name: str | None, variables: Mapping[str, str]) -> Engine:
     return AgentEngine(config)
 
 
-async def _serve(actor: Actor) -> None:
-    async def resolve(_context: object) -> Actor:
+async def _serve(actor: TaskRunner) -> None:
+    async def resolve(_context: object) -> TaskRunner:
         return actor
 
     # Everything is already on disk, so a shutdown is handled like a crash.

@@ -35,7 +35,7 @@ from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, REJECTED, TOO_LAR
 from kagent_runtime.protocol import Activity
 from kagent_runtime.protocol.attachments import Files, label_name
 from kagent_runtime.replay import WITHDRAWN
-from kagent_runtime.requests import Caller, Context, build_request
+from kagent_runtime.requests import ModelCaller, PromptContext, build_request
 from kagent_runtime.truncation import report_truncation
 
 PROBE: Final = "Reply with OK."
@@ -44,7 +44,7 @@ PROBE: Final = "Reply with OK."
 _MAX_NAMES_LENGTH: Final = 200
 
 
-@dataclass(slots=True)
+@dataclass
 class Ladder:
     """Sends one agent's conversation, in ever simpler forms until the model accepts one.
 
@@ -58,10 +58,10 @@ class Ladder:
     """
 
     history: History
-    caller: Caller
-    prober: Caller
+    caller: ModelCaller
+    prober: ModelCaller
     compactor: Compactor
-    contexts: Sequence[Context]
+    contexts: Sequence[PromptContext]
     agent: str
 
     def __post_init__(self) -> None:
@@ -282,14 +282,14 @@ class Ladder:
         response.metadata = {"origin": request.context.origin, "prefix": prefix}
         return response
 
-    async def _accepts_probe(self, context: Context, *, retry: bool = False) -> bool:
+    async def _accepts_probe(self, context: PromptContext, *, retry: bool = False) -> bool:
         """Return whether the model accepts the agent's prompt and tools with a trivial conversation."""
         error = await self._probe(History.of(PROBE), context, retry=retry)
         if error and error.failure.reason == RATE_LIMITED:
             raise error
         return error is None
 
-    async def _probe(self, history: History, context: Context, *, retry: bool) -> TurnError | None:
+    async def _probe(self, history: History, context: PromptContext, *, retry: bool) -> TurnError | None:
         """Send an experiment. Return its error, or None if it is accepted."""
         try:
             await self.prober.send(build_request(history, context), retry=retry)

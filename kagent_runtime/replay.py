@@ -30,7 +30,7 @@ def withdrawn_result(*, failed: bool) -> str:
     return f"This call {outcome} the model provider rejected its result."
 
 
-@dataclass(eq=False, slots=True)
+@dataclass(eq=False)
 class PastCall:
     """A call to a tool, skill or sub-agent. If `is_waiting`, it continues when the user has decided.
 
@@ -46,7 +46,7 @@ class PastCall:
     id: str = field(default_factory=lambda: secrets.token_hex(5)[:9])  # Mistral requires nine characters.
 
 
-@dataclass(eq=False, slots=True)
+@dataclass(eq=False)
 class PastTurn:
     """A message to one agent, with the agent's calls and reply.
 

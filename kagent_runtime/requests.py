@@ -2,7 +2,7 @@
 
 A saved conversation can be irregular. A crash may have left a tool call without a result, or an update may
 have changed the model, so that earlier responses come from another provider. `build_request` repairs such
-things in a copy, and a `Caller` sends that copy.
+things in a copy, and a `ModelCaller` sends that copy.
 
 Many providers sign or encrypt a model's reasoning, and reject it if it comes back in another setting. To know
 when reasoning can be sent back, each saved response records two digests:
@@ -61,7 +61,7 @@ _PLACEHOLDER_TOOL: Final = ToolDefinition(
 
 
 @dataclass(frozen=True, slots=True)
-class Context:
+class PromptContext:
     """Everything in a request except the conversation."""
 
     model: ModelConfig
@@ -75,8 +75,8 @@ class Context:
         return _digest(self.model.model_dump_json(), *endpoint_variables())
 
 
-@dataclass(slots=True)
-class Request:
+@dataclass
+class CompletionRequest:
     """A request to a model.
 
     Attributes:
@@ -86,7 +86,7 @@ class Request:
         messages: Requests and responses in alternation. The first and the last are requests.
     """
 
-    context: Context
+    context: PromptContext
     prefixes: list[str]
     messages: list[ModelMessage] = field(default_factory=list)
 
@@ -101,7 +101,7 @@ class Request:
         return _digest(self.prefixes[-1], *texts)
 
 
-class Caller(ABC):
+class ModelCaller(ABC):
     """Sends requests to models during one turn, and counts their tokens. Each engine has a subclass.
 
     Attributes:
@@ -118,7 +118,7 @@ class Caller(ABC):
         self.has_diverged = False
         self._show = show
 
-    async def send(self, request: Request, *, retry: bool = True) -> ModelResponse:
+    async def send(self, request: CompletionRequest, *, retry: bool = True) -> ModelResponse:
         """Return the model's response. If the provider reports a rate limit, wait and send the request again.
 
         If `retry` is true, the request is also retried during a brief outage of the provider.
@@ -141,7 +141,7 @@ class Caller(ABC):
             await asyncio.sleep(delay)
 
     @abstractmethod
-    async def _send(self, request: Request, *, retry: bool) -> ModelResponse:
+    async def _send(self, request: CompletionRequest, *, retry: bool) -> ModelResponse:
         """Return the model's response, or raise TurnError."""
 
     def record_usage(self, model: str, used: RequestUsage) -> None:
@@ -176,7 +176,7 @@ class Caller(ABC):
         )
 
 
-def build_request(history: History, context: Context) -> Request:
+def build_request(history: History, context: PromptContext) -> CompletionRequest:
     """Return the conversation in a form that every provider and chat template accepts.
 
     Every request of every engine is built here. The saved conversation is not changed.
@@ -189,7 +189,7 @@ def build_request(history: History, context: Context) -> Request:
         tools = [_PLACEHOLDER_TOOL]  # Bedrock rejects calls in the history unless a tool is defined.
     definitions = [(tool.name, tool.description, tool.parameters_json_schema) for tool in tools]
     origin = context.origin
-    request = Request(
+    request = CompletionRequest(
         replace(context, tools=tools), [_digest(origin, context.instructions, json.dumps(definitions))]
     )
     calls: list[ToolCallPart] = []

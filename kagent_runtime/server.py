@@ -1,6 +1,6 @@
 """The gRPC server inside a sandbox, which kagent-apply calls through `protocol.ActorClient`.
 
-This is where a message enters the runtime. The handlers check the request, pass it to the `Actor` in
+This is where a message enters the runtime. The handlers check the request, pass it to the `TaskRunner` in
 `tasks.py`, and convert errors to gRPC statuses. There are three services:
 
 - A2A, the Agent2Agent protocol, sends messages and reads or cancels tasks.
@@ -30,11 +30,11 @@ from kagent_runtime import protocol
 from kagent_runtime.engine import TurnError
 from kagent_runtime.protocol.approvals import InvalidAnswerError
 from kagent_runtime.skills import MAX_SKILL_BYTES, read_skill, save_skill
-from kagent_runtime.tasks import Actor, EventLog, StalePermitError
+from kagent_runtime.tasks import EventFile, StalePermitError, TaskRunner
 
 CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
 
-ActorResolver = Callable[[ServicerContext], Awaitable[Actor]]
+ActorResolver = Callable[[ServicerContext], Awaitable[TaskRunner]]
 
 
 def create_server(resolve: ActorResolver) -> grpc.aio.Server:
@@ -171,7 +171,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
             await abort(context, "FAILED_PRECONDITION", "cannot use the data directory")
         return b""
 
-    async def _start(self, message: a2a_pb2.Message, context: ServicerContext) -> EventLog:
+    async def _start(self, message: a2a_pb2.Message, context: ServicerContext) -> EventFile:
         """Start or continue the message's task, and return its event log. Abort the RPC on failure."""
         if not message.message_id or not message.parts:
             await abort(context, "INVALID_ARGUMENT", "a message needs `message_id` and `parts`")
@@ -206,7 +206,7 @@ class _Service(a2a_pb2_grpc.A2AServiceServicer):
             await abort(context, "FAILED_PRECONDITION", "a task with this ID exists; use a new task ID")
         return log
 
-    async def _attach(self, task_id: str, context: ServicerContext) -> EventLog:
+    async def _attach(self, task_id: str, context: ServicerContext) -> EventFile:
         actor = await self._resolve(context)
         log = actor.attach(task_id, read_header(context, protocol.TOKEN_HEADER))
         if log is None:

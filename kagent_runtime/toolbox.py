@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from kagent_runtime.config import AgentConfig
-from kagent_runtime.engine import Progress
+from kagent_runtime.engine import TurnState
 from kagent_runtime.schemas import adapt_schema
 from kagent_runtime.tools import MAX_NAME_LENGTH, AgentTool, legal_name, skill_tool
 
@@ -33,7 +33,7 @@ class Toolbox:
             self._servers = Servers()
 
     async def open(
-        self, config: AgentConfig, children: Sequence[AgentTool], progress: Progress
+        self, config: AgentConfig, children: Sequence[AgentTool], progress: TurnState
     ) -> tuple[dict[str, AgentTool], str]:
         """Return an agent's tools, keyed by the names that the model sees, and a note for the system prompt.
 

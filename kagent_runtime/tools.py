@@ -17,7 +17,7 @@ from uuid import uuid4
 import yaml
 
 from kagent_runtime.config import AgentConfig, SkillConfig
-from kagent_runtime.engine import ApprovalRequiredError, Progress, TurnError, redact, used_session_file
+from kagent_runtime.engine import ApprovalRequiredError, TurnError, TurnState, redact, used_session_file
 from kagent_runtime.protocol import Activity, Refusal
 from kagent_runtime.protocol.approvals import Decision, ToolCall
 from kagent_runtime.skills import read_skill
@@ -83,7 +83,7 @@ class AgentTool:
         self,
         call_id: str,
         arguments: dict[str, Any],
-        progress: Progress,
+        progress: TurnState,
         agent: str,
         approval: Decision | None,
     ) -> str:

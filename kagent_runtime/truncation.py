@@ -19,7 +19,7 @@ from pydantic_ai.usage import RequestUsage
 
 from kagent_runtime.engine import Turn
 from kagent_runtime.history import part_text
-from kagent_runtime.requests import Request
+from kagent_runtime.requests import CompletionRequest
 
 _TOKEN: Final = re.compile(
     r"""
@@ -40,7 +40,9 @@ _TOLERATED_TOKENS: Final = 32
 _USUAL_WINDOWS: Final = frozenset(2**power for power in range(11, 19))
 
 
-def report_truncation(request: Request, response: ModelResponse, turn: Turn, agent: str = "") -> None:
+def report_truncation(
+    request: CompletionRequest, response: ModelResponse, turn: Turn, agent: str = ""
+) -> None:
     """Notify the user if the server seems to have cut `request`. `agent` names a Shared sub-agent."""
     if _is_truncated(request, response.usage):
         turn.notify(
@@ -51,7 +53,7 @@ def report_truncation(request: Request, response: ModelResponse, turn: Turn, age
         )
 
 
-def _is_truncated(request: Request, usage: RequestUsage) -> bool:
+def _is_truncated(request: CompletionRequest, usage: RequestUsage) -> bool:
     """Return whether the `usage` of a response suggests that the server did not read all of `request`."""
     if usage.input_tokens < _MIN_REAL_COUNT:
         return False
@@ -74,7 +76,7 @@ def _is_truncated(request: Request, usage: RequestUsage) -> bool:
     return may_be_ollama and fills_window and not cached
 
 
-def _count_fewest_tokens(request: Request) -> int:
+def _count_fewest_tokens(request: CompletionRequest) -> int:
     """Return a lower bound for the tokens in a request. Files, schemas and arguments are not counted."""
     context = request.context
     tokens = _count(context.instructions) + sum(_count(tool.description or "") for tool in context.tools)

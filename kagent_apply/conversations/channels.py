@@ -20,13 +20,13 @@ from kagent_apply.backends.channels import (
     open_async_channel,
     tls_stamp,
 )
-from kagent_apply.backends.driver import Route
+from kagent_apply.backends.driver import ActorRoute
 from kagent_apply.background import FailureLog
 
 _LOGGER: Final = logging.getLogger(__name__)
 _FAILURES: Final = FailureLog("cannot check the connection to an agent")
 
-_Key = tuple[Route, FileStamp | None]
+_Key = tuple[ActorRoute, FileStamp | None]
 
 
 class ConnectionLostError(AioRpcError):  # type: ignore[misc]  # grpcio has no types
@@ -40,7 +40,7 @@ class ConnectionLostError(AioRpcError):  # type: ignore[misc]  # grpcio has no t
         self.can_reconnect = can_reconnect
 
 
-@dataclass(eq=False, slots=True)
+@dataclass(eq=False)
 class _SharedChannel:
     """A channel, and for each of its users a timeout with which to interrupt it."""
 
@@ -49,7 +49,7 @@ class _SharedChannel:
     watchdog: asyncio.Task[None] | None = None
     can_reconnect: bool = False
 
-    async def is_silent(self, route: Route) -> bool:
+    async def is_silent(self, route: ActorRoute) -> bool:
         """Return whether the connection is dead. A quiet stream proves nothing: a tool can take an hour."""
         if not await _times_out(self.channel, PROBE_SECONDS):
             return False
@@ -68,7 +68,7 @@ class Channels:
         self._open: dict[_Key, _SharedChannel] = {}
 
     @asynccontextmanager
-    async def use(self, route: Route) -> AsyncIterator[grpc.aio.Channel]:
+    async def use(self, route: ActorRoute) -> AsyncIterator[grpc.aio.Channel]:
         """Yield a channel to the address in `route`. It is a new one if the TLS files have changed.
 
         Raises:

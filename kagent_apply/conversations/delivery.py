@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum, auto
 
 
-class Delivery(Enum):
+class DeliveryState(Enum):
     """What a replica knows about the message that it is delivering."""
 
     UNSENT = auto()
@@ -19,12 +19,12 @@ class Delivery(Enum):
     @property
     def is_dispatched(self) -> bool:
         """Whether the actor may be working on the message, so that it must be asked first."""
-        return self is not Delivery.UNSENT
+        return self is not DeliveryState.UNSENT
 
     @property
     def may_send(self) -> bool:
         """Whether it is safe to send the message to an actor that has no record of it."""
-        return self in (Delivery.UNSENT, Delivery.MAYBE_SENT)
+        return self in (DeliveryState.UNSENT, DeliveryState.MAYBE_SENT)
 
 
 class Observation(Enum):
@@ -37,19 +37,19 @@ class Observation(Enum):
     """The actor may have returned to an earlier snapshot."""
 
 
-def initial_delivery(*, dispatched: bool) -> Delivery:
+def initial_delivery(*, dispatched: bool) -> DeliveryState:
     """Return the state of a stored task. If an earlier reader dispatched it, anything may have happened."""
-    return Delivery.UNKNOWABLE if dispatched else Delivery.UNSENT
+    return DeliveryState.UNKNOWABLE if dispatched else DeliveryState.UNSENT
 
 
-def observe(delivery: Delivery, observation: Observation) -> Delivery:
+def observe(delivery: DeliveryState, observation: Observation) -> DeliveryState:
     """Return the next state. No observation leads back to a state in which the message may be sent."""
     match delivery, observation:
         case _, Observation.REPLIED:
-            return Delivery.CONFIRMED
-        case Delivery.UNSENT, Observation.DISPATCHED:
-            return Delivery.MAYBE_SENT
-        case Delivery.MAYBE_SENT, Observation.MAYBE_REVERTED:
-            return Delivery.UNKNOWABLE
+            return DeliveryState.CONFIRMED
+        case DeliveryState.UNSENT, Observation.DISPATCHED:
+            return DeliveryState.MAYBE_SENT
+        case DeliveryState.MAYBE_SENT, Observation.MAYBE_REVERTED:
+            return DeliveryState.UNKNOWABLE
         case _:
             return delivery

@@ -17,12 +17,12 @@ from grpc.aio import AioRpcError
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.tasks import StoredTask, TaskStore
 from kagent_runtime import protocol
-from kagent_runtime.protocol import ActorClient, Failure
+from kagent_runtime.protocol import ActorClient, TaskFailure
 from kagent_runtime.protocol.values import TooManyValuesError
 
 _WARNING: Final = "the server could not confirm that the agent has stopped, so its tools may still run"
 _SUB_AGENT_WARNING: Final = "a Dedicated sub-agent is not known to have stopped, so its tools may still run"
-_CANCELED: Final = Failure(
+_CANCELED: Final = TaskFailure(
     "STOP_UNCONFIRMED", "the task was canceled", "check which calls take effect before you ask for them again"
 )
 

@@ -5,18 +5,18 @@ from __future__ import annotations
 from typing import Final
 
 from kagent_apply.errors import ApplyError
-from kagent_apply.model.errors import Reason
+from kagent_apply.model.errors import RpcReason
 from kagent_apply.model.instance import LifecycleStatus, State
 from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND
 
 _STATUSES: Final = {
-    Reason.INVALID_REQUEST: "INVALID_ARGUMENT",
-    Reason.UNSUPPORTED_CONTENT: "INVALID_ARGUMENT",
-    Reason.LIMIT_EXCEEDED: "RESOURCE_EXHAUSTED",
-    Reason.MESSAGE_ID_USED: "INVALID_ARGUMENT",
-    Reason.INSTANCE_NOT_FOUND: "NOT_FOUND",
-    Reason.TASK_NOT_FOUND: "NOT_FOUND",
-    Reason.SERVER_STOPPING: "UNAVAILABLE",
+    RpcReason.INVALID_REQUEST: "INVALID_ARGUMENT",
+    RpcReason.UNSUPPORTED_CONTENT: "INVALID_ARGUMENT",
+    RpcReason.LIMIT_EXCEEDED: "RESOURCE_EXHAUSTED",
+    RpcReason.MESSAGE_ID_USED: "INVALID_ARGUMENT",
+    RpcReason.INSTANCE_NOT_FOUND: "NOT_FOUND",
+    RpcReason.TASK_NOT_FOUND: "NOT_FOUND",
+    RpcReason.SERVER_STOPPING: "UNAVAILABLE",
 }
 
 
@@ -25,7 +25,7 @@ class ConversationError(ApplyError):
 
     hint: str
 
-    def __init__(self, reason: Reason, message: str, hint: str) -> None:
+    def __init__(self, reason: RpcReason, message: str, hint: str) -> None:
         super().__init__(message, hint)
         self.reason = reason
         self.status = _STATUSES.get(reason, "FAILED_PRECONDITION")
@@ -33,43 +33,47 @@ class ConversationError(ApplyError):
 
 def instance_not_found() -> ConversationError:
     """Build the error for a request to an instance that has been deleted."""
-    return ConversationError(Reason.INSTANCE_NOT_FOUND, INSTANCE_NOT_FOUND.message, INSTANCE_NOT_FOUND.hint)
+    return ConversationError(
+        RpcReason.INSTANCE_NOT_FOUND, INSTANCE_NOT_FOUND.message, INSTANCE_NOT_FOUND.hint
+    )
 
 
 def task_not_found() -> ConversationError:
     """Build the error for a task that does not exist or belongs to another conversation."""
     return ConversationError(
-        Reason.TASK_NOT_FOUND, "task not found", "list the instance's tasks to check the ID"
+        RpcReason.TASK_NOT_FOUND, "task not found", "list the instance's tasks to check the ID"
     )
 
 
 def task_in_progress() -> ConversationError:
     """Build the error for a message that arrives while the agent is still working on an earlier one."""
     message = "the agent is still working on an earlier message"
-    return ConversationError(Reason.TASK_IN_PROGRESS, message, "wait for that task to finish, or cancel it")
+    return ConversationError(
+        RpcReason.TASK_IN_PROGRESS, message, "wait for that task to finish, or cancel it"
+    )
 
 
 def input_required() -> ConversationError:
     """Build the error for a new message that arrives while a task is waiting for the user's answer."""
     hint = "send your answer with the waiting task's `task_id` or `context_id`, or cancel that task"
-    return ConversationError(Reason.INPUT_REQUIRED, "an earlier task is waiting for an answer", hint)
+    return ConversationError(RpcReason.INPUT_REQUIRED, "an earlier task is waiting for an answer", hint)
 
 
 def message_id_used() -> ConversationError:
     """Build the error for a message that reuses the ID of a different one."""
     message = "`message_id` was already used for a different message"
-    return ConversationError(Reason.MESSAGE_ID_USED, message, "use a new ID for each message")
+    return ConversationError(RpcReason.MESSAGE_ID_USED, message, "use a new ID for each message")
 
 
 def task_finished() -> ConversationError:
     """Build the error for an attempt to cancel or continue a task that has already ended."""
     hint = "to continue the conversation, send a message without `task_id`"
-    return ConversationError(Reason.TASK_FINISHED, "the task has already finished", hint)
+    return ConversationError(RpcReason.TASK_FINISHED, "the task has already finished", hint)
 
 
 def server_stopping() -> ConversationError:
     """Build the error that tells a client to retry because this replica is shutting down."""
-    return ConversationError(Reason.SERVER_STOPPING, "the server is shutting down", "retry the request")
+    return ConversationError(RpcReason.SERVER_STOPPING, "the server is shutting down", "retry the request")
 
 
 def wrong_state(status: LifecycleStatus) -> ConversationError:
@@ -78,7 +82,7 @@ def wrong_state(status: LifecycleStatus) -> ConversationError:
         return instance_not_found()
     if status.operation is not None:
         message = f"a `{status.operation.name}` operation is in progress on the AgentInstance"
-        return ConversationError(Reason.WRONG_STATE, message, "wait for the operation to finish")
+        return ConversationError(RpcReason.WRONG_STATE, message, "wait for the operation to finish")
     message = f"the AgentInstance is `{status.state.name}` and does not accept messages"
     hint = "resume the instance" if status.state is State.SUSPENDED else "create a new instance"
-    return ConversationError(Reason.WRONG_STATE, message, hint)
+    return ConversationError(RpcReason.WRONG_STATE, message, hint)

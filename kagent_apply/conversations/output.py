@@ -9,13 +9,13 @@ from a2a.types.a2a_pb2 import StreamResponse, Task, TaskArtifactUpdateEvent
 from google.protobuf import json_format
 from google.protobuf.message import DecodeError
 
-from kagent_runtime.protocol import TASK_METADATA_KEYS, Failure
+from kagent_runtime.protocol import TASK_METADATA_KEYS, TaskFailure
 from kagent_runtime.protocol.values import MAX_TASK_VALUES, count_values
 
-TOO_LARGE: Final = Failure(
+TOO_LARGE: Final = TaskFailure(
     "OUTPUT_TOO_LARGE", "the agent's output exceeds the limit for one task", "ask for a shorter answer"
 )
-MALFORMED: Final = Failure(
+MALFORMED: Final = TaskFailure(
     "SANDBOX_PROTOCOL_ERROR",
     "the agent's runtime sent an event that is malformed, contains NaN or infinity, or is nested too deeply",
     "check the agent's log, then send the message again",
@@ -43,7 +43,7 @@ class OutputBudget:
         # The values in each piece of the Task that a later event can replace.
         self._pieces: dict[tuple[str, str], int] = {}
 
-    def add(self, event: StreamResponse) -> Failure | None:
+    def add(self, event: StreamResponse) -> TaskFailure | None:
         """Count an event. Return why it must not be stored, or None."""
         self._free_bytes -= event.ByteSize()
         if self._free_bytes < 0:

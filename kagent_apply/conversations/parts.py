@@ -16,7 +16,7 @@ from a2a.types.a2a_pb2 import Message, Part, Task
 from google.protobuf import json_format
 
 from kagent_apply.conversations.errors import ConversationError
-from kagent_apply.model.errors import Reason
+from kagent_apply.model.errors import RpcReason
 from kagent_runtime.protocol.attachments import (
     MAX_FILE_BYTES,
     MAX_FILES,
@@ -39,7 +39,7 @@ class _UnusableError(Exception):
     """An attachment cannot be delivered. The text says why."""
 
 
-@dataclass(slots=True)
+@dataclass
 class _Room:
     """What a message can still hold."""
 
@@ -86,7 +86,7 @@ def convert_parts(message: Message, file_types: Container[str]) -> None:
     delivered = (part for part in message.parts if OMITTED_KEY not in part.metadata)
     if not message.task_id and not any(part.raw or part.text.strip() for part in delivered):
         raise ConversationError(
-            Reason.UNSUPPORTED_CONTENT,
+            RpcReason.UNSUPPORTED_CONTENT,
             f"the message has no usable part; {list_omissions(message)[0]}",
             "send text, or inline files of the types on the agent's card",
         )
@@ -107,7 +107,7 @@ def _is_attachment(part: Part) -> bool:
 
 def _too_large() -> ConversationError:
     problem = f"the message is too large: without images and PDFs, the limit is {MAX_INPUT_BYTES >> 20} MiB"
-    return ConversationError(Reason.LIMIT_EXCEEDED, problem, "send less text, or fewer attachments")
+    return ConversationError(RpcReason.LIMIT_EXCEEDED, problem, "send less text, or fewer attachments")
 
 
 def _convert(part: Part, file_types: Container[str], room: _Room) -> None:

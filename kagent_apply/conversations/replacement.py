@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
+from kagent_apply.backends.driver import Actor, ActorName, ActorRoute, ActorState
 from kagent_apply.instances.actors import InstanceActors, delete_spare, find_own_actor
 from kagent_apply.model.errors import DriverError, DriverUnavailableError, StartFailedError
 from kagent_apply.model.instance import Instance, Member, SpareActor, admits_messages
@@ -19,7 +19,7 @@ from kagent_apply.model.instance import Instance, Member, SpareActor, admits_mes
 _LOGGER: Final = logging.getLogger(__name__)
 
 
-class Replacement:
+class ActorReplacement:
     """Replaces the actor at one sub-agent path. The caller must hold the lease of that agent's task.
 
     Methods block, and raise DriverError or StoreError.
@@ -44,7 +44,7 @@ class Replacement:
         self._record(replace(self._member, uid=new.uid))
         return new
 
-    def replace_if_damaged(self, old: Actor) -> tuple[Actor, Route]:
+    def replace_if_damaged(self, old: Actor) -> tuple[Actor, ActorRoute]:
         """Replace an actor that crashes when it starts, if its own snapshot turns out to be the cause.
 
         Substrate also crashes a healthy actor if the registry, the bucket or the node is at fault. A snapshot
@@ -77,7 +77,7 @@ class Replacement:
             fields = {"instance": self._instance.id, "error": error.message}
             _LOGGER.warning("cannot delete an unused Actor; will retry", extra=fields)
 
-    def _start_either(self, old: Actor, new: Actor) -> tuple[Actor, Route]:
+    def _start_either(self, old: Actor, new: Actor) -> tuple[Actor, ActorRoute]:
         self._start(new)
         # The old actor may need this worker. The second start will also show that the bucket can be read.
         new = self._driver.suspend(new, self._timeout)
@@ -92,7 +92,7 @@ class Replacement:
         self._record(replace(self._member, actor=new.name.name, uid=new.uid, spare=retired))
         return new, route
 
-    def _start(self, actor: Actor) -> Route:
+    def _start(self, actor: Actor) -> ActorRoute:
         route, _ = self._driver.wake(actor, self._prepared, self._timeout)
         return route
 

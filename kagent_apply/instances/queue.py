@@ -54,7 +54,7 @@ class Stage(Enum):
     DONE = auto()
 
 
-@dataclass(eq=False, slots=True)
+@dataclass(eq=False)
 class Ticket:
     """One turn's claim on workers. Times are Unix times in seconds.
 

@@ -27,7 +27,7 @@ _MAX_INTERVAL_SECONDS: Final = 20.0
 _MAX_WATCHED: Final = 1000
 
 
-@dataclass(slots=True)
+@dataclass
 class _Watch:
     """An instance to check at the monotonic time `due`. `age` counts the seconds between its checks."""
 

@@ -16,7 +16,7 @@ from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.manifests.config import DEFAULT_OUTPUT, LOCK_ONLY_TARGETS
+from kagent_render.manifests.config import CONTROLLER_TARGETS, DEFAULT_OUTPUT
 from kagent_render.manifests.paths import (
     AGENT_PLUGINS,
     BRANCH_CONFIG,
@@ -132,7 +132,7 @@ class PairLocation:
 
 
 @dataclass(frozen=True, slots=True)
-class Scope:
+class ErrorScope:
     """The part of a repository that a read error affects: a project, or one namespace in it.
 
     With `recursive`, it includes the projects in subdirectories of `root`.
@@ -151,8 +151,8 @@ class Scope:
         return root == self.root or (self.recursive and (not self.root or root.startswith(f"{self.root}/")))
 
 
-@dataclass(slots=True)
-class Listing:
+@dataclass
+class AgentListing:
     """The result of searching a commit for rendered agents.
 
     Attributes:
@@ -166,7 +166,7 @@ class Listing:
 
     tree: str
     locations: dict[AgentName, list[PairLocation]] = field(default_factory=lambda: defaultdict(list))
-    broken: dict[Scope, str] = field(default_factory=dict)
+    broken: dict[ErrorScope, str] = field(default_factory=dict)
     transient: bool = False
     skipped: list[str] = field(default_factory=list)
     source_projects: set[str] = field(default_factory=set)
@@ -199,9 +199,9 @@ class PairLister:
         self._outputs.evict_unused()
         self._lists.evict_unused()
 
-    def list_pairs(self, commit: Commit) -> Listing:
+    def list_pairs(self, commit: Commit) -> AgentListing:
         """List the agents in a commit. Raise RefError if the repository is unreachable."""
-        listing = Listing(commit.tree)
+        listing = AgentListing(commit.tree)
         outputs = list(self._find_outputs(commit, listing))
         # A branch has either sources or the copies of their settings. Beside sources, such a copy would let
         # anyone add a project that `kagent-render check` never sees, and that CODEOWNERS does not guard.
@@ -216,7 +216,7 @@ class PairLister:
         self._prefetch((tree, KUSTOMIZATION) for _, _, tree in namespaces)
         count = 0
         for output, namespace, tree in namespaces:
-            with _record_errors(listing, Scope(output.root, namespace)):
+            with _record_errors(listing, ErrorScope(output.root, namespace)):
                 for location in self._pairs(output, namespace, tree):
                     count += 1
                     if count > MAX_PAIRS:
@@ -224,18 +224,18 @@ class PairLister:
                     listing.locations[location.agent].append(location)
         return listing
 
-    def _find_outputs(self, commit: Commit, listing: Listing) -> Iterator[_Output]:
+    def _find_outputs(self, commit: Commit, listing: AgentListing) -> Iterator[_Output]:
         """Search breadth first for projects and yield their output directories."""
         level, left, excluded = [("", commit.tree)], MAX_DIRECTORIES, set[str]()
         if self._root is not None:
             level = []
-            with _record_errors(listing, Scope(self._root)):
+            with _record_errors(listing, ErrorScope(self._root)):
                 if selected := self._trees.directory(commit.tree, self._root):
                     level = [(self._root, selected)]
         while level:
             self._prefetch((tree, name) for _, tree in level for name in (CONFIG_FILE, BRANCH_CONFIG))
             for path, tree in level:
-                with _record_errors(listing, Scope(path)):
+                with _record_errors(listing, ErrorScope(path)):
                     if output := self._read_output_setting(path, tree, listing):
                         excluded.add(posixpath.join(path, output))
                         if found := self._trees.directory(tree, output):
@@ -246,21 +246,21 @@ class PairLister:
             level = list(itertools.islice(below, left + 1))
             left -= len(level)
             if left < 0:
-                listing.broken[Scope("", recursive=True)] = (
+                listing.broken[ErrorScope("", recursive=True)] = (
                     f"the commit has more than {MAX_DIRECTORIES:,} directories"
                 )
                 return
 
     def _directories(
-        self, path: str, tree: str, excluded: set[str], listing: Listing
+        self, path: str, tree: str, excluded: set[str], listing: AgentListing
     ) -> Iterator[tuple[str, str]]:
-        with _record_errors(listing, Scope(path, recursive=True)):
+        with _record_errors(listing, ErrorScope(path, recursive=True)):
             for name, entry in self._trees.entries(tree).items():
                 below = f"{path}/{name}" if path else name
                 if entry.is_directory and not name.startswith(".") and below not in excluded:
                     yield below, entry.id
 
-    def _read_output_setting(self, path: str, tree: str, listing: Listing) -> str | None:
+    def _read_output_setting(self, path: str, tree: str, listing: AgentListing) -> str | None:
         """Return the output directory of the project at `path`, or None if there is no project there."""
         name = self._trees.config_path(tree)
         if name == CONFIG_FILE:
@@ -269,8 +269,10 @@ class PairLister:
         if blob is None:
             return None
         location = sanitize_text(posixpath.join(path, name))
-        output, locks_only = self._outputs.get(blob, lambda: _parse_config(location, self._trees.blob(blob)))
-        if locks_only:
+        output, run_by_controller = self._outputs.get(
+            blob, lambda: _parse_config(location, self._trees.blob(blob))
+        )
+        if run_by_controller:
             listing.skipped.append(
                 f"`{location}` has the target `kagent/v1` or `kagent/v0`, whose agents only kagent's"
                 " controller"
@@ -278,8 +280,8 @@ class PairLister:
             )
         return output
 
-    def _namespaces(self, output: _Output, listing: Listing) -> Iterator[tuple[_Output, str, str]]:
-        with _record_errors(listing, Scope(output.root)):
+    def _namespaces(self, output: _Output, listing: AgentListing) -> Iterator[tuple[_Output, str, str]]:
+        with _record_errors(listing, ErrorScope(output.root)):
             names = self._read_resources(output.path, output.tree)
             if names is None and self._has_lock(output.tree):
                 raise ValueError(f"`{sanitize_text(output.path)}` contains locks but no `{KUSTOMIZATION}`")
@@ -287,7 +289,9 @@ class PairLister:
                 if "/" not in name and name not in (AGENT_PLUGINS, ".", ".."):
                     tree = self._trees.directory(output.tree, name)
                     if tree is None:
-                        listing.broken[Scope(output.root, name)] = _not_a_directory(f"{output.path}/{name}")
+                        listing.broken[ErrorScope(output.root, name)] = _not_a_directory(
+                            f"{output.path}/{name}"
+                        )
                     else:
                         yield output, name, tree
 
@@ -343,7 +347,7 @@ class PairLister:
 
 
 @contextmanager
-def _record_errors(listing: Listing, scope: Scope) -> Iterator[None]:
+def _record_errors(listing: AgentListing, scope: ErrorScope) -> Iterator[None]:
     """Catch and record errors in one project or namespace, so that the others can still be read."""
     try:
         yield
@@ -369,12 +373,12 @@ def _parse_config(path: str, data: bytes) -> tuple[str, bool]:
         raise ValueError(f"`{path}` is not a `{CONFIG_API_VERSION}` `{CONFIG_KIND}`")
     spec = value.get("spec")
     output = spec.get("output") if isinstance(spec, dict) else None
-    locks_only = isinstance(spec, dict) and spec.get("target") in LOCK_ONLY_TARGETS
+    run_by_controller = isinstance(spec, dict) and spec.get("target") in CONTROLLER_TARGETS
     if output is None:
-        return DEFAULT_OUTPUT, locks_only
+        return DEFAULT_OUTPUT, run_by_controller
     if not isinstance(output, str) or not is_valid_output(output):
         raise ValueError(f"`{path}`: `spec.output` must be a subdirectory of the project")
-    return output.removeprefix("./").rstrip("/"), locks_only
+    return output.removeprefix("./").rstrip("/"), run_by_controller
 
 
 def _parse_resources(path: str, data: bytes) -> tuple[str, ...]:

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from a2a.types.a2a_pb2 import TASK_STATE_COMPLETED, Task
 
 from kagent_apply.model.instance import AgentName, Instance
-from kagent_runtime.protocol import Failure, read_failure
+from kagent_runtime.protocol import TaskFailure, read_failure
 
 SERVER_FAULTS: Final = frozenset({"SANDBOX_UNAVAILABLE", "NOT_DELIVERED"})
 """The failures that only the server may report, so that an agent cannot choose their text."""
@@ -67,14 +67,14 @@ class Outages:
         return self._last_failures.get(agent)
 
 
-def _describe_for_status(failure: Failure, instance: Instance) -> str:
+def _describe_for_status(failure: TaskFailure, instance: Instance) -> str:
     """Describe a failure without the instance's ID, and without any words of the agent's runtime."""
     if failure.reason in _MODEL_HINTS:
-        failure = Failure(failure.reason, failure.message, _MODEL_HINTS[failure.reason])
+        failure = TaskFailure(failure.reason, failure.message, _MODEL_HINTS[failure.reason])
     return _describe(failure).replace(instance.id, "<instance>")
 
 
-def _describe(failure: Failure) -> str:
+def _describe(failure: TaskFailure) -> str:
     """Describe a failure without the words of a model's provider, which may quote the conversation."""
     if not failure.reason.startswith("MODEL_"):
         return f"{failure.message}; {failure.hint}"

@@ -10,7 +10,7 @@ import asyncio
 from typing import Final
 
 from kagent_apply.conversations.errors import task_not_found
-from kagent_apply.model.errors import FieldViolation, Reason
+from kagent_apply.model.errors import FieldViolation, RpcReason
 from kagent_apply.model.instance import (
     AgentAddress,
     Instance,
@@ -37,7 +37,7 @@ _RECHECK_SECONDS: Final = 10.0
 
 _UNKNOWN_CONTEXT: Final = RpcFailure(
     "NOT_FOUND",
-    Reason.INSTANCE_NOT_FOUND,
+    RpcReason.INSTANCE_NOT_FOUND,
     "you have no conversation with this context ID",
     "omit the context ID to start one; the server chooses its ID",
 )

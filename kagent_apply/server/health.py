@@ -8,7 +8,7 @@ from typing import Any
 
 from grpc_health.v1.health_pb2 import HealthCheckResponse
 
-from kagent_apply.model.errors import Reason
+from kagent_apply.model.errors import RpcReason
 from kagent_apply.server.errors import RpcError, RpcFailure
 
 HEALTH_SERVICE = "grpc.health.v1.Health"
@@ -45,7 +45,7 @@ class HealthService:
         """Return a service's status, or raise `RpcError` if the service is unknown."""
         if service not in self._services:
             hint = "leave `service` empty to check the health of the whole server"
-            raise RpcError(RpcFailure("NOT_FOUND", Reason.CALL_NOT_SERVED, "unknown service", hint))
+            raise RpcError(RpcFailure("NOT_FOUND", RpcReason.CALL_NOT_SERVED, "unknown service", hint))
         return HealthCheckResponse(status=self._status)
 
     async def watch(self, service: str, write: Callable[[Any], Awaitable[None]]) -> None:

@@ -15,7 +15,7 @@ from kagent_render.common.diagnostics.wording import plural
 _RETRY_AFTER_SECONDS: Final = 1.0
 
 
-@dataclass(eq=False, slots=True)
+@dataclass(eq=False)
 class Slot:
     """Stands for a turn until the store has it. `instance` is empty until a first message has created one."""
 

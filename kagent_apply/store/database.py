@@ -118,7 +118,7 @@ def _held_lock() -> threading.Lock:
     return lock
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(eq=False)
 class BatchItem(Generic[WorkT]):
     """One thread's queued database write and, after its batch has run, the result or error."""
 

@@ -5,28 +5,28 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kagent_apply.errors import ApplyError
-from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.errors import RpcReason, StatusCode
 
 
 class StoreError(ApplyError):
     """A store call failed or its outcome is unknown. API clients get the message, status and reason."""
 
     status = StatusCode.INTERNAL
-    reason = Reason.DATABASE_FAILED
+    reason = RpcReason.DATABASE_FAILED
 
 
 class StoreUnavailableError(StoreError):
     """The database did not respond, or does not accept the call at present."""
 
     status = StatusCode.UNAVAILABLE
-    reason = Reason.DATABASE_UNAVAILABLE
+    reason = RpcReason.DATABASE_UNAVAILABLE
 
 
 class StoreFullError(StoreError):
     """The database cannot write to its disk."""
 
     status = StatusCode.RESOURCE_EXHAUSTED
-    reason = Reason.DATABASE_FULL
+    reason = RpcReason.DATABASE_FULL
 
 
 class StoreOpenError(StoreError):

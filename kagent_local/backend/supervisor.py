@@ -97,7 +97,7 @@ class RotatingLog:
         self._size = os.fstat(self._file).st_size
 
 
-@dataclass(slots=True)
+@dataclass
 class ChildProcess:
     """An actor's main process, which leads its own process group.
 

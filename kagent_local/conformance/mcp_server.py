@@ -19,7 +19,7 @@ PATHS = {"streamable-http": "/mcp", "sse": "/sse"}
 
 
 @dataclass(frozen=True)
-class ToolCall:
+class ReceivedCall:
     """A call that the server received."""
 
     tool: str
@@ -28,11 +28,11 @@ class ToolCall:
 
 
 @dataclass
-class McpServer:
+class RecordingServer:
     """A running server's URL, and the tool calls and headers that it received. Header names are lowercase."""
 
     url: str
-    calls: list[ToolCall] = field(default_factory=list)
+    calls: list[ReceivedCall] = field(default_factory=list)
     headers: list[dict[str, str]] = field(default_factory=list)
 
     @property
@@ -44,7 +44,7 @@ class McpServer:
 @contextlib.contextmanager
 def serving_mcp(
     tools: Sequence[str], *, transport: str = "streamable-http", path: str | None = None, port: int = 0
-) -> Iterator[McpServer]:
+) -> Iterator[RecordingServer]:
     """Serve `tools` over `streamable-http` or `sse`. Each tool takes the argument `task`."""
     where = path or PATHS[transport]
     with socket.socket() as listener:
@@ -52,7 +52,7 @@ def serving_mcp(
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # or each reply stalls for 40 ms
         listener.bind(("127.0.0.1", port))
         listener.listen()  # listen now, or another socket could still bind the port
-        served = McpServer(f"http://127.0.0.1:{listener.getsockname()[1]}{where}")
+        served = RecordingServer(f"http://127.0.0.1:{listener.getsockname()[1]}{where}")
         app = _record_headers(_application(tools, served, transport, where), served)
         server = uvicorn.Server(uvicorn.Config(app, log_level="critical", timeout_graceful_shutdown=1))
         thread = threading.Thread(target=server.run, kwargs={"sockets": [listener]}, daemon=True)
@@ -71,7 +71,7 @@ def _wait(server: uvicorn.Server, thread: threading.Thread) -> None:
         time.sleep(0.01)
 
 
-def _application(tools: Sequence[str], served: McpServer, transport: str, path: str) -> ASGIApp:
+def _application(tools: Sequence[str], served: RecordingServer, transport: str, path: str) -> ASGIApp:
     server = MCPServer("scripted", log_level="CRITICAL")
     for name in tools:
         server.add_tool(_echo_tool(name, served), name=name, description=f"The tool {name}")
@@ -80,16 +80,16 @@ def _application(tools: Sequence[str], served: McpServer, transport: str, path: 
     return server.streamable_http_app(streamable_http_path=path)
 
 
-def _echo_tool(name: str, served: McpServer) -> Any:
+def _echo_tool(name: str, served: RecordingServer) -> Any:
     def answer(context: Context, task: str = "") -> str:
         meta = context.request_context.meta
-        served.calls.append(ToolCall(name, {"task": task}, dict(meta or {})))
+        served.calls.append(ReceivedCall(name, {"task": task}, dict(meta or {})))
         return json.dumps({"tool": name, "task": task})
 
     return answer
 
 
-def _record_headers(app: ASGIApp, served: McpServer) -> ASGIApp:
+def _record_headers(app: ASGIApp, served: RecordingServer) -> ASGIApp:
     async def middleware(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http":
             served.headers.append({name.decode(): value.decode() for name, value in scope["headers"]})

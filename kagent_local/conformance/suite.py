@@ -14,8 +14,8 @@ from grpc.aio import AioRpcError
 
 from kagent_apply.errors import ConfigError
 from kagent_local.conformance.agents import RenderedAgent, render_agents
-from kagent_local.conformance.checks import Check, Context
-from kagent_local.conformance.mcp_server import McpServer, serving_mcp
+from kagent_local.conformance.checks import AgentUnderTest, Check
+from kagent_local.conformance.mcp_server import RecordingServer, serving_mcp
 from kagent_local.conformance.model import ScriptedModel, scripted_model
 from kagent_local.conformance.process import CheckFailedError, RuntimeProcess
 from kagent_render.common.diagnostics.text import printable
@@ -59,12 +59,12 @@ def _interrupt() -> None:
     raise KeyboardInterrupt
 
 
-@dataclass(slots=True)
+@dataclass
 class _Runner:
     command: Sequence[str]
     agents: Mapping[str, RenderedAgent]
     model: ScriptedModel
-    servers: Mapping[str, McpServer]
+    servers: Mapping[str, RecordingServer]
     directory: Path
     timeout: float
     runtime: RuntimeProcess | None = None
@@ -85,7 +85,7 @@ class _Runner:
 
     async def _run_check(self, check: Check) -> str:
         try:
-            context = Context(
+            context = AgentUnderTest(
                 await self._start(check.agent, check.fallback), self.model, self.servers, self.timeout
             )
             context.script()

@@ -9,7 +9,7 @@ from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.status import NotServed, PairStatus
 
 
-@dataclass(slots=True)
+@dataclass
 class Preview:
     """Serves the one revision that `kagent-apply run` compiled from the working tree, until a `/reload`."""
 

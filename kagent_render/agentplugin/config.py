@@ -30,6 +30,7 @@ from kagent_render.common.formats.yaml_reader import (
     read_first_value,
 )
 from kagent_render.common.formats.yaml_scalars import to_json_value
+from kagent_render.common.values import value_class
 from kagent_render.manifests.hub import AgentPlugin
 
 ALLOWED_SUBTREES: Final = ("approvals", "platforms", "platform_toolsets")
@@ -185,7 +186,7 @@ def _copy(value: Any) -> Any:
     return [_copy(item) for item in value] if isinstance(value, list) else value
 
 
-@dataclass(slots=True)
+@dataclass
 class TrackedValue:
     """A config value and the plugin that last set it, so that a conflict error can name both plugins.
 
@@ -197,7 +198,7 @@ class TrackedValue:
     value: Any
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class OverwrittenValue:
     """A config value at the key path `path` that a plugin overwrote while the configs were merged."""
 

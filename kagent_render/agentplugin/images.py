@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from kagent_render.agentplugin.model import PluginImage, PullFailure, ResolvedImages
@@ -12,6 +11,7 @@ from kagent_render.agentplugin.registry import find_unpullable, mark_uninspected
 from kagent_render.artifacts.fetch import FetchOptions
 from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.values import value_class
 from kagent_render.manifests.packages.errors import ArtifactError
 
 if TYPE_CHECKING:
@@ -125,7 +125,7 @@ def _with_reference(reference: str, outcome: ImageOutcome) -> ImageOutcome:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LockedImages:
     """What the PlatformAgent locks record, by image reference.
 

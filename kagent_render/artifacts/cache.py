@@ -28,7 +28,7 @@ from kagent_render.common.fs import ReadError
 from kagent_render.common.net import SizeLimits
 from kagent_render.manifests.hub import ArtifactSource
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.packages.package import Package, PackageFile, Survey, tree_digest
+from kagent_render.manifests.packages.package import ArtifactSurvey, Package, PackageFile, tree_digest
 from kagent_render.manifests.source_identity import format_source, source_identity
 from kagent_render.sources.files.readers import WorkTree
 
@@ -53,7 +53,7 @@ class DiskCache:
             entry = json.loads(reader.read(_ENTRY_NAME))
             expected = entry["treeDigest"]
             files = _read_content(reader, _content_name(expected)).files
-            survey = Survey(*map(tuple, entry["survey"])) if entry["survey"] else None
+            survey = ArtifactSurvey(*map(tuple, entry["survey"])) if entry["survey"] else None
             package = Package(files, dict(entry["links"]), tuple(entry["outside"]), survey=survey)
         except (ReadError, AttributeError, KeyError, TypeError, ValueError):
             raise _corruption_error(source, location, "its files cannot be read") from None

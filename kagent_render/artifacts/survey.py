@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from kagent_render.artifacts.archive.tree import MAX_LINK_DEPTH
-from kagent_render.manifests.packages.package import Survey, survey_paths
+from kagent_render.manifests.packages.package import ArtifactSurvey, survey_paths
 from kagent_render.sources.git.errors import ObjectError
 from kagent_render.sources.git.local import Objects
 from kagent_render.sources.git.objects import TreeEntry, iter_tree
@@ -36,7 +36,7 @@ class CommitListing:
         """Return the blobs of the links that have not been downloaded."""
         return {entry.id for entry in self._list_links().values() if entry.id not in self._objects}
 
-    def survey(self) -> Survey:
+    def survey(self) -> ArtifactSurvey:
         """Find the commit's skills and broken links. A link that was not downloaded counts as intact."""
         targets = {}
         for path, entry in self._list_links().items():

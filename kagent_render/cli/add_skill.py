@@ -159,7 +159,7 @@ def _clones_skills(report: ProjectReport, template: AgentTemplate) -> bool:
     """Return whether a template runs on a runtime that clones its skills, and so needs them committed."""
     if any(not bundle.on_kagent_runtime for bundle, _ in _find_uses(report, template)):
         return True
-    return bool(report.project.config and report.project.config.locks_only)
+    return bool(report.project.config and report.project.config.run_by_controller)
 
 
 def _describe_skill(directory: Path, repository: Path | None, *, needs_commit: bool) -> dict[str, Any]:

@@ -124,7 +124,8 @@ def _refuse_losses(migration: Migration) -> None:
 def _print_problems(migration: Migration, options: CliOptions) -> None:
     by_project = group_by(migration.problems, lambda problem: problem.project.directory)
     for problems in by_project.values():
-        # A missing object or the stock runtime's shell can affect every Agent, and is reported only once.
+        # A missing object or the shell of kagent's own runtime can affect every Agent, and is reported only
+        # once.
         unique = {}
         for diagnostic in (problem.diagnostic for problem in problems):
             is_shared = (diagnostic.is_error and diagnostic.object) or is_shell_warning(diagnostic)

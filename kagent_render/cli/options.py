@@ -6,6 +6,7 @@ import dataclasses
 import functools
 import sys
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -30,7 +31,7 @@ CI_FORMATS = ("sarif", "github", "gitlab", "markdown")
 """The output formats for CI systems. They contain only diagnostics."""
 
 
-@dataclasses.dataclass(frozen=True)
+@dataclass(frozen=True)
 class CliOptions(RunOptions):
     """The parsed shared options: `RunOptions` plus the flags that only commands use.
 

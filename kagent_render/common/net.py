@@ -101,7 +101,7 @@ class Deadline:
         return self.clock() >= self.end
 
 
-@dataclass(slots=True)
+@dataclass
 class Backoff:
     """Exponential backoff with jitter. Not thread-safe.
 

@@ -33,6 +33,16 @@ def index_by(items: Iterable[T], list_keys: Callable[[T], Iterable[Key]]) -> dic
     return index
 
 
+def fingerprint(value: object) -> str:
+    """Return text that stands for a nested value, so that the value can be a key, be sorted or be hashed.
+
+    `value` may hold JSON data, bytes, tuples and records, but no sets, whose order differs between runs.
+    The order of a mapping's keys matters. Treat the result as opaque: to find something in a value, read its
+    fields, or use `walk_fields` and its neighbours in `manifests/objects.py`.
+    """
+    return repr(value)
+
+
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
 def value_class(cls: type[T]) -> type[T]:
     """Turn a class into a slotted dataclass that is compared and hashed by its fields.

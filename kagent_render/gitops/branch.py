@@ -9,7 +9,7 @@ import re
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -18,6 +18,7 @@ from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import CONFIG_FILE, MemoryFiles, OutputError
 from kagent_render.common.net import Backoff
+from kagent_render.common.values import value_class
 from kagent_render.gitops.branch_output import (
     BranchUpdate,
     SourceCommit,
@@ -59,7 +60,7 @@ _MAX_NAMED_BRANCHES: Final = 5
 _MAX_ATTEMPTS: Final = 12
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class CommitRequest:
     """The options of the `commit` command.
 
@@ -79,7 +80,7 @@ class CommitRequest:
     allow_empty: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class CommitResult:
     """The outcome of `commit_output`.
 
@@ -169,7 +170,7 @@ class ConcurrentUpdateError(RenderError):
         self.stderr = stderr
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class LocalBranch:
     """A branch in the local repository. Methods raise GitCommandError if Git fails."""
 
@@ -277,7 +278,7 @@ def write_commit(git: GitRunner, tree: str, parent: str | None, message: str) ->
     return git.run(*arguments, stdin=text, failure="cannot create the commit").text
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class RemoteBranch:
     """The remote counterpart of a local branch. `remote` is a remote name or a URL."""
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.migrate.files import Workspace
+from kagent_render.migrate.files import PendingEdits
 from kagent_render.migrate.objects import SourceObject, read_units
 from kagent_render.pipeline.projects import OpenedProject
 
@@ -32,7 +32,7 @@ def find_disabled(projects: Sequence[OpenedProject], templates: Collection[Path]
     Replacing the template with its output would delete those objects. To find them, the chart is built with a
     marker field added to each object. Counting objects would not work, because a loop can output extra ones.
     """
-    workspace = Workspace(projects[0])
+    workspace = PendingEdits(projects[0])
     for path in templates:
         text = workspace.original(path)
         workspace.write(path, _OBJECT_FIELD.sub(_insert_marker, text))

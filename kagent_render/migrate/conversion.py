@@ -2,8 +2,8 @@
 
 One manifest can be deployed several times. For example, an Agent in a kustomize base may be patched
 differently by a staging and a production overlay. The object as it is written in its file is a
-`SourceObject`, and each deployed version of it is a `Build`. We edit the file once, and the result has to be
-right in every build.
+`SourceObject`, and each deployed version of it is a `DeployedObject`. We edit the file once, and the result
+has to be right in every build.
 
 So this module edits nothing. For each object it returns a converter for the manifest, the new objects that
 1.0 needs beside it (such as a Harness), and an `Expectation` for each object that each build must produce
@@ -22,6 +22,7 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
+from kagent_render.common.values import value_class
 from kagent_render.compiler.model.origins import SERVICE_SUFFIX
 from kagent_render.manifests.external import is_external, report_missing
 from kagent_render.manifests.objects import get_field, get_list, walk_fields
@@ -38,13 +39,13 @@ from kagent_render.manifests.v0 import (
 from kagent_render.migrate.fields import NEW_VERSION, AgentConverter, Converter, server_key
 from kagent_render.migrate.generated import BlockedError, Pinner, dependency_converter, harness_spec
 from kagent_render.migrate.losses import blocked, check_agent, check_child, check_dependency, lossy
-from kagent_render.migrate.objects import Build, Catalog, SourceObject
+from kagent_render.migrate.objects import Catalog, DeployedObject, SourceObject
 from kagent_render.sources.files.rewrite import add_styles
 
 _DEPENDENCIES: Final = ("ModelConfig", "RemoteMCPServer")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Expectation:
     """A 1.0 object that must be deployed after the migration.
 
@@ -54,12 +55,12 @@ class Expectation:
         value: The manifest as it must be deployed.
     """
 
-    build: Build
+    build: DeployedObject
     name: str
     value: Mapping[str, Any]
 
 
-@dataclass(slots=True)
+@dataclass
 class Converted:
     """The conversion of one 0.x object.
 
@@ -89,10 +90,10 @@ class Conversion:
         self, catalog: Catalog, skipped: Collection[SourceObject], pinners: Mapping[Path, Pinner]
     ) -> None:
         self.converted: dict[SourceObject, Converted] = {}
-        self.problems: defaultdict[SourceObject, list[tuple[Build, Diagnostic]]] = defaultdict(list)
+        self.problems: defaultdict[SourceObject, list[tuple[DeployedObject, Diagnostic]]] = defaultdict(list)
         self._catalog = catalog
         self._pinners = pinners
-        # The specs of the objects generated so far, by kind, then name, then `Build.place`.
+        # The specs of the objects generated so far, by kind, then name, then `DeployedObject.place`.
         self._shared: defaultdict[str, dict[str, dict[object, Any]]] = defaultdict(dict)
         # The Agent for which each `(kind, namespace, name)` was generated.
         self._owners: dict[tuple[str, str | None, str], SourceObject] = {}
@@ -143,7 +144,7 @@ class Conversion:
         return is_external(agent.written), -places, name
 
     def _list_places(self, agent: SourceObject) -> set[object]:
-        """Return the `Build.place` of every deployment of an Agent or of a copy of that Agent.
+        """Return the `DeployedObject.place` of every deployment of an Agent or of a copy of that Agent.
 
         A copy is an Agent with the same name in another file, as in a repository with one file per cluster.
         """
@@ -171,7 +172,7 @@ class Conversion:
                 Expectation(build, source.ref.name or "", converter.convert_patch(build.document.value))
             )
 
-    def _check(self, build: Build) -> Iterator[Diagnostic]:
+    def _check(self, build: DeployedObject) -> Iterator[Diagnostic]:
         """Report the settings that an Agent would lose, its invalid fields and its broken references."""
         agent = build.document
         problems = check_agent(agent, build.unit.config.target)
@@ -228,7 +229,7 @@ class Conversion:
             return "which cannot be migrated", "fix that Agent first"
         return None
 
-    def _find(self, build: Build, reference: ReferenceField) -> Document | None:
+    def _find(self, build: DeployedObject, reference: ReferenceField) -> Document | None:
         """Return the deployed object that a reference in `build` points at, or None if there is none."""
         if reference.kind == "Service":
             # kmcp creates a Service with the name of each MCPServer.
@@ -253,7 +254,7 @@ class Conversion:
         name = source.ref.name or ""
 
         # Generate the EgressPolicy, models and servers. Each is written once, but its spec may vary by build.
-        needs: defaultdict[tuple[str, str, str], dict[Build, Any]] = defaultdict(dict)
+        needs: defaultdict[tuple[str, str, str], dict[DeployedObject, Any]] = defaultdict(dict)
         for build in source.builds:
             self._read_tools(build, converter)
             if source in self._children:
@@ -265,7 +266,7 @@ class Conversion:
                 source, result, kind, [preferred, f"{preferred}-{name}"], specs
             )
 
-        def for_build(build: Build) -> AgentConverter:
+        def for_build(build: DeployedObject) -> AgentConverter:
             return replace(
                 converter,
                 names={key: build.rename(value) for key, value in converter.names.items()},
@@ -295,7 +296,7 @@ class Conversion:
         )
         return result
 
-    def _read_tools(self, build: Build, converter: AgentConverter) -> None:
+    def _read_tools(self, build: DeployedObject, converter: AgentConverter) -> None:
         """Tell `converter` which other Agents the Agent calls as tools, since they become sub-agents."""
         for tool in get_list(build.document.value, *DECLARATIVE, "tools"):
             name, namespace = get_field(tool, "agent", "name"), get_field(tool, "agent", "namespace")
@@ -308,7 +309,9 @@ class Conversion:
             for _, child in definitions:
                 converter.children[name] = add_styles(get_field(child.value, "spec", "description"))
 
-    def _list_needs(self, source: SourceObject, build: Build) -> Iterator[tuple[tuple[str, str, str], Any]]:
+    def _list_needs(
+        self, source: SourceObject, build: DeployedObject
+    ) -> Iterator[tuple[tuple[str, str, str], Any]]:
         """Yield the EgressPolicy, ModelConfigs and RemoteMCPServers that must be generated for an Agent.
 
         Each item is `((kind, replaces, preferred name), spec)`. `replaces` identifies the 0.x model or server
@@ -353,7 +356,7 @@ class Conversion:
                 yield ("RemoteMCPServer", server_key(tool), reference.name), spec
 
     def _copy_spec(
-        self, source: SourceObject, build: Build, reference: ReferenceField, used: Document
+        self, source: SourceObject, build: DeployedObject, reference: ReferenceField, used: Document
     ) -> Any:
         """Return the spec for an Agent's own copy of a model or server, and record any dropped settings."""
         spec = dependency_converter(used, self._catalog.namespaces).convert_patch(used.value)["spec"]
@@ -370,7 +373,12 @@ class Conversion:
         return spec
 
     def _generate(
-        self, source: SourceObject, result: Converted, kind: str, names: list[str], specs: Mapping[Build, Any]
+        self,
+        source: SourceObject,
+        result: Converted,
+        kind: str,
+        names: list[str],
+        specs: Mapping[DeployedObject, Any],
     ) -> str:
         """Generate an object for the Agent `source`, add it to `result`, and return the object's name.
 
@@ -421,7 +429,7 @@ class Conversion:
         return True
 
 
-def _least_patched(source: SourceObject, builds: Collection[Build]) -> Build:
+def _least_patched(source: SourceObject, builds: Collection[DeployedObject]) -> DeployedObject:
     """Return the build in which overlays change the object least. That version is written to the base."""
     written = set(walk_fields(source.written.value))
     return min(builds, key=lambda build: len(written.symmetric_difference(walk_fields(build.document.value))))

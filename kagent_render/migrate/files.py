@@ -27,7 +27,7 @@ from kagent_render.sources.files.edits import EditedFiles, FileEdit
 from kagent_render.sources.files.rewrite import Replacement, add_styles, format_document, rewrite_documents
 
 
-class Workspace:
+class PendingEdits:
     """The pending edits to the repository that contains `project`. Paths are absolute."""
 
     def __init__(self, project: OpenedProject) -> None:
@@ -105,7 +105,7 @@ def _format_json(text: str, original: str) -> str:
     return f"{json.dumps(values[0], indent=indent, ensure_ascii=False)}\n".replace("\n", newline)
 
 
-def convert_manifests(workspace: Workspace, converted: Mapping[SourceObject, Converted]) -> None:
+def convert_manifests(workspace: PendingEdits, converted: Mapping[SourceObject, Converted]) -> None:
     """Replace each converted object in its file."""
     files: defaultdict[Path, dict[SourceObject, Converted]] = defaultdict(dict)
     for source, result in converted.items():

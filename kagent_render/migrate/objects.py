@@ -1,7 +1,7 @@
 """Find the kagent objects to migrate, both in their source files and after overlays are applied.
 
 For example, take an Agent in a kustomize base that a staging and a production overlay include. Each overlay
-is a `ObjectGroup`. The Agent is one `SourceObject` with two `Build`s, one for each overlay.
+is a `ObjectGroup`. The Agent is one `SourceObject` with two `DeployedObject`s, one for each overlay.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class ObjectGroup:
 
 
 @dataclass(frozen=True, eq=False)
-class Build:
+class DeployedObject:
     """An object as one group deploys it. `prefix` and `suffix` are what kustomize added to its name."""
 
     unit: ObjectGroup
@@ -101,14 +101,14 @@ class Build:
 
 @dataclass(eq=False)
 class SourceObject:
-    """An object as it is written in a file, with one `Build` for each overlay or chart that deploys it.
+    """An object as written in a file, with a `DeployedObject` for each overlay or chart that deploys it.
 
     For an object from a Helm template, `written` is Helm's first output, as the template is not valid YAML.
     """
 
     file: Path
     written: Document
-    builds: list[Build] = field(default_factory=list)
+    builds: list[DeployedObject] = field(default_factory=list)
 
     @property
     def ref(self) -> ObjectRef:
@@ -160,7 +160,7 @@ class Catalog:
                 file, written, ref = unit.resolve(document.path), _as_written(unit, document), document.ref
                 found = objects.setdefault((file, written.ref), SourceObject(file, written))
                 prefix, name, suffix = (ref.name or "").partition(written.ref.name or "/")
-                found.builds.append(Build(unit, document, prefix if name else "", suffix))
+                found.builds.append(DeployedObject(unit, document, prefix if name else "", suffix))
                 self._deployed[unit.project.directory, ref.kind, ref.namespace, ref.name].append(
                     (found, document)
                 )
@@ -168,7 +168,7 @@ class Catalog:
         self.namespaces = {document.ref.namespace for unit in units for document in unit.documents}
 
     def find(
-        self, build: Build, kind: str, name: str, namespace: str | None = None
+        self, build: DeployedObject, kind: str, name: str, namespace: str | None = None
     ) -> list[tuple[SourceObject, Document]]:
         """Return every definition of an object in `build`'s project, each with its deployed document.
 
@@ -178,7 +178,7 @@ class Catalog:
             (build.unit.project.directory, kind, namespace or build.document.ref.namespace, name), []
         )
 
-    def find_service(self, build: Build, name: str, namespace: str | None) -> Document | None:
+    def find_service(self, build: DeployedObject, name: str, namespace: str | None) -> Document | None:
         """Return a Kubernetes Service from its source file, without overlays applied."""
         project = build.unit.project
         if project.directory not in self._services:

@@ -26,7 +26,7 @@ from kagent_render.manifests.v0 import (
 )
 from kagent_render.migrate.conversion import Converted
 from kagent_render.migrate.fields import NEW_VERSION, AgentConverter, Converter
-from kagent_render.migrate.files import Workspace
+from kagent_render.migrate.files import PendingEdits
 from kagent_render.migrate.objects import Catalog, ObjectGroup, SourceObject
 from kagent_render.sources.builds.selectors import may_select
 from kagent_render.sources.files.checkout import KUSTOMIZATION_NAMES
@@ -38,7 +38,7 @@ _RELEVANT: Final = re.compile(r"patches|replacements|configurations|healthChecks
 
 
 def convert_patches(
-    workspace: Workspace, catalog: Catalog, converted: Mapping[SourceObject, Converted]
+    workspace: PendingEdits, catalog: Catalog, converted: Mapping[SourceObject, Converted]
 ) -> None:
     """Rewrite the patches and replacements that select a converted object or name one of its fields."""
     reach: defaultdict[Path, set[Path]] = defaultdict(set)
@@ -59,7 +59,7 @@ def convert_patches(
             workspace.rewrite(path, _Overlay(workspace, path, objects).convert)
 
 
-def add_patches(workspace: Workspace, unit: ObjectGroup, patches: Sequence[Mapping[str, Any]]) -> None:
+def add_patches(workspace: PendingEdits, unit: ObjectGroup, patches: Sequence[Mapping[str, Any]]) -> None:
     """Add `patches` to the kustomization or Flux or Argo CD object that builds `unit`, if possible."""
     entry = unit.entry
     if entry is None or unit.is_chart:
@@ -92,7 +92,7 @@ class _Overlay:
     """
 
     def __init__(
-        self, workspace: Workspace, path: Path, objects: Mapping[SourceObject, Converter | None]
+        self, workspace: PendingEdits, path: Path, objects: Mapping[SourceObject, Converter | None]
     ) -> None:
         self._workspace = workspace
         self._path = path

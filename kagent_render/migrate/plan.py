@@ -16,7 +16,8 @@ from typing import Any, Final, NamedTuple
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.manifests.config import CONTROLLER_TARGET, SUBSTRATE_PLACEHOLDERS, V0_TARGET
+from kagent_render.common.values import value_class
+from kagent_render.manifests.config import SUBSTRATE_PLACEHOLDERS, V0_TARGET, V1_TARGET
 from kagent_render.manifests.decoding import decode_document
 from kagent_render.manifests.objects import get_field, is_foreign_agent, is_primary
 from kagent_render.manifests.v0 import NEW_GROUP
@@ -29,7 +30,7 @@ from kagent_render.migrate.dependents import (
     check_selectors,
 )
 from kagent_render.migrate.fields import NEW_VERSION
-from kagent_render.migrate.files import Workspace, convert_manifests
+from kagent_render.migrate.files import PendingEdits, convert_manifests
 from kagent_render.migrate.generated import Pinner
 from kagent_render.migrate.losses import blocked, lossy
 from kagent_render.migrate.objects import Catalog, ObjectGroup, SourceObject, read_units
@@ -52,7 +53,7 @@ _Specs = defaultdict[object, dict[ObjectRef, list[Any]]]
 """The specs of the deployed objects, by `ObjectGroup.key`. An object that is defined twice has two specs."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Problem:
     """A diagnostic with paths relative to `project`. `source` is the affected object, if known."""
 
@@ -61,7 +62,7 @@ class Problem:
     source: SourceObject | None = None
 
 
-@dataclass(slots=True)
+@dataclass
 class Migration:
     """A planned migration.
 
@@ -123,7 +124,7 @@ class _Attempt(NamedTuple):
     """A conversion, the edits that apply it, and whether its problems forbid writing them."""
 
     conversion: Conversion
-    workspace: Workspace
+    workspace: PendingEdits
     problems: list[Problem]
     failed: bool
 
@@ -142,7 +143,7 @@ def _convert(
     tolerated = {_fingerprint(error) for error in _compile(projects, options)} if keep_going else set()
     problems: list[Problem] = []
     while True:
-        conversion, workspace = Conversion(catalog, skipped, pinners), Workspace(projects[0])
+        conversion, workspace = Conversion(catalog, skipped, pinners), PendingEdits(projects[0])
         found = list(_list_problems(conversion))
         if not _errors(found):
             found += _edit(workspace, projects, catalog, conversion)
@@ -162,7 +163,7 @@ def _list_failed(problems: Iterable[Problem]) -> set[SourceObject]:
 
 def _check_dependents(
     project: OpenedProject,
-    workspace: Workspace,
+    workspace: PendingEdits,
     catalog: Catalog,
     conversion: Conversion,
     remaining: Sequence[SourceObject],
@@ -179,7 +180,7 @@ def _check_dependents(
     return [Problem(project, diagnostic) for diagnostic in dependents]
 
 
-def _edit_configs(workspace: Workspace, conversion: Conversion) -> None:
+def _edit_configs(workspace: PendingEdits, conversion: Conversion) -> None:
     """Switch the target of each project that has a converted object."""
     directories: set[Path] = set()
     for source in conversion.converted:
@@ -268,13 +269,13 @@ def _switch_target(project: OpenedProject) -> OpenedProject:
         worker_pool=config.substrate.worker_pool or SUBSTRATE_PLACEHOLDERS["workerPool"],
         snapshot_location=config.substrate.snapshot_location or SUBSTRATE_PLACEHOLDERS["snapshotLocation"],
     )
-    return replace(project, config=replace(config, target=CONTROLLER_TARGET, substrate=substrate))
+    return replace(project, config=replace(config, target=V1_TARGET, substrate=substrate))
 
 
 def _edit_config(value: Any) -> Replacement | None:
     if get_field(value, "spec", "target") != V0_TARGET:
         return None
-    return Replacement([{**value, "spec": {**value["spec"], "target": CONTROLLER_TARGET}}])
+    return Replacement([{**value, "spec": {**value["spec"], "target": V1_TARGET}}])
 
 
 def _check_settings(project: OpenedProject, agents: Sequence[SourceObject]) -> Iterator[Problem]:
@@ -334,7 +335,7 @@ def _check_placeholders(conversion: Conversion) -> Iterator[Problem]:
 
 def _check_charts(projects: Sequence[OpenedProject], catalog: Catalog, *, expand: bool) -> Iterator[Problem]:
     """Report each 0.x object in a Helm template: a warning if the template is expanded, or else an error."""
-    workspace = Workspace(projects[0])
+    workspace = PendingEdits(projects[0])
     sources = [
         source
         for source in catalog.objects
@@ -368,7 +369,7 @@ def _check_charts(projects: Sequence[OpenedProject], catalog: Catalog, *, expand
 
 
 def _edit(
-    workspace: Workspace, projects: Sequence[OpenedProject], catalog: Catalog, conversion: Conversion
+    workspace: PendingEdits, projects: Sequence[OpenedProject], catalog: Catalog, conversion: Conversion
 ) -> Iterator[Problem]:
     """Edit the files in `workspace`, and report the objects that would then be deployed incorrectly."""
     convert_manifests(workspace, conversion.converted)
@@ -399,7 +400,7 @@ def _edit(
         yield Problem(unit.project, error, source)
 
 
-def _build(workspace: Workspace, projects: Sequence[OpenedProject]) -> tuple[_Specs, list[Problem]]:
+def _build(workspace: PendingEdits, projects: Sequence[OpenedProject]) -> tuple[_Specs, list[Problem]]:
     """Build the edited files, and return what they deploy and the errors of the builds."""
     specs: _Specs = defaultdict(dict)
     errors = []
@@ -490,7 +491,7 @@ def _compile(projects: Iterable[OpenedProject], options: RunOptions) -> Iterator
 
 
 def _validate(
-    workspace: Workspace, projects: Sequence[OpenedProject], conversion: Conversion, options: RunOptions
+    workspace: PendingEdits, projects: Sequence[OpenedProject], conversion: Conversion, options: RunOptions
 ) -> Iterator[Problem]:
     """Compile the edited projects, and report each error at the 0.x object that causes it."""
     origins: dict[tuple[Path, ObjectRef | None], tuple[SourceObject, Expectation]] = {}

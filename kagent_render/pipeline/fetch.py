@@ -20,7 +20,7 @@ from kagent_render.artifacts.own_repository import OwnRepository
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.formats.json import text_digest
-from kagent_render.compiler.resolve.skills import Delivery, Packages, Request, Requests
+from kagent_render.compiler.resolve.skills import Packages, SkillDelivery, SkillRequest, SkillRequests
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import ArtifactSource, GitSource, OciSource, Origin
 from kagent_render.manifests.packages.errors import ArtifactError
@@ -43,7 +43,11 @@ _UNREACHABLE = (Reason.ARTIFACT_NOT_FOUND, Reason.ARTIFACT_FETCH_FAILED)
 
 
 def fetch_packages(
-    project: OpenedProject, config: RenderConfig, options: RunOptions, requests: Requests, progress: Progress
+    project: OpenedProject,
+    config: RenderConfig,
+    options: RunOptions,
+    requests: SkillRequests,
+    progress: Progress,
 ) -> Packages:
     """Fetch the artifacts that the compiler needs, and return a result for each source.
 
@@ -76,14 +80,14 @@ class _ArtifactFinder:
         self._own, self._working_copy = OwnRepository(project.repository), WorkingCopy(project)
 
     def find_without_download(
-        self, source: ArtifactSource, requests: Collection[Request], context: FetchOptions
+        self, source: ArtifactSource, requests: Collection[SkillRequest], context: FetchOptions
     ) -> Package | LockedContent | ArtifactError | None:
         """Return an artifact, or None if it must be downloaded."""
         if source.is_in_tree:
             return self._working_copy.read_in_tree(source)
         if found := (self._options.originals or {}).get(source) or find_local(source, context):
             return found
-        if any(request.delivery is not Delivery.COPY for request in requests):
+        if any(request.delivery is not SkillDelivery.COPY for request in requests):
             return None
         copy = self._read_copy(source, requests)
         if all(request.is_met_by(copy) for request in requests):
@@ -91,7 +95,7 @@ class _ArtifactFinder:
         return None
 
     def fall_back(
-        self, source: ArtifactSource, requests: Collection[Request], error: ArtifactError
+        self, source: ArtifactSource, requests: Collection[SkillRequest], error: ArtifactError
     ) -> LockedContent | ArtifactError:
         """Return what the output says about an artifact that was not downloaded, if that may replace it."""
         if self._options.refresh:
@@ -113,7 +117,7 @@ class _ArtifactFinder:
             _add_placeholders(source, requests, locked) if self._options.allows_missing_artifacts else locked
         )
 
-    def _read_copy(self, source: ArtifactSource, requests: Collection[Request]) -> Package:
+    def _read_copy(self, source: ArtifactSource, requests: Collection[SkillRequest]) -> Package:
         copy = Package({}) if self._options.refresh else self._committed.read_copies(source, requests)
         if all(request.is_met_by(copy) for request in requests):
             return copy
@@ -125,7 +129,7 @@ class _ArtifactFinder:
 
 
 def _add_placeholders(
-    source: ArtifactSource, requests: Iterable[Request], locked: LockedContent
+    source: ArtifactSource, requests: Iterable[SkillRequest], locked: LockedContent
 ) -> LockedContent:
     """Make up digests for the skills that no lock has, so that a review can read the rest of their agents."""
     selections = list(locked.selections)

@@ -19,7 +19,7 @@ from kagent_render.compiler.model.bundle import Bundle
 from kagent_render.compiler.model.env import Provenance
 from kagent_render.compiler.model.origins import artifact_origin, parse_destination
 from kagent_render.compiler.model.policy import Policy
-from kagent_render.compiler.resolve.skills import Delivery, Requests
+from kagent_render.compiler.resolve.skills import SkillDelivery, SkillRequests
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import ArtifactSource, OciSource, Origin
 from kagent_render.manifests.packages.package import Package
@@ -50,7 +50,7 @@ class Logins:
         directory = ensure_cache_directory() if context.cache else None
         self._directory = directory and directory / "logins"
 
-    def download(self, requests: Requests) -> dict[ArtifactSource, Package]:
+    def download(self, requests: SkillRequests) -> dict[ArtifactSource, Package]:
         """Download the artifacts that are not known to be public, and return those that arrive."""
         known = {source: self._recall(source) for source in self._select(requests)}
         packages: dict[ArtifactSource, Package] = {}
@@ -70,13 +70,13 @@ class Logins:
         self.private |= {source.origin for source, access in known.items() if access is _Access.LOGIN}
         return packages
 
-    def _select(self, requests: Requests) -> Iterator[ArtifactSource]:
+    def _select(self, requests: SkillRequests) -> Iterator[ArtifactSource]:
         for source, wanted in requests.items():
             # The node pulls an OCI skill, with credentials of its own.
             if isinstance(source.origin, OciSource) or source.is_in_tree:
                 continue
             # A commit of the project's own repository may not be pushed yet. `verify` downloads it.
-            is_for_kagent = any(request.delivery is Delivery.CONTROLLER for request in wanted)
+            is_for_kagent = any(request.delivery is SkillDelivery.CONTROLLER for request in wanted)
             if is_for_kagent and self._context.read_local(source) is None:
                 yield source
 

@@ -20,7 +20,7 @@ from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.index import ObjectIndex
 
 if TYPE_CHECKING:
-    from kagent_render.compiler.resolve.skills import Packages, Requests
+    from kagent_render.compiler.resolve.skills import Packages, SkillRequests
 
 
 @value_class
@@ -41,7 +41,7 @@ class Preparation:
     entrypoints: tuple[EntryPoint, ...] = ()
     v0_agents: tuple[V0Agent, ...] = ()
     packages: Packages = dataclasses.field(default_factory=dict)
-    requests: Requests = dataclasses.field(default_factory=dict)
+    requests: SkillRequests = dataclasses.field(default_factory=dict)
 
     @property
     def outcomes(self) -> tuple[PairOutcome | V0Agent, ...]:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from kagent_render.common.diagnostics.model import Diagnostic, PairRef
 from kagent_render.common.diagnostics.reasons import SUCCESS_REASONS, Condition, Reason
+from kagent_render.common.values import value_class
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from kagent_render.compiler.prepare import PairOutcome
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class StatusCondition:
     """A Kubernetes-style status condition. `message` is empty if the status is True."""
 

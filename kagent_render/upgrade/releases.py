@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Final
 
 import semantic_version
+
+from kagent_render.common.values import value_class
 
 _VERSION_TAG: Final = re.compile(
     r"""
@@ -23,8 +24,8 @@ _VERSION_TAG: Final = re.compile(
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Release:
+@value_class
+class ReleaseTag:
     """A tag that names a version.
 
     Attributes:
@@ -43,7 +44,7 @@ class Release:
         return self.series[1] == 3
 
 
-def parse_release(tag: str) -> Release | None:
+def parse_release(tag: str) -> ReleaseTag | None:
     """Return the version that a tag names, or None for a tag such as `latest`."""
     match = _VERSION_TAG.fullmatch(tag)
     if match is None:
@@ -57,12 +58,12 @@ def parse_release(tag: str) -> Release | None:
     words = re.findall(r"[a-z]+|\d+", (match["prerelease"] or "").lower())
     prerelease = tuple(str(int(word)) if word.isdigit() else word for word in words)
     version = semantic_version.Version(major=major, minor=minor, patch=patch, prerelease=prerelease, build=())
-    return Release(
+    return ReleaseTag(
         tag, (match["prefix"].rstrip("vV"), len(numbers), major > 999, match["variant"] or ""), version
     )
 
 
-def find_newer_release(current: Release, tags: Iterable[str]) -> str | None:
+def find_newer_release(current: ReleaseTag, tags: Iterable[str]) -> str | None:
     """Return the tag of the newest release after `current`, or None. Only a prerelease leads to another."""
     newest = current
     for tag in sorted(tags):

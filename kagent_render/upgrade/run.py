@@ -6,7 +6,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from os.path import normpath
 from pathlib import Path
@@ -20,7 +20,8 @@ from kagent_render.common.diagnostics.wording import plural, suggest
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, MemoryFiles, ReadError
-from kagent_render.compiler.resolve.skills import Delivery, Request
+from kagent_render.common.values import value_class
+from kagent_render.compiler.resolve.skills import SkillDelivery, SkillRequest
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import SAME_COMMIT, ArtifactSource, GitSource
 from kagent_render.manifests.objects import get_field
@@ -56,7 +57,7 @@ One pass may not be enough, because a pin can be written in both a patch and its
 """
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Update:
     """An outdated pin. `current` is empty if the manifest has only a tag or branch so far.
 
@@ -70,7 +71,7 @@ class Update:
     tag: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class NewerRelease:
     """A release that a pin does not move to, because it follows an older tag."""
 
@@ -79,7 +80,7 @@ class NewerRelease:
     tag: str
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class UpgradeResult:
     """The outdated pins, one report for each project, and whether the files were changed.
 
@@ -98,7 +99,7 @@ class UpgradeResult:
         return any(diagnostic.is_error for report in self.reports for diagnostic in report.diagnostics)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class _FailedLookup:
     diagnostic: Diagnostic
 
@@ -354,7 +355,7 @@ class _UpdateFinder:
             return False
         # kagent clones the commit, so the pin must leave one that a squash merge has discarded.
         is_merged = partial(OwnRepository(project.repository).branch_contains, pin.tracks.commit)
-        if config.locks_only and is_merged(commit) and is_merged(pin.version.lower()) is False:
+        if config.run_by_controller and is_merged(commit) and is_merged(pin.version.lower()) is False:
             return False
         names = get_field(pin.document.value, *pin.field[:-3], "skills")
         sources = [
@@ -362,8 +363,8 @@ class _UpdateFinder:
             for version in (pin.version, commit)
         ]
         is_plugin = isinstance(names, list)
-        delivery = Delivery.CONTROLLER if config.locks_only else Delivery.COPY
-        request = Request(tuple(map(str, names)) if is_plugin else (), is_plugin, delivery)
+        delivery = SkillDelivery.CONTROLLER if config.run_by_controller else SkillDelivery.COPY
+        request = SkillRequest(tuple(map(str, names)) if is_plugin else (), is_plugin, delivery)
         packages = fetch_packages(
             project, config, self._options, {source: [request] for source in sources}, self._progress
         )
@@ -373,7 +374,7 @@ class _UpdateFinder:
             if not isinstance(files, Package) or not files.files:
                 return False
             # kagent also starts a plugin's MCP servers, which can run any of its files.
-            is_whole = not is_plugin or (config.locks_only and MCP_FILE in files.files)
+            is_whole = not is_plugin or (config.run_by_controller and MCP_FILE in files.files)
             versions.append((files if is_whole else select_plugin_files(files, request.names)).files)
         return versions[0] == versions[1]
 

@@ -125,7 +125,7 @@ def named_extent(owner: str, name: str = ANY) -> Permissions:
     return frozenset({Permission("use", owner, name)})
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, eq=False)
 class Account:
     """A ServiceAccount and what it may do. `user` is where a workload chooses it."""
 

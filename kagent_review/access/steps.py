@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Hashable
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import lru_cache
 from typing import Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.common.formats.document import Document
+from kagent_render.common.values import value_class
 
 MAY_NOT_BE_DEPLOYED: Final = "a file on this path may not be deployed"
 NOT_IN_USE: Final = "no agent uses it"
@@ -40,7 +41,7 @@ def _locate(document: Document, at: FieldPath) -> SourcePosition:
     return document.position(at)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Restriction:
     """Something that restricts a grant, such as a login. `step` is only shown, and never compared.
 

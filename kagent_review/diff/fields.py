@@ -43,7 +43,7 @@ _IMPLIED: Final = re.compile(
 
 
 @dataclass
-class Field:
+class EditedField:
     """One edited value. All of its text is untrusted.
 
     Attributes:
@@ -73,7 +73,7 @@ class Field:
         return ": ".join(filter(None, [self.name, values])) + (f" ({self.note})" if self.note else "")
 
 
-def list_fields(changes: Iterable[Change]) -> Iterator[Field]:
+def list_fields(changes: Iterable[Change]) -> Iterator[EditedField]:
     """Yield a line for each value that some changes of one object edit."""
     tools = []
     for change in changes:
@@ -100,7 +100,7 @@ def _is_v0(change: Change) -> bool:
     return document is not None and is_foreign_agent(document.ref.group, document.ref.kind)
 
 
-def _describe_tools(server: str, changes: Sequence[Change]) -> Iterator[Field]:
+def _describe_tools(server: str, changes: Sequence[Change]) -> Iterator[EditedField]:
     """Yield the tools of one server that come and go, and then those that start or stop needing approval."""
     names = "toolNames" if _is_v0(changes[0]) else "tools"
     lines: dict[tuple[str, str], list[Change]] = {}
@@ -122,7 +122,7 @@ def _describe_tools(server: str, changes: Sequence[Change]) -> Iterator[Field]:
         yield replace(line, sign=sign, note=note, effect=effect, path=("tools",), owner=first.name)
 
 
-def _describe_change(change: Change) -> Iterator[Field]:
+def _describe_change(change: Change) -> Iterator[EditedField]:
     path, old, new = change.field, change.before, change.after
     # A mapping that was or becomes empty reads best as the entries that come or go.
     if isinstance(old, dict) and isinstance(new, dict):
@@ -132,7 +132,7 @@ def _describe_change(change: Change) -> Iterator[Field]:
     elif path == ("prompt",):
         path = ("systemMessage" if _is_v0(change) else "systemPrompt",)
     if path and old is None and new is None:
-        yield Field(SIGNS[change.kind], name_field(path), patches=change.patches, path=change.field)
+        yield EditedField(SIGNS[change.kind], name_field(path), patches=change.patches, path=change.field)
     elif old is not None and new is not None:
         yield from _describe_replacement(path, old, new)
     else:
@@ -142,7 +142,7 @@ def _describe_change(change: Change) -> Iterator[Field]:
                 values = (None, value) if old is None else (value, None)
                 yield _write_field(name_field(at), at, *values)
         if path[:-1] == ("subAgents",) and _is_v0(change):  # Such a binding may have nothing but a name.
-            yield Field(SIGNS[change.kind], name_field(path), new="Agent", path=path)
+            yield EditedField(SIGNS[change.kind], name_field(path), new="Agent", path=path)
 
 
 def _is_implied(path: tuple[str, ...], value: Any) -> bool:
@@ -155,7 +155,7 @@ def _is_implied(path: tuple[str, ...], value: Any) -> bool:
     return bool(_IMPLIED.fullmatch(name_field(path)))
 
 
-def _describe_replacement(path: tuple[str, ...], old: Any, new: Any) -> Iterator[Field]:
+def _describe_replacement(path: tuple[str, ...], old: Any, new: Any) -> Iterator[EditedField]:
     lost = [item for item in as_list(old) if item not in as_list(new)]
     gained = [item for item in as_list(new) if item not in as_list(old)]
     # The words of a command mean something only in their order, so a command is always shown whole.
@@ -169,19 +169,21 @@ def _describe_replacement(path: tuple[str, ...], old: Any, new: Any) -> Iterator
         yield _write_field(name_field(at), at, None, value)
 
 
-def _write_field(name: str, path: tuple[str, ...], old: Any, new: Any) -> Field:
+def _write_field(name: str, path: tuple[str, ...], old: Any, new: Any) -> EditedField:
     kind = ChangeKind.between(old, new)
     before, after = ("" if value is None else format_value(value) for value in (old, new))
     if before == after and old != new:  # Only the type differs, as between `true` and `"true"`.
         before, after = json.dumps(old), json.dumps(new)
     if "\n" in before + after or max(len(before), len(after)) > _MAX_VALUE_CHARS:
-        return Field(SIGNS[kind], name, patches=(Patch("", kind, unified_diff(before, after)),), path=path)
+        return EditedField(
+            SIGNS[kind], name, patches=(Patch("", kind, unified_diff(before, after)),), path=path
+        )
     # An abbreviation must not make two values look the same, or hide a part of an address.
     if abbreviate_hashes(before) != abbreviate_hashes(after) and not re.search(
         "://|/[0-9a-f]{40}", before + after
     ):
         before, after = abbreviate_hashes(before), abbreviate_hashes(after)
-    return Field(SIGNS[kind], name, before, after, path=path)
+    return EditedField(SIGNS[kind], name, before, after, path=path)
 
 
 def _find_patch(change: Change) -> str:
@@ -198,7 +200,7 @@ def _find_patch(change: Change) -> str:
 
 
 def name_items(value: Any, at: FieldPath) -> tuple[str, ...]:
-    """Convert the path of a field in `value` to the form of `Field.path`, with names in place of indexes."""
+    """Convert the path of a field in `value` to the form of `EditedField.path`, with names for indexes."""
     path = []
     for depth, key in enumerate(at):
         names = list(split_value(get_field(value, *at[:depth])))

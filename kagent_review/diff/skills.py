@@ -14,7 +14,7 @@ from kagent_render.artifacts.fetch import resolve_sources
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.compiler.model.bundle import ResolvedSkill
-from kagent_render.compiler.resolve.skills import PinnedArtifact, Request, artifact_fields
+from kagent_render.compiler.resolve.skills import PinnedArtifact, SkillRequest, artifact_fields
 from kagent_render.compiler.tree.usage import collect_templates
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
@@ -50,7 +50,7 @@ class _Use(NamedTuple):
 
     source: ArtifactSource
     server: str | None
-    request: Request
+    request: SkillRequest
 
 
 def read_changed_skills(

@@ -26,7 +26,7 @@ from kagent_render.common.urls import parse_origin
 from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
-from kagent_render.manifests.packages.oci_reference import Endpoint, list_endpoints, parse_image
+from kagent_render.manifests.packages.oci_reference import RegistryEndpoint, list_endpoints, parse_image
 from kagent_render.sources.builds.releases import RemoteChart
 
 _CHART_LAYER: Final = "application/vnd.cncf.helm.chart.content.v1.tar+gzip"
@@ -115,7 +115,7 @@ def _get(url: str) -> bytes:
         )
     scheme, _, host = origin.partition("://")
     client = RegistryClient(
-        Endpoint(host, "", frozenset([host] if scheme == "http" else [])), _CONTEXT.timeouts
+        RegistryEndpoint(host, "", frozenset([host] if scheme == "http" else [])), _CONTEXT.timeouts
     )
 
     def request() -> bytes:

@@ -44,7 +44,7 @@ class ServerSetting(NamedTuple):
     field: FieldPath
 
 
-class Delivery:
+class OutputDelivery:
     """The Flux and Argo CD objects and the kagent-apply servers in one version of a repository."""
 
     def __init__(self, inventory: Inventory) -> None:

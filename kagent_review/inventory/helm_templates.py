@@ -17,7 +17,7 @@ from kagent_render.common.gotemplate.parse import (
     Action,
     Branch,
     Chain,
-    Command,
+    CommandNode,
     Constant,
     Dot,
     Field,
@@ -108,11 +108,11 @@ class _ContextChecker:
     def _check_nodes(self, nodes: Iterable[Node], holders: set[str]) -> None:
         for node in nodes:
             match node:
-                case Action(Pipeline((variable,), False, (Command((value,)),))) if _is_context(
+                case Action(Pipeline((variable,), False, (CommandNode((value,)),))) if _is_context(
                     value, holders
                 ):
                     holders.add(variable)
-                case Invoke(name, Pipeline((), _, (Command((value,)),))) if _is_context(value, holders):
+                case Invoke(name, Pipeline((), _, (CommandNode((value,)),))) if _is_context(value, holders):
                     self.check_template(name)
                 case Action(pipeline) | Invoke(_, Pipeline() as pipeline):
                     self._check_value(pipeline, holders)
@@ -121,17 +121,17 @@ class _ContextChecker:
                     self._check_nodes(body, set(holders) if keyword == "if" else holders - {"."})
                     self._check_nodes(otherwise, set(holders))
 
-    def _check_value(self, value: Operand | Command, holders: set[str]) -> None:
+    def _check_value(self, value: Operand | CommandNode, holders: set[str]) -> None:
         """Raise an error if an expression exposes Helm's root context or one of its forbidden fields."""
-        parts: Iterable[Operand | Command] = ()
+        parts: Iterable[Operand | CommandNode] = ()
         match value:
-            case Command((Function("include"), name, argument)) if _is_context(argument, holders):
+            case CommandNode((Function("include"), name, argument)) if _is_context(argument, holders):
                 parts = (name,)
                 # A computed name may select any template.
                 candidates = [name.value] if isinstance(name, Constant) else list(self._unchecked)
                 for candidate in candidates:
                     self.check_template(candidate)
-            case Command():
+            case CommandNode():
                 parts = value.operands
             case Pipeline():
                 parts = value.commands

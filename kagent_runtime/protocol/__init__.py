@@ -108,7 +108,7 @@ class Activity:
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class TaskFailure:
     """Why a task failed. `reason` is a code such as `MODEL_RATE_LIMITED`."""
 
     reason: str
@@ -116,18 +116,18 @@ class Failure:
     hint: str = ""
 
 
-OUTCOME_UNKNOWN: Final = Failure(
+OUTCOME_UNKNOWN: Final = TaskFailure(
     "OUTCOME_UNKNOWN",
     "outcome unknown: the database was restored from a backup in which this task was unfinished, so its tool"
     " calls may have run",
     "check which calls took effect before you ask for them again",
 )
 
-_Record = TypeVar("_Record", Activity, Failure)
+_Record = TypeVar("_Record", Activity, TaskFailure)
 
 
 def status_event(
-    task_id: str, context_id: str, state: a2a_pb2.TaskState, detail: Activity | Failure | None = None
+    task_id: str, context_id: str, state: a2a_pb2.TaskState, detail: Activity | TaskFailure | None = None
 ) -> a2a_pb2.StreamResponse:
     """Build the A2A event that reports a task's state, optionally with a tool call or failure as `detail`.
 
@@ -140,9 +140,9 @@ def status_event(
         message = status.message
         message.message_id, message.role = str(uuid4()), a2a_pb2.ROLE_AGENT
         message.task_id, message.context_id = task_id, context_id
-        if isinstance(detail, Failure):
+        if isinstance(detail, TaskFailure):
             message.parts.add(text=detail.message)
-        key = _FAILURE_KEY if isinstance(detail, Failure) else _ACTIVITY_KEY
+        key = _FAILURE_KEY if isinstance(detail, TaskFailure) else _ACTIVITY_KEY
         message.parts.add().data.struct_value.update({key: asdict(detail)})
     update = a2a_pb2.TaskStatusUpdateEvent(task_id=task_id, context_id=context_id, status=status)
     return a2a_pb2.StreamResponse(status_update=update)
@@ -285,9 +285,9 @@ def read_activity(status: a2a_pb2.TaskStatus) -> Activity | None:
     return _read_record(status, _ACTIVITY_KEY, Activity)
 
 
-def read_failure(status: a2a_pb2.TaskStatus) -> Failure | None:
+def read_failure(status: a2a_pb2.TaskStatus) -> TaskFailure | None:
     """Return the reason, message and hint in a failed task's status, or None if it has none."""
-    return _read_record(status, _FAILURE_KEY, Failure)
+    return _read_record(status, _FAILURE_KEY, TaskFailure)
 
 
 def parse_arguments(text: str) -> dict[str, Any] | None:

@@ -54,8 +54,8 @@ from kagent_runtime.engine import TurnError
 from kagent_runtime.history import is_prompt, part_files, part_text, read_arguments
 from kagent_runtime.model_errors import REJECTED, TOO_LARGE, UNAVAILABLE
 from kagent_runtime.providers import DEFAULT_CLAUDE_TOKENS, api_key
-from kagent_runtime.requests import Context, Request
-from kagent_runtime.sdk.session import Exchange, Session, cli_environment, system_prompt
+from kagent_runtime.requests import CompletionRequest, PromptContext
+from kagent_runtime.sdk.session import CliSession, Exchange, cli_environment, system_prompt
 
 _SERVER: Final = "kagent"
 _CONTINUE: Final = "<system-reminder>Continue from the results of the tool calls.</system-reminder>"
@@ -90,7 +90,7 @@ _SETTINGS: Final = {
 _logger = logging.getLogger(__name__)
 
 
-@dataclass(slots=True)
+@dataclass
 class _Reply:
     """What has arrived of a streamed response."""
 
@@ -131,15 +131,15 @@ class _Failure:
         return cls(reason, status, result.result or "; ".join(result.errors or ()))
 
 
-class ClaudeSession(Session):
+class ClaudeSession(CliSession):
     """Calls a model through Claude Code."""
 
     program = "Claude Code"
-    _context: Context
+    _context: PromptContext
     _results: defaultdict[str, asyncio.Queue[ToolReturnPart]]
     """The tool results that Claude Code has not asked for yet, by call ID. It asks for one at a time."""
 
-    async def converse(self, request: Request, home: Path) -> Exchange:
+    async def converse(self, request: CompletionRequest, home: Path) -> Exchange:
         """Run Claude Code until the generator is closed."""
         self._context, self._results = request.context, defaultdict(asyncio.Queue)
         *earlier, latest = request.messages

@@ -34,8 +34,8 @@ _TIMEOUT: Final = httpx2.Timeout(300, connect=10)  # Codex, too, gives up on a s
 _PER_CONNECTION: Final = frozenset({b"connection", b"keep-alive", b"content-length", b"transfer-encoding"})
 
 
-@dataclass(slots=True)
-class Outcome:
+@dataclass
+class RelayOutcome:
     """What became of one request.
 
     Attributes:
@@ -56,7 +56,7 @@ class Relay:
         parts = urlsplit(base_url)
         self._url = parts._replace(path=f"{parts.path.rstrip('/')}/responses")
         self._connections: set[asyncio.Task[None]] = set()
-        self.latest = Outcome()
+        self.latest = RelayOutcome()
 
     @contextlib.asynccontextmanager
     async def listen(self) -> AsyncIterator[str]:
@@ -82,7 +82,7 @@ class Relay:
     async def _serve(self, provider: httpx2.AsyncClient, codex: _Connection) -> None:
         with contextlib.closing(codex), contextlib.suppress(ConnectionError, h11.RemoteProtocolError):
             request, body = await codex.receive()
-            outcome = self.latest = Outcome()
+            outcome = self.latest = RelayOutcome()
             headers = httpx2.Headers(_end_to_end(request.headers))
             if headers.get("host", "").startswith(HOST):  # Any other value is from the ModelConfig.
                 del headers["host"]
@@ -131,7 +131,7 @@ def _origin(url: httpx2.URL) -> str:
     return f"{url.scheme}://{url.netloc.decode()}"
 
 
-async def _pass_back_failure(response: httpx2.Response, codex: _Connection, outcome: Outcome) -> None:
+async def _pass_back_failure(response: httpx2.Response, codex: _Connection, outcome: RelayOutcome) -> None:
     """Record an error or a redirect in `outcome`, and then send it to Codex."""
     status, body = response.status_code, b""
     with contextlib.suppress(httpx2.HTTPError):  # The status counts, even if the body is cut short.
@@ -153,7 +153,7 @@ def _headers_for_codex(response: httpx2.Response) -> list[tuple[bytes, bytes]]:
     return [*_end_to_end(headers.raw), (b"connection", b"close")]
 
 
-async def _pass_back(response: httpx2.Response, codex: _Connection, outcome: Outcome) -> None:
+async def _pass_back(response: httpx2.Response, codex: _Connection, outcome: RelayOutcome) -> None:
     """Stream a response to Codex. A refusal is recorded in `outcome` before Codex receives it."""
     await codex.send(h11.Response(status_code=response.status_code, headers=_headers_for_codex(response)))
     unfinished = b""
@@ -164,7 +164,7 @@ async def _pass_back(response: httpx2.Response, codex: _Connection, outcome: Out
     await codex.send(h11.EndOfMessage())
 
 
-def _inspect_line(line: bytes, outcome: Outcome) -> bytes:
+def _inspect_line(line: bytes, outcome: RelayOutcome) -> bytes:
     """Return a line of an event stream as Codex must get it. If it completes a refusal, update `outcome`."""
     try:
         event = json.loads(line.removeprefix(b"data:"))

@@ -1,7 +1,7 @@
 """Use a Claude Code or Codex process to send requests to a model.
 
 The agent loop in `kagent_runtime.agent` sends one request at a time, and runs the tools itself. A CLI,
-however, expects to run a whole turn. `Session` bridges the two by wrapping the CLI in a generator, the
+however, expects to run a whole turn. `CliSession` bridges the two by wrapping the CLI in a generator, the
 `Exchange`, which yields each response of the model and keeps the CLI waiting while the tools run.
 
 If the next request only adds the results of those tools, they are passed to the same process. For any other
@@ -24,7 +24,7 @@ from pydantic_ai.messages import ModelResponse, ToolReturnPart
 
 from kagent_runtime.engine import TurnError
 from kagent_runtime.history import part_files, read_arguments
-from kagent_runtime.requests import Caller, Context, Request
+from kagent_runtime.requests import CompletionRequest, ModelCaller, PromptContext
 
 Exchange = AsyncGenerator[ModelResponse, Sequence[ToolReturnPart]]
 """Yields each response of a model, and receives the results of its tool calls."""
@@ -37,7 +37,7 @@ _INHERITED: Final = re.compile(
 """Matches the names of the variables that a CLI inherits, such as `HTTPS_PROXY` and `AWS_REGION`."""
 
 
-class Session(Caller):
+class CliSession(ModelCaller):
     """Calls a model through a CLI. There is a subclass for each CLI.
 
     Attributes:
@@ -51,10 +51,10 @@ class Session(Caller):
     """The digest of the conversation that the running CLI has, or empty if no CLI waits for results."""
 
     @abstractmethod
-    def converse(self, request: Request, home: Path) -> Exchange:
+    def converse(self, request: CompletionRequest, home: Path) -> Exchange:
         """Run the CLI until the generator is closed. `home` is a temporary directory for its files."""
 
-    async def _send(self, request: Request, *, retry: bool) -> ModelResponse:  # noqa: ARG002
+    async def _send(self, request: CompletionRequest, *, retry: bool) -> ModelResponse:  # noqa: ARG002
         """Return the model's response. The CLI always retries temporary failures by itself."""
         self.text = ""
         # A running CLI takes only text and images as a tool's result.
@@ -98,7 +98,7 @@ class Session(Caller):
             await self._resources.aclose()
 
 
-def system_prompt(context: Context) -> str:
+def system_prompt(context: PromptContext) -> str:
     """Return the agent's instructions, followed by its output schema if it has one."""
     if context.output is None:
         return context.instructions

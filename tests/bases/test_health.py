@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_apply.controller.applied import Failure
+from kagent_apply.controller.applied import FailedCondition
 from kagent_apply.controller.status import build_conditions
 from kagent_render.common.diagnostics.reasons import Condition
 from tests.support import REPOSITORY, go_program
@@ -35,7 +35,7 @@ def evaluate(*requests: dict[str, Any]) -> list[dict[str, Any]]:
     return [json.loads(line) for line in result.stdout.splitlines()]
 
 
-def revision(failure: Failure | None, observed: int = 2) -> dict[str, Any]:
+def revision(failure: FailedCondition | None, observed: int = 2) -> dict[str, Any]:
     status = {"observedGeneration": observed, "conditions": build_conditions(failure)}
     return {"kind": "PreparedRevision", "metadata": {"generation": 2}, "status": status}
 
@@ -43,8 +43,16 @@ def revision(failure: Failure | None, observed: int = 2) -> dict[str, Any]:
 REVISIONS = {
     "not observed": ({**revision(None), "status": {"observedGeneration": -1}}, "Progressing", "Waiting"),
     "ready": (revision(None), "Healthy", "New instances"),
-    "pending": (revision(Failure(Condition.PREPARED, "A", "no worker", False)), "Progressing", "no worker"),
-    "invalid": (revision(Failure(Condition.ACCEPTED, "B", "wrong digest")), "Degraded", "wrong digest"),
+    "pending": (
+        revision(FailedCondition(Condition.PREPARED, "A", "no worker", False)),
+        "Progressing",
+        "no worker",
+    ),
+    "invalid": (
+        revision(FailedCondition(Condition.ACCEPTED, "B", "wrong digest")),
+        "Degraded",
+        "wrong digest",
+    ),
 }
 
 

@@ -6,7 +6,7 @@ import re
 
 import grpc
 
-from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.errors import RpcReason, StatusCode
 from kagent_apply.model.instance import FailureReason
 from kagent_apply.model.lifecycle import START_STATES
 from tests.docs.markdown import read_page
@@ -34,4 +34,4 @@ def test_error_table() -> None:
     assert set(StatusCode) <= {status for status, _ in rows} <= {code.name for code in grpc.StatusCode}
     reasons = {reason for _, cell in rows for reason in re.findall(r"`([A-Z_]+)`", cell)}
     reasons.update(re.findall(r"^\| `([A-Z_]+)` ", read_page("docs/reference/a2a.md"), re.MULTILINE))
-    assert reasons == set(Reason)
+    assert reasons == set(RpcReason)

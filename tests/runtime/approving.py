@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kagent_local.conformance.mcp_server import McpServer, serving_mcp
+from kagent_local.conformance.mcp_server import RecordingServer, serving_mcp
 from kagent_local.conformance.model import Call, ModelRequest, Reply, ScriptedModel, scripted_model
 from kagent_runtime.protocol.approvals import Decision, answer_message, pending_calls
 from tests.runtime.actors import Caller, Outcome
@@ -29,12 +29,12 @@ def model() -> Iterator[ScriptedModel]:
 
 
 @pytest.fixture
-def server() -> Iterator[McpServer]:
+def server() -> Iterator[RecordingServer]:
     with serving_mcp(["read", "delete"]) as served:
         yield served
 
 
-def environment(model: ScriptedModel, server: McpServer, /, **changes: Any) -> dict[str, str]:
+def environment(model: ScriptedModel, server: RecordingServer, /, **changes: Any) -> dict[str, str]:
     everything = {"params": {"url": server.url}}
     agent = {
         "model": {"type": "openai", "model": "test", "base_url": model.url},
@@ -54,5 +54,5 @@ def answer(caller: Caller, waiting: Outcome, *approved: str) -> Outcome:
     return Outcome(caller.send(message, after=len(waiting.events)))
 
 
-def tasks_run(server: McpServer) -> list[str]:
+def tasks_run(server: RecordingServer) -> list[str]:
     return sorted(call.arguments["task"] for call in server.calls)

@@ -10,7 +10,7 @@ import grpc
 import pytest
 
 from kagent_apply.loop import run_on_loop
-from kagent_local.conformance.mcp_server import McpServer
+from kagent_local.conformance.mcp_server import RecordingServer
 from kagent_local.conformance.model import ScriptedModel
 from tests.runtime.actors import Caller, Outcome, running
 from tests.runtime.approving import answer, environment, model, server, tasks_run
@@ -25,7 +25,7 @@ def restore(actor: Caller, *parts: Outcome) -> None:
 
 
 @pytest.fixture(params=["python", "claude", "codex"])
-def env(request: pytest.FixtureRequest, model: ScriptedModel, server: McpServer) -> dict[str, str]:
+def env(request: pytest.FixtureRequest, model: ScriptedModel, server: RecordingServer) -> dict[str, str]:
     config = json.loads(environment(model, server, engine=request.param)["KAGENT_CONFIG_JSON"])
     for member in (config, *config["sub_agents"]):
         if request.param == "claude":
@@ -34,7 +34,7 @@ def env(request: pytest.FixtureRequest, model: ScriptedModel, server: McpServer)
 
 
 def test_turns_and_approvals_are_restored_for_shared_agents_too(
-    env: dict[str, str], model: ScriptedModel, server: McpServer, tmp_path: Path
+    env: dict[str, str], model: ScriptedModel, server: RecordingServer, tmp_path: Path
 ) -> None:
     with running(env, tmp_path / "first") as actor:
         finished = actor.ask("read:a")

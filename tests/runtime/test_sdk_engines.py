@@ -24,7 +24,7 @@ from codex_cli_bin import bundled_codex_path
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.loop import run_on_loop
-from kagent_local.conformance.mcp_server import McpServer, serving_mcp
+from kagent_local.conformance.mcp_server import RecordingServer, serving_mcp
 from kagent_local.conformance.model import (
     Call,
     ModelRequest,
@@ -61,8 +61,8 @@ class Project:
     engine: str
     env: dict[str, str]
     model: ScriptedModel
-    tools: McpServer
-    gateway: McpServer
+    tools: RecordingServer
+    gateway: RecordingServer
 
     @contextlib.contextmanager
     def run(

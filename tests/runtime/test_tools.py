@@ -16,7 +16,7 @@ import requests
 from mcp.server.mcpserver.exceptions import ToolError
 
 from kagent_apply.loop import run_on_loop
-from kagent_local.conformance.mcp_server import McpServer, serving_mcp
+from kagent_local.conformance.mcp_server import RecordingServer, serving_mcp
 from kagent_local.conformance.model import ModelRequest, Raw, Reply, ScriptedModel, scripted_model
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.package import Package, PackageFile
@@ -33,9 +33,9 @@ from tests.upstream_runtime.python_manifests import SECRETS, agent, manifest, mc
 class Project:
     env: dict[str, str]
     model: ScriptedModel
-    http: McpServer
-    sse: McpServer
-    gateway: McpServer
+    http: RecordingServer
+    sse: RecordingServer
+    gateway: RecordingServer
 
     @contextlib.contextmanager
     def run(self, directory: Path, old: str = "", new: str = "") -> Iterator[Caller]:

@@ -117,7 +117,7 @@ class RetryBudget:
 
 
 @dataclass(frozen=True, slots=True)
-class Call(Generic[ReplyT]):
+class SubstrateCall(Generic[ReplyT]):
     """An RPC's method, request and response type. `subject` describes the resource in error messages."""
 
     method: str
@@ -128,14 +128,16 @@ class Call(Generic[ReplyT]):
     """The values in the request that an error must not quote."""
 
 
-def build_call(subject: str, request: Message) -> Call[Any]:
+def build_call(subject: str, request: Message) -> SubstrateCall[Any]:
     """Build the call that sends `request`. Its `.proto` file gives the method and the response type."""
     (service,) = request.DESCRIPTOR.file.services_by_name.values()
     method: Any = service.methods_by_name[request.DESCRIPTOR.name.removesuffix("Request")]
-    return Call(method.name, subject, request, GetMessageClass(method.output_type))
+    return SubstrateCall(method.name, subject, request, GetMessageClass(method.output_type))
 
 
-def call_once(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | StatusError:
+def call_once(
+    transport: Transport, call: SubstrateCall[ReplyT], deadline: RetryBudget
+) -> ReplyT | StatusError:
     """Send a write request to Substrate without retrying, and return its response or error status.
 
     Nothing is sent after the deadline, because another replica may have taken over the operation by then.
@@ -145,7 +147,9 @@ def call_once(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -
     return _invoke(transport, call, deadline.mutation_timeout())
 
 
-def call_with_retry(transport: Transport, call: Call[ReplyT], deadline: RetryBudget) -> ReplyT | StatusError:
+def call_with_retry(
+    transport: Transport, call: SubstrateCall[ReplyT], deadline: RetryBudget
+) -> ReplyT | StatusError:
     """Send an idempotent call, retrying on UNAVAILABLE until the deadline.
 
     If a retry times out, return the previous UNAVAILABLE error. The last retries get only milliseconds, so
@@ -161,7 +165,10 @@ def call_with_retry(transport: Transport, call: Call[ReplyT], deadline: RetryBud
 
 
 def read_resource(
-    transport: Transport, call: Call[ReplyT], deadline: RetryBudget, absent: Collection[str] = ("NOT_FOUND",)
+    transport: Transport,
+    call: SubstrateCall[ReplyT],
+    deadline: RetryBudget,
+    absent: Collection[str] = ("NOT_FOUND",),
 ) -> ReplyT | None:
     """Read a resource with retries. Return None on a status in `absent`, and raise DriverError on others."""
     reply = call_with_retry(transport, call, deadline)
@@ -172,7 +179,7 @@ def read_resource(
     raise to_driver_error(call.method, call.subject, reply)
 
 
-def _invoke(transport: Transport, call: Call[ReplyT], timeout: float) -> ReplyT | StatusError:
+def _invoke(transport: Transport, call: SubstrateCall[ReplyT], timeout: float) -> ReplyT | StatusError:
     """Send one RPC and return its response or its StatusError.
 
     Raising the error would put the server's text, which may contain secrets, into tracebacks.

@@ -67,7 +67,9 @@ def read_credentials(
     """
     values = [value for key, value in metadata if key.lower() == "authorization"]
     if len(values) > 1:
-        raise _refuse(Rejected("the request has several `authorization` headers", _HEADER_HINT), peer)
+        raise _refuse(
+            InvalidCredentials("the request has several `authorization` headers", _HEADER_HINT), peer
+        )
     return Credentials(
         _parse_bearer(values[0], peer) if values else None, _read_certificate(auth_context, peer), peer
     )
@@ -76,7 +78,9 @@ def read_credentials(
 def _parse_bearer(value: str | bytes, peer: str) -> str:
     found = _BEARER.fullmatch(value) if isinstance(value, str) else None
     if found is None:
-        raise _refuse(Rejected("the `authorization` header is not a bearer token", _HEADER_HINT), peer)
+        raise _refuse(
+            InvalidCredentials("the `authorization` header is not a bearer token", _HEADER_HINT), peer
+        )
     return found["token"]
 
 
@@ -94,13 +98,13 @@ def _read_certificate(auth_context: Mapping[str, Iterable[bytes]], peer: str) ->
         return PeerCertificate()
     if certificate.not_valid_after_utc < datetime.now(UTC):
         message, hint = "the client certificate has expired", "reconnect with a new certificate"
-        raise _refuse(Rejected(message, hint, found=certificate.subject.rfc4514_string()), peer)
+        raise _refuse(InvalidCredentials(message, hint, found=certificate.subject.rfc4514_string()), peer)
     uris = (uri.decode(errors="backslashreplace") for uri in auth_context.get("peer_uri", ()))
     return PeerCertificate(str(names[0].value) if len(names) == 1 else "", tuple(uris))
 
 
 @dataclass(frozen=True, slots=True)
-class Rejected:
+class InvalidCredentials:
     """An authentication method's verdict that credentials are invalid, for example an expired token.
 
     The request then fails without trying the remaining authentication methods. The caller gets `message` and
@@ -113,18 +117,18 @@ class Rejected:
     found: str = field(default="", compare=False)
 
 
-def _refuse(rejected: Rejected, peer: str) -> UnauthenticatedError:
+def _refuse(rejected: InvalidCredentials, peer: str) -> UnauthenticatedError:
     """Log why a request is refused, and return the error for its caller."""
     log_refusal(rejected.cause or rejected.message, peer, rejected.found)
     return UnauthenticatedError(rejected.message, rejected.hint)
 
 
-INVALID_TOKEN = Rejected(
+INVALID_TOKEN = InvalidCredentials(
     "the bearer token is not valid", "get a new token, and check its issuer and audience"
 )
 """The rejection for a bad token. It is vague, so that an attacker cannot tell which check failed."""
 
-EXPIRED_TOKEN = Rejected("the bearer token has expired", "retry with a new token")
+EXPIRED_TOKEN = InvalidCredentials("the bearer token has expired", "retry with a new token")
 
 
 class AuthMethod(Protocol):
@@ -134,7 +138,7 @@ class AuthMethod(Protocol):
     """A description of the expected credentials, for error hints."""
     uses_token: ClassVar[bool]
 
-    def identify(self, credentials: Credentials) -> Caller | Rejected | None:
+    def identify(self, credentials: Credentials) -> Caller | InvalidCredentials | None:
         """Identify or reject the caller, or return None to let the next method try.
 
         Raises:
@@ -165,8 +169,8 @@ class AuthenticatorChain:
         hint = f"send {' or '.join(method.accepts for method in self.methods)}"
         if by_token:
             cause = "the token is neither in `--tokens` nor a JWT from `--oidc-issuer`"
-            raise _refuse(Rejected(INVALID_TOKEN.message, hint, cause), credentials.peer)
-        raise _refuse(Rejected("authentication is required", hint), credentials.peer)
+            raise _refuse(InvalidCredentials(INVALID_TOKEN.message, hint, cause), credentials.peer)
+        raise _refuse(InvalidCredentials("authentication is required", hint), credentials.peer)
 
 
 @dataclass(frozen=True, slots=True)
@@ -247,7 +251,7 @@ def _hash_token(token: str) -> bytes:
     return hashlib.sha256(token.encode(errors="surrogatepass")).digest()
 
 
-_NO_IDENTITY = Rejected(
+_NO_IDENTITY = InvalidCredentials(
     "the client certificate has no usable identity", "use a certificate with exactly one URI SAN"
 )
 
@@ -263,7 +267,7 @@ class CertificateAuth:
     accepts: ClassVar[str] = "a client certificate"
     uses_token: ClassVar[bool] = False
 
-    def identify(self, credentials: Credentials) -> Caller | Rejected | None:
+    def identify(self, credentials: Credentials) -> Caller | InvalidCredentials | None:
         """Identify the certificate's holder, or return None if there is no certificate."""
         if (certificate := credentials.certificate) is None:
             return None

@@ -48,7 +48,7 @@ class PolicyRule:
 
 
 @dataclass(frozen=True, slots=True)
-class Policy:
+class AccessPolicy:
     """A list of allow rules. Requests that match no rule are denied."""
 
     rules: tuple[PolicyRule, ...]
@@ -58,10 +58,10 @@ class Policy:
         return any(rule.allows(caller, verb, namespace) for rule in self.rules)
 
 
-def default_policy() -> Policy:
+def default_policy() -> AccessPolicy:
     """Return a policy that lets all callers manage their own instances in every namespace."""
     everywhere = frozenset({ANY})
-    return Policy((PolicyRule(everywhere, frozenset(), everywhere, WILDCARD_VERBS),))
+    return AccessPolicy((PolicyRule(everywhere, frozenset(), everywhere, WILDCARD_VERBS),))
 
 
 def _matches(patterns: frozenset[str], name: str) -> bool:
@@ -72,7 +72,7 @@ def _matches(patterns: frozenset[str], name: str) -> bool:
 class PolicyFile:
     """Authorizes requests against the last valid version of a policy file."""
 
-    file: WatchedFile[Policy]
+    file: WatchedFile[AccessPolicy]
 
     def allows(self, caller: Caller, verb: Verb, namespace: str) -> bool:
         """Return whether the current policy allows the request."""
@@ -114,7 +114,7 @@ class _AccessPolicy(ConfigDocument):
     spec: _PolicySpec
 
 
-def parse_policy(path: str, data: bytes) -> Policy:
+def parse_policy(path: str, data: bytes) -> AccessPolicy:
     """Parse an AccessPolicy document, or raise `InvalidFileError`."""
     document, _ = parse_document(path, data, _AccessPolicy)
-    return Policy(tuple(entry.to_rule() for entry in document.spec.rules))
+    return AccessPolicy(tuple(entry.to_rule() for entry in document.spec.rules))

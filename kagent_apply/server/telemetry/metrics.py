@@ -294,7 +294,7 @@ class OutdatedMetrics(_StoreMetrics[tuple[AgentName, str]]):
         return family
 
 
-@dataclass(frozen=True, slots=True, eq=False)  # The registry hashes collectors by identity.
+@dataclass(frozen=True, eq=False)  # The registry hashes collectors by identity.
 class PairMetrics(Collector):
     """Reports whether each agent's committed revision is available for new instances.
 
@@ -348,7 +348,7 @@ def _collect_pair_problems(pairs: Sequence[PairStatus]) -> Iterator[Metric]:
     )
 
 
-@dataclass(frozen=True, slots=True, eq=False)  # The registry hashes collectors by identity.
+@dataclass(frozen=True, eq=False)  # The registry hashes collectors by identity.
 class AuditMetrics(Collector):
     """Reports the number of records that could not be written to the audit log."""
 
@@ -361,7 +361,7 @@ class AuditMetrics(Collector):
         )
 
 
-@dataclass(frozen=True, slots=True, eq=False)  # The registry hashes collectors by identity.
+@dataclass(frozen=True, eq=False)  # The registry hashes collectors by identity.
 class PoolMetrics(Collector):
     """Reports how this replica's turns use the workers."""
 

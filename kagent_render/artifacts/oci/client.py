@@ -38,7 +38,7 @@ from kagent_render.common.net import (
 )
 from kagent_render.common.trust import is_confidential, is_trusted, trust_hint
 from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
-from kagent_render.manifests.packages.oci_reference import Endpoint
+from kagent_render.manifests.packages.oci_reference import RegistryEndpoint
 
 _BEARER: Final = re.compile(r"\bBearer (.*?)(?:,\s*Basic\b|$)", re.IGNORECASE)
 _MAX_HEADER_LENGTH: Final = 8192
@@ -71,7 +71,7 @@ class _RegistrySession(Session):
 class RegistryClient:
     """An HTTP client for one registry or mirror. `Registry` adds retries and digest verification."""
 
-    def __init__(self, endpoint: Endpoint, timeouts: Timeouts) -> None:
+    def __init__(self, endpoint: RegistryEndpoint, timeouts: Timeouts) -> None:
         self.endpoint = endpoint
         self._authorization: dict[str, str] = {}
         self._denied = _denied_error(endpoint.host, None)
@@ -175,7 +175,7 @@ class RegistryClient:
         return response.json().get("access_token") if response.status_code == 200 else None
 
 
-def _check_recipients(login: Login, endpoint: Endpoint, realm: str | None) -> OciError | None:
+def _check_recipients(login: Login, endpoint: RegistryEndpoint, realm: str | None) -> OciError | None:
     """Return an error if it is unsafe to send `login` to the registry or its token server, or else None.
 
     It is unsafe if the connection could be eavesdropped on, or if the credential helper returns credentials
@@ -194,7 +194,7 @@ def _check_recipients(login: Login, endpoint: Endpoint, realm: str | None) -> Oc
     return None
 
 
-def _check_url(endpoint: Endpoint, url: str, action: str) -> None:
+def _check_url(endpoint: RegistryEndpoint, url: str, action: str) -> None:
     if not endpoint.allows_url(url):
         raise fetch_error(
             f"`{endpoint.host}` {action} `{redact_url(url)}`, which is not a valid HTTPS URL",
@@ -225,7 +225,7 @@ def read_body(
 class _GuardedAdapter(HTTPAdapter):
     """A `requests` adapter that rejects unsafe URLs, limits time and size, and trusts the system CAs."""
 
-    def __init__(self, endpoint: Endpoint, timeouts: Timeouts) -> None:
+    def __init__(self, endpoint: RegistryEndpoint, timeouts: Timeouts) -> None:
         self._endpoint = endpoint
         self._timeout = timeouts.connect, timeouts.read
         variables = (*_OPENSSL_VARIABLES, *_BUNDLE_VARIABLES)

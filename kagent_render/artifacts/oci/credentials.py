@@ -8,7 +8,7 @@ import os
 import re
 import threading
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from pathlib import Path
 from typing import Final
 
@@ -17,8 +17,9 @@ from pydantic import BaseModel, Field, field_validator
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.process import run_unattended
 from kagent_render.common.trust import PROBE_HOST
+from kagent_render.common.values import value_class
 from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
-from kagent_render.manifests.packages.oci_reference import DOCKER_HUB, HUB_NAMES, Endpoint
+from kagent_render.manifests.packages.oci_reference import DOCKER_HUB, HUB_NAMES, RegistryEndpoint
 
 _HELPER_TIMEOUT_SECONDS: Final = 10
 _HUB_SERVER: Final = "https://index.docker.io/v1/"
@@ -38,7 +39,7 @@ class Keychain:
         self._helper_cache: dict[tuple[str, str], Login | None] = {}
         self._lock = threading.Lock()
 
-    def find_login(self, endpoint: Endpoint) -> Login | None:
+    def find_login(self, endpoint: RegistryEndpoint) -> Login | None:
         """Return the credentials from the first configuration file that has any for `endpoint`.
 
         Raises:
@@ -58,7 +59,7 @@ class Keychain:
                 return login
         return None
 
-    def _find_in_config(self, config: DockerConfig, endpoint: Endpoint) -> Login | None:
+    def _find_in_config(self, config: DockerConfig, endpoint: RegistryEndpoint) -> Login | None:
         """Return the registry credentials that one Docker or Podman configuration file provides, if any.
 
         As in Docker, the order is the registry's own helper (`credHelpers`), the default helper
@@ -88,7 +89,7 @@ class Keychain:
             return self._helper_cache[suffix, host]
 
 
-def _host_aliases(endpoint: Endpoint) -> tuple[str, ...]:
+def _host_aliases(endpoint: RegistryEndpoint) -> tuple[str, ...]:
     return tuple(sorted(HUB_NAMES)) if endpoint.host == DOCKER_HUB else (endpoint.host,)
 
 
@@ -101,7 +102,7 @@ def _lookup_keys(host: str, repository: str) -> tuple[str, ...]:
     return tuple("/".join((host, *segments[:count])) for count in range(len(segments), -1, -1))
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Login:
     """Registry credentials.
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, ClassVar, Final, Literal
 
 from pydantic import BaseModel, Field, StrictInt, ValidationError
@@ -19,6 +19,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.formats.json import InvalidJsonError, read_json
+from kagent_render.common.values import value_class
 from kagent_render.manifests.packages.oci_errors import NoMatchingPlatformError, OciError, unsafe_error
 
 EMPTY: Final = "application/vnd.oci.empty.v1+json"
@@ -71,7 +72,7 @@ def tar_compression(media_type: str) -> Compression | None:
     return _COMPRESSIONS[found[1]] if found else None
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Platform:
     """The operating system, architecture and optional CPU variant that an image runs on."""
 
@@ -99,7 +100,7 @@ def parse_platform(text: str) -> Platform:
     return Platform(*text.split("/"))
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Descriptor:
     """A reference to content by digest.
 
@@ -160,7 +161,7 @@ class _DescriptorSchema(BaseModel):
         )
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Tag:
     """A mutable name for a manifest or index."""
 
@@ -177,7 +178,7 @@ class Tag:
         """Accept any content, because a tag has no digest to verify."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ImageManifest:
     """The config and layers of one image or artifact, lowest layer first."""
 
@@ -185,7 +186,7 @@ class ImageManifest:
     layers: tuple[Descriptor, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ImageIndex:
     """A list of manifests for different platforms."""
 

@@ -6,7 +6,6 @@ import json
 import re
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Final, TypeVar
 from urllib.parse import quote
@@ -29,6 +28,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import as_mapping
 from kagent_render.common.net import Backoff, Deadline, FetchContext, run_with_timeout
+from kagent_render.common.values import value_class
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.packages.errors import ArchiveError, Violation
 from kagent_render.manifests.packages.oci_errors import (
@@ -38,7 +38,7 @@ from kagent_render.manifests.packages.oci_errors import (
     too_large_error,
     unsafe_error,
 )
-from kagent_render.manifests.packages.oci_reference import DigestReference, Endpoint, TaggedReference
+from kagent_render.manifests.packages.oci_reference import DigestReference, RegistryEndpoint, TaggedReference
 
 T = TypeVar("T")
 
@@ -54,7 +54,7 @@ _WELL_KNOWN_BLOBS: Final = {compute_digest(data): data for data in (b"", b"{}")}
 _DIGEST_HEADER: Final = re.compile(r"(sha256|sha512):[0-9a-f]+")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Download:
     """Downloaded content, with the response's `Docker-Content-Digest` header."""
 
@@ -71,7 +71,7 @@ class Registry:
     """
 
     def __init__(
-        self, endpoints: Sequence[Endpoint], keychain: Keychain | None, context: FetchContext
+        self, endpoints: Sequence[RegistryEndpoint], keychain: Keychain | None, context: FetchContext
     ) -> None:
         self._limits = context.limits
         self._timeouts = context.timeouts

@@ -136,7 +136,7 @@ class YAMLInvalidError(RenderError, ValueError):
         self.column = column
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, eq=False)
 class YAMLDocument:
     """A parsed YAML document. The values of any Secret are replaced with None."""
 
@@ -396,7 +396,7 @@ def _merge_positions(merged: PositionNode, entries: dict[str, tuple[int, Positio
             entries.update(children)
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, eq=False)
 class LineIndex:
     """The offset at which each line of a file starts."""
 
@@ -445,7 +445,7 @@ class LazyLocator:
         return EagerLocator(self._root, self._start, self._source.lines)
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, eq=False)
 class EagerLocator:
     """Finds the line and column of YAML fields without keeping the file's text, which contains a Secret."""
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import codecs
 import io
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
 
@@ -26,7 +25,7 @@ from kagent_render.common.gotemplate.parse import (
     Action,
     Branch,
     Chain,
-    Command,
+    CommandNode,
     Constant,
     Dot,
     Field,
@@ -47,15 +46,16 @@ from kagent_render.common.gotemplate.runes import decode
 from kagent_render.common.gotemplate.strconv import Overflow
 from kagent_render.common.gotemplate.values import (
     Byte,
-    Cell,
     Scope,
     Strings,
     Struct,
     Value,
+    VariableCell,
     describe_type,
     get_field,
     is_true,
 )
+from kagent_render.common.values import value_class
 
 _ROOT_TEMPLATE: Final = b"systemPrompt"
 _FUNCTIONS: Final = SHORT_CIRCUITS | frozenset(BUILTINS) | {"include"}
@@ -70,7 +70,7 @@ TemplateContext = Mapping[str, str | tuple[str, ...]]
 """The data that a prompt template can read, such as `{{ .Description }}`."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class RenderedTemplate:
     """A template's output text and the keys that it passed to `include`, in order of first use."""
 
@@ -78,7 +78,7 @@ class RenderedTemplate:
     included: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Template:
     """A parsed template, including the named templates that it defines."""
 
@@ -148,7 +148,7 @@ class Execution:
         self._decoder = codecs.getincrementaldecoder("utf-8")()
         self._size = 0
 
-    def visit(self, node: Node | Operand | Command, steps: int = 1) -> None:
+    def visit(self, node: Node | Operand | CommandNode, steps: int = 1) -> None:
         """Record a syntax node's position for error messages, and count it toward the evaluation limit."""
         self.offset = node.offset
         self.budget.spend(steps)
@@ -325,7 +325,7 @@ class Evaluator:
         self.scope: Scope[Value] = Scope(dot)
         self._execution = execution
 
-    def find(self, name: str) -> Cell[Value]:
+    def find(self, name: str) -> VariableCell[Value]:
         """Look up a variable, raising `EvaluationError` if it is not declared."""
         cell = self.scope.find(name)
         if cell is None:
@@ -346,7 +346,7 @@ class Evaluator:
                 self.scope.declare(name, result)
         return result
 
-    def _command(self, dot: Value, command: Command, piped: _Piped) -> Step[Value]:
+    def _command(self, dot: Value, command: CommandNode, piped: _Piped) -> Step[Value]:
         word = command.operands[0]
         if isinstance(word, Function):
             return self._call(dot, word, command.operands[1:], piped)

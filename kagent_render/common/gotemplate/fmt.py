@@ -71,7 +71,7 @@ def sprintf(format_text: bytes, values: Sequence[Value], budget: Budget) -> byte
     return _Formatter(format_text, values, budget).run()
 
 
-@dataclass(slots=True)
+@dataclass
 class Flags:
     """The flags, width and precision of a format directive.
 

@@ -6,7 +6,6 @@ Functions raise `EvaluationError` for arguments that Go would reject.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote_plus
 
@@ -22,6 +21,7 @@ from kagent_render.common.gotemplate.values import (
     is_true,
     unwrap_byte,
 )
+from kagent_render.common.values import value_class
 
 SHORT_CIRCUITS: Final = frozenset({"and", "or"})
 
@@ -44,7 +44,7 @@ _JS: Final = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Builtin:
     """A template function and its signature.
 

@@ -107,7 +107,7 @@ class Pipeline:
 
     variables: tuple[str, ...]
     assigns: bool
-    commands: tuple[Command, ...]
+    commands: tuple[CommandNode, ...]
     offset: int
 
 
@@ -115,7 +115,7 @@ Operand = Constant | Nil | Dot | Field | Variable | Function | Chain | Pipeline
 
 
 @value_class
-class Command:
+class CommandNode:
     """An operand followed by its arguments, if any."""
 
     operands: tuple[Operand, ...]
@@ -370,12 +370,12 @@ class PipelineParser:
         """
         first = self._stream.peek_word()
         variables, assigns = self._variables(context)
-        commands: list[Command] = []
+        commands: list[CommandNode] = []
         while (token := self._stream.next_word()).kind is not end:
             if token.kind not in _OPERANDS:
                 self._stream.unexpected(token, f"in {context}")
             self._stream.push_back(token)
-            command: Command = yield self._command()
+            command: CommandNode = yield self._command()
             commands.append(command)
         if not commands:
             self._stream.fail(f"{context} has no value", token)
@@ -411,7 +411,7 @@ class PipelineParser:
                 self._stream.fail("expected a second variable after `,` in `range`", token)
         return tuple(names), False
 
-    def _command(self) -> Step[Command]:
+    def _command(self) -> Step[CommandNode]:
         first = self._stream.peek_word()
         operands: list[Operand] = []
         while True:
@@ -426,7 +426,7 @@ class PipelineParser:
             elif token.kind is not TokenKind.PIPE:
                 self._stream.unexpected(token, "in a command")
             break
-        return Command(tuple(operands), first.offset)
+        return CommandNode(tuple(operands), first.offset)
 
     def _operand(self) -> Step[Operand | None]:
         token = self._stream.next_word()

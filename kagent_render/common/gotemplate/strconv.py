@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import math
 import re
-from dataclasses import dataclass
 from fractions import Fraction
 from typing import Final
 
 from kagent_render.common.formats.yaml_scalars import format_go_float
 from kagent_render.common.gotemplate import runes
 from kagent_render.common.gotemplate.errors import EvaluationError, quote_snippet
+from kagent_render.common.values import value_class
 
 _ESCAPES: Final = {
     "a": 0x07,
@@ -137,7 +137,7 @@ def _escape_character(character: str, quote: str, ascii_only: bool) -> str:
     return shown
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Overflow:
     """An integer literal that is too large for Go's `int`. It causes an error only when it is evaluated."""
 

@@ -12,18 +12,19 @@ from dataclasses import dataclass
 from typing import Any, Final, Generic, TypeVar
 
 from kagent_render.common.gotemplate.errors import EvaluationError, quote_snippet
+from kagent_render.common.values import value_class
 
 T = TypeVar("T")
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Byte:
     """A Go uint8, produced by indexing a string."""
 
     value: int
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Strings:
     """A Go `[]string` slice. `capacity` is Go's `cap()`: the length up to which it can be resliced."""
 
@@ -49,7 +50,7 @@ class Strings:
         return Strings(self.items, self.start + first, self.start + end, capacity - first)
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Struct:
     """A Go struct with its exported fields in declaration order."""
 
@@ -113,8 +114,8 @@ def get_field(value: Value, name: str) -> Value:
     return value.fields[name]
 
 
-@dataclass(slots=True)
-class Cell(Generic[T]):
+@dataclass
+class VariableCell(Generic[T]):
     """A mutable template variable."""
 
     name: str
@@ -125,22 +126,22 @@ class Scope(Generic[T]):
     """The template variables in scope, beginning with the built-in `$`. Later ones shadow earlier ones."""
 
     def __init__(self, value: T) -> None:
-        self._stack: list[Cell[T]] = []
-        self._named: dict[str, list[Cell[T]]] = {}
+        self._stack: list[VariableCell[T]] = []
+        self._named: dict[str, list[VariableCell[T]]] = {}
         self.declare("$", value)
 
     def declare(self, name: str, value: T) -> None:
         """Push a new variable."""
-        cell = Cell(name, value)
+        cell = VariableCell(name, value)
         self._stack.append(cell)
         self._named.setdefault(name, []).append(cell)
 
-    def find(self, name: str) -> Cell[T] | None:
+    def find(self, name: str) -> VariableCell[T] | None:
         """Return the innermost variable with this name, or None."""
         cells = self._named.get(name)
         return cells[-1] if cells else None
 
-    def last(self, count: int) -> list[Cell[T]]:
+    def last(self, count: int) -> list[VariableCell[T]]:
         """Return the `count` most recent variables in declaration order."""
         return self._stack[len(self._stack) - count :]
 

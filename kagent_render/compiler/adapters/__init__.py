@@ -12,13 +12,13 @@ if TYPE_CHECKING:
 
 
 @functools.cache
-def get_adapter(variant: Variant, *, stock: bool = False) -> Adapter:
+def get_adapter(variant: Variant, *, run_by_controller: bool = False) -> Adapter:
     """Import and return the module that configures a Harness's type of runtime, such as `claude`.
 
-    If `stock` is true, return the adapter for the runtime image that ships with kagent.
+    If `run_by_controller` is true, return the adapter for the runtime image that ships with kagent.
     """
-    if stock:
-        from kagent_render.compiler.adapters.stock import ADAPTERS
+    if run_by_controller:
+        from kagent_render.compiler.adapters.controller import ADAPTERS
 
         return ADAPTERS[variant]
     match variant:

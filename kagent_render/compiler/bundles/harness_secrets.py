@@ -94,7 +94,7 @@ def check_destinations(
     if not rules_by_key:
         return
 
-    adapter = get_adapter(bundle.harness.variant, stock=bundle.stock)
+    adapter = get_adapter(bundle.harness.variant, run_by_controller=bundle.run_by_controller)
     variables = {variable.name: variable for variable in env}
     for header in (*secret_headers(bundle, adapter, variables), *policy_headers(bundle)):
         if not isinstance(header.secret, SecretKeyRef):
@@ -200,7 +200,7 @@ def _may_receive(entry: EnvEntry, destination: Destination) -> bool:
 
 def _list_readers(bundle: Bundle, variable: str) -> list[tuple[Provider, EgressUse]]:
     """Return the sandbox's models that read their key from a variable, each with the server that it calls."""
-    adapter = get_adapter(bundle.harness.variant, stock=bundle.stock)
+    adapter = get_adapter(bundle.harness.variant, run_by_controller=bundle.run_by_controller)
     readers = []
     for provider in bundle.providers:
         if PROVIDERS[provider.model.provider].key_variable == variable:

@@ -17,7 +17,7 @@ from kagent_render.compiler.capabilities.loader import (
     read_custom_record,
 )
 from kagent_render.compiler.model.policy import Policy
-from kagent_render.compiler.resolve.skills import Delivery
+from kagent_render.compiler.resolve.skills import SkillDelivery
 from kagent_render.manifests.config import RenderConfig, is_in_nested_project
 from kagent_render.manifests.globs import compile_filter, literal_prefix
 
@@ -172,9 +172,9 @@ def _unreadable_directory_error(error: ReadError) -> Diagnostic:
     )
 
 
-def choose_delivery(record: CapabilityRecord, policy: Policy) -> Delivery:
+def choose_delivery(record: CapabilityRecord, policy: Policy) -> SkillDelivery:
     """Return how a runtime gets its skills. Copies need a runtime that accepts uploads."""
-    if policy.stock_runtimes:
-        return Delivery.CONTROLLER
+    if policy.run_by_controller:
+        return SkillDelivery.CONTROLLER
     accepts_uploads = record.is_kagent_runtime or record.runtime_name == CONFORMING_RUNTIME
-    return Delivery.COPY if accepts_uploads else Delivery.DOWNLOAD
+    return SkillDelivery.COPY if accepts_uploads else SkillDelivery.DOWNLOAD

@@ -26,10 +26,10 @@ from kagent_render.common.formats.json import CanonicalFormError, json_digest
 from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import value_class
-from kagent_render.compiler.lock.layout import Header, LockSchemaError, parse_lock
+from kagent_render.compiler.lock.layout import LockHeader, LockSchemaError, parse_lock
 from kagent_render.compiler.lock.model import FORMAT, SECTIONS, Lock
 from kagent_render.compiler.targets.base import delivery_annotations
-from kagent_render.manifests.config import LOCK_ONLY_TARGETS
+from kagent_render.manifests.config import CONTROLLER_TARGETS
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.paths import CONFIG_API_VERSION, object_name
 
@@ -64,7 +64,7 @@ class LockCodec(Generic[AnyLock]):
     """
 
     kind: str
-    parse: Callable[[Header], AnyLock]
+    parse: Callable[[LockHeader], AnyLock]
     dump: Callable[[AnyLock], str]
 
 
@@ -171,7 +171,7 @@ def _is_newer(value: Any) -> bool:
 
 
 def _parse_document(value: Any, codec: LockCodec[AnyLock]) -> AnyLock:
-    header = Header.decode(value, ())
+    header = LockHeader.decode(value, ())
     if header.api_version != CONFIG_API_VERSION:
         raise LockSchemaError(("apiVersion",), f"must be `{CONFIG_API_VERSION}`")
     if header.kind != codec.kind:
@@ -252,7 +252,7 @@ def dump_lock(lock: Lock) -> str:
     """Serialize an agent's lock as canonical YAML."""
     spec = {name: lock.spec[name] for name in SECTIONS if name in lock.spec}
     metadata: dict[str, Any] = {"namespace": lock.pair.namespace, "name": object_name(lock.pair)}
-    if lock.target not in LOCK_ONLY_TARGETS and (annotations := delivery_annotations(spec)):
+    if lock.target not in CONTROLLER_TARGETS and (annotations := delivery_annotations(spec)):
         metadata["annotations"] = annotations
     return dump_yaml({"apiVersion": CONFIG_API_VERSION, "kind": KIND, "metadata": metadata, "spec": spec})
 

@@ -11,7 +11,7 @@ from kagent_render.common.diagnostics.model import FieldPath, PairRef, format_fi
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.errors import RenderError
 from kagent_render.compiler.lock.model import Entry, Lock
-from kagent_render.manifests.config import LOCK_ONLY_TARGETS
+from kagent_render.manifests.config import CONTROLLER_TARGETS
 from kagent_render.manifests.paths import NAME_PATTERN
 
 _VALIDATION_MESSAGES: Final = {
@@ -55,13 +55,13 @@ class LockSection(BaseModel):
             ) from None
 
 
-class Copy(LockSection):
+class EmbeddedObject(LockSection):
     """A part of a lock that also has the fields of an object."""
 
     model_config = ConfigDict(extra="ignore")
 
 
-class Named(Copy):
+class Named(EmbeddedObject):
     """The copy of an object, or the metadata of a lock."""
 
     name: str
@@ -71,7 +71,7 @@ class _Metadata(Named):
     namespace: str
 
 
-class Header(Copy):
+class LockHeader(EmbeddedObject):
     """The fields that the locks of agents and of PlatformAgents have in common."""
 
     api_version: str
@@ -91,7 +91,7 @@ class _Plugin(Named):
     servers: dict[str, _PluginServer] = {}
 
 
-class _Agent(Copy):
+class _Agent(EmbeddedObject):
     template: str = ""
     name: str = ""
     kind: str = ""
@@ -102,7 +102,7 @@ class _Agent(Copy):
     plugins: list[_Plugin] = []
 
 
-class _Server(Copy):
+class _Server(EmbeddedObject):
     pinned: dict[str, str] = {}
 
 
@@ -141,12 +141,12 @@ class _Spec(LockSection):
     skill_delivery: str = ""
     agent: Named = Field(default=None)  # type: ignore[assignment]
     agents: dict[_Path, _Agent]
-    models: dict[str, Copy] = {}
+    models: dict[str, EmbeddedObject] = {}
     servers: dict[str, _Server] = {}
-    egress_policies: dict[str, Copy] = {}
-    config_maps: dict[str, Copy] = {}
-    secret_keys: dict[str, Copy] = {}
-    objects: dict[str, Copy] = {}
+    egress_policies: dict[str, EmbeddedObject] = {}
+    config_maps: dict[str, EmbeddedObject] = {}
+    secret_keys: dict[str, EmbeddedObject] = {}
+    objects: dict[str, EmbeddedObject] = {}
     sandboxes: dict[_Path, _Sandbox] = {}
     digests: dict[_Path, dict[str, str]] = {}
     revision: str
@@ -158,7 +158,7 @@ def check_object_name(name: str, path: FieldPath) -> None:
         raise LockSchemaError(path, "must be a valid object name")
 
 
-def parse_lock(header: Header) -> Lock:
+def parse_lock(header: LockHeader) -> Lock:
     """Return an agent's lock, without verifying its digest. Raises LockSchemaError."""
     spec = _Spec.decode(header.spec, ("spec",))
     if "/" not in spec.agents:
@@ -196,7 +196,7 @@ def _check_agent(spec: _Spec, path: str, entry: Entry) -> None:
 def _check_sandbox(spec: _Spec, path: str, entry: Entry) -> None:
     if path not in spec.agents:
         raise LockSchemaError(("spec", "sandboxes", path), "must be the path of an agent")
-    if spec.target not in LOCK_ONLY_TARGETS:
+    if spec.target not in CONTROLLER_TARGETS:
         name = spec.digests.get(path, {}).get("actorTemplate", "").partition("@")[0]
         check_object_name(name, ("spec", "digests", path, "actorTemplate"))
     for origin, headers in entry.get("reaches", {}).items():

@@ -144,7 +144,7 @@ class Bundle:
 
     `path` names the Dedicated sub-agent, such as `reviewer/critic`, or is empty for the root agent's sandbox.
     `on_kagent_runtime` is true if the sandbox runs on kagent-runtime, which neither calls the kagent
-    controller nor downloads skills. `stock` is true if kagent's controller runs the sandbox.
+    controller nor downloads skills. `run_by_controller` is true if kagent's controller runs the sandbox.
     """
 
     namespace: str
@@ -158,7 +158,7 @@ class Bundle:
     on_kagent_runtime: bool
     harness_models: tuple[HarnessModel, ...] = ()
     egress_policies: tuple[EgressPolicy, ...] = ()
-    stock: bool = False
+    run_by_controller: bool = False
     file_types: tuple[str, ...] = ()
     """The media types of the files that the runtime accepts in a message, by its capability record."""
 
@@ -176,11 +176,11 @@ class Bundle:
     @property
     def calls_controller(self) -> bool:
         """Whether the runtime must be able to connect to kagent's controller."""
-        return self.stock or not (self.on_kagent_runtime or self.harness.variant is Variant.BYO)
+        return self.run_by_controller or not (self.on_kagent_runtime or self.harness.variant is Variant.BYO)
 
     def fetched_skills(self, member: AgentConfiguration) -> tuple[ResolvedSkill, ...]:
         """Return the agent's skills if this runtime downloads skills itself, and otherwise none."""
-        if self.stock:  # Substrate mounts OCI skills as volumes.
+        if self.run_by_controller:  # Substrate mounts OCI skills as volumes.
             return tuple(skill for skill in member.skills if not isinstance(skill.source.origin, OciSource))
         return () if self.on_kagent_runtime else member.skills
 
@@ -194,7 +194,7 @@ class Bundle:
 
     def public_model_origins(self) -> Iterator[tuple[str, Provider]]:
         """Yield the model providers' public API addresses, which kagent allows even if `baseUrl` is set."""
-        if self.stock and self.harness.variant in (Variant.KAGENT, Variant.BYO):
+        if self.run_by_controller and self.harness.variant in (Variant.KAGENT, Variant.BYO):
             yield from (
                 (provider.public_origin, provider) for provider in self.providers if provider.public_origin
             )

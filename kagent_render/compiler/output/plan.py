@@ -66,7 +66,7 @@ def plan_output(
     kept: Iterable[AgentRef] = (),
     harnesses: Iterable[tuple[str, bytes]] = (),
     *,
-    locks_only: bool = False,
+    run_by_controller: bool = False,
     deploys_plugins: bool = False,
 ) -> OutputPlan:
     """Work out all files of the output directory, including the kustomizations and `.gitattributes`.
@@ -75,8 +75,8 @@ def plan_output(
         rendered: Each agent or PlatformAgent that compiled, with the files in its directory.
         kept: Agents and PlatformAgents that failed but have earlier output, which stays in place.
         harnesses: The path and the content of each Harness's lock. No kustomization lists these.
-        locks_only: Whether the agents have nothing to deploy. A kustomization is written even so. Without
-            it, Flux would apply the locks when it scans a parent directory for manifests.
+        run_by_controller: Whether the agents have nothing to deploy. A kustomization is written even so.
+            Without it, Flux would apply the locks when it scans a parent directory for manifests.
         deploys_plugins: Whether the PlatformAgents' directories have objects. Otherwise each is a
             Component, which users add to their own overlay.
 
@@ -90,10 +90,10 @@ def plan_output(
         directory = agent_directory(ref)
         files |= {f"{directory}/{path}": content for path, content in owned.items()}
     pairs = {ref for ref in (*by_agent, *kept) if isinstance(ref, PairRef)}
-    deployed: list[AgentRef] = [] if locks_only else list(pairs)
+    deployed: list[AgentRef] = [] if run_by_controller else list(pairs)
     deployed += {*by_agent, *kept} - pairs if deploys_plugins else ()
     if pairs or deployed or namespaces:
-        resources = _list_resources(deployed, () if locks_only else namespaces)
+        resources = _list_resources(deployed, () if run_by_controller else namespaces)
         for path, listed in resources.items():
             files[path] = kustomization_text(listed).encode()
     if files or kept:

@@ -38,12 +38,12 @@ def tool_approvals(agent: AgentConfiguration, bundle: Bundle) -> dict[tuple[str,
         if any(flags) and not all(flags) and not bundle.on_kagent_runtime:
             value = APPROVAL_AMBIGUOUS  # Only kagent-runtime promises that the stricter binding wins.
         result[label, name] = value
-    return expand_pinned(result, pinned_tools(agent), is_enforced=not bundle.stock)
+    return expand_pinned(result, pinned_tools(agent), is_enforced=not bundle.run_by_controller)
 
 
 def ignores_tool_lists(bundle: Bundle) -> bool:
-    """Return whether a binding gives all of a server's tools, as on kagent's stock Claude runtime."""
-    return bundle.stock and bundle.harness.variant is Variant.CLAUDE
+    """Return whether a binding gives all of a server's tools, as on kagent's own Claude runtime."""
+    return bundle.run_by_controller and bundle.harness.variant is Variant.CLAUDE
 
 
 def pinned_tools(agent: AgentConfiguration) -> PinnedTools:

@@ -32,7 +32,7 @@ Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
 _SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
 
-class Delivery(Enum):
+class SkillDelivery(Enum):
     """How a runtime gets its skills."""
 
     COPY = "copy"
@@ -45,30 +45,32 @@ class Delivery(Enum):
     """The same, but kagent's controller gives it whole plugins, so it also starts their MCP servers."""
 
 
-class Request(NamedTuple):
+class SkillRequest(NamedTuple):
     """The skills that a template selects from an artifact, and how its runtime gets them."""
 
     names: tuple[str, ...]
     is_plugin: bool
-    delivery: Delivery
+    delivery: SkillDelivery
 
     def is_met_by(self, copy: Package) -> bool:
         """Return whether committed copies can stand in for the artifact."""
         needed = ["SKILL.md"]
         if self.is_plugin:
             needed = ["plugin.json", *(f"{skill_directory(name)}/SKILL.md" for name in self.names)]
-        return self.delivery is Delivery.COPY and all(path in copy.files for path in needed)
+        return self.delivery is SkillDelivery.COPY and all(path in copy.files for path in needed)
 
 
-Requests = Mapping[ArtifactSource, Collection[Request]]
+SkillRequests = Mapping[ArtifactSource, Collection[SkillRequest]]
 
 
-def list_requests(template: AgentTemplate, delivery: Delivery) -> Iterator[tuple[ArtifactSource, Request]]:
+def list_requests(
+    template: AgentTemplate, delivery: SkillDelivery
+) -> Iterator[tuple[ArtifactSource, SkillRequest]]:
     """Yield what an AgentTemplate needs from each of its artifacts."""
     for skill in template.skills:
-        yield skill.source, Request((skill.name,), False, delivery)
+        yield skill.source, SkillRequest((skill.name,), False, delivery)
     for plugin in template.plugins:
-        yield plugin.source, Request(plugin.skills, True, delivery)
+        yield plugin.source, SkillRequest(plugin.skills, True, delivery)
 
 
 class PinnedArtifact(NamedTuple):
@@ -95,7 +97,7 @@ def artifact_fields(template: AgentTemplate) -> Iterator[tuple[FieldPath, Artifa
 
 
 def pin_artifacts(
-    template: AgentTemplate, packages: Packages, delivery: Delivery = Delivery.COPY
+    template: AgentTemplate, packages: Packages, delivery: SkillDelivery = SkillDelivery.COPY
 ) -> tuple[PinnedContent, list[Diagnostic]]:
     """Validate a template's selected skills and compute their digests."""
     pinner = _ArtifactPinner(template, packages, delivery)
@@ -133,7 +135,7 @@ def check_skill_names(template: AgentTemplate) -> Iterator[Diagnostic]:
 class _ArtifactPinner:
     """Collects the pinned skills, artifacts and diagnostics of one template."""
 
-    def __init__(self, template: AgentTemplate, packages: Packages, delivery: Delivery) -> None:
+    def __init__(self, template: AgentTemplate, packages: Packages, delivery: SkillDelivery) -> None:
         self.skills: list[ResolvedSkill] = []
         self.artifacts: list[PinnedArtifact] = []
         self.diagnostics: list[Diagnostic] = []
@@ -143,13 +145,15 @@ class _ArtifactPinner:
 
     def add_skill(self, index: int, name: str, source: ArtifactSource) -> None:
         field: FieldPath = ("spec", "skills", index)
-        outcome = self._lookup(source, (*field, "source"), Request((name,), False, self._delivery))
+        outcome = self._lookup(source, (*field, "source"), SkillRequest((name,), False, self._delivery))
         content = None
         if isinstance(outcome, Package):
             from kagent_render.manifests.packages.selection import select_skill
 
             content = SkillFiles(outcome, Package({}))
-            outcome, findings = select_skill(outcome, name, is_downloaded=self._delivery is not Delivery.COPY)
+            outcome, findings = select_skill(
+                outcome, name, is_downloaded=self._delivery is not SkillDelivery.COPY
+            )
             self._report_findings(source, findings, field, ())
         if outcome is not None:
             self._select(name, source, outcome.skills[name], (*field, "name"), content)
@@ -158,7 +162,7 @@ class _ArtifactPinner:
     def add_plugin(self, index: int, source: ArtifactSource, selected: tuple[str, ...]) -> None:
         """Record a digest for each skill that the template selects from a plugin (a collection of skills)."""
         field: FieldPath = ("spec", "plugins", index)
-        outcome = self._lookup(source, (*field, "source"), Request(selected, True, self._delivery))
+        outcome = self._lookup(source, (*field, "source"), SkillRequest(selected, True, self._delivery))
         contents = {}
         if isinstance(outcome, Package):
             from kagent_render.manifests.packages.plugin import MANIFEST_FILE
@@ -172,13 +176,13 @@ class _ArtifactPinner:
                 outcome,
                 source.path,
                 selected,
-                is_downloaded=self._delivery is not Delivery.COPY,
-                loads_servers=self._delivery is Delivery.CONTROLLER,
+                is_downloaded=self._delivery is not SkillDelivery.COPY,
+                loads_servers=self._delivery is SkillDelivery.CONTROLLER,
             )
             self._report_findings(source, findings, (*field, "source"), (*field, "skills"))
         if outcome is None:
             return
-        if self._delivery is Delivery.CONTROLLER:
+        if self._delivery is SkillDelivery.CONTROLLER:
             self._check_plugin_name(outcome, (*field, "source"))
         for position, name in enumerate(selected):
             path = "/".join(filter(None, (source.path, "skills", name)))
@@ -200,7 +204,7 @@ class _ArtifactPinner:
             )
 
     def _lookup(
-        self, source: ArtifactSource, field: FieldPath, request: Request
+        self, source: ArtifactSource, field: FieldPath, request: SkillRequest
     ) -> Package | PinnedSelection | None:
         """Return an artifact's files, or their committed copies, or else its digests from an existing lock.
 

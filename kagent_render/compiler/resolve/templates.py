@@ -17,7 +17,7 @@ from kagent_render.compiler.resolve.mcp import resolve_server
 from kagent_render.compiler.resolve.output_schema import read_output_schema
 from kagent_render.compiler.resolve.prompts import Prompt, compose_prompt
 from kagent_render.compiler.resolve.providers import resolve_provider
-from kagent_render.compiler.resolve.skills import Delivery, Packages, PinnedArtifact, pin_artifacts
+from kagent_render.compiler.resolve.skills import Packages, PinnedArtifact, SkillDelivery, pin_artifacts
 from kagent_render.manifests.external import is_stand_in, report_missing
 from kagent_render.manifests.hub import (
     Agent,
@@ -84,7 +84,7 @@ def resolve_template(
     index: ObjectIndex,
     packages: Packages,
     providers: dict[ObjectRef, Provider] | None = None,
-    delivery: Delivery = Delivery.COPY,
+    delivery: SkillDelivery = SkillDelivery.COPY,
 ) -> Resolution:
     """Resolve a template's model, prompt, MCP servers, skills and plugins, collecting all errors.
 

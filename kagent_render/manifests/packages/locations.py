@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from typing import Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.manifests.packages.package import Survey
+from kagent_render.manifests.packages.package import ArtifactSurvey
 
 _MAX_LISTED: Final = 10
 
 
-def suggest_skill_path(survey: Survey, name: str) -> str:
+def suggest_skill_path(survey: ArtifactSurvey, name: str) -> str:
     """Return a hint that says what to write to get the skill `name`, or which skills there are."""
     matches = [directory for directory in survey.skills if directory.rpartition("/")[2] == name]
     if matches:
@@ -26,7 +26,7 @@ def suggest_skill_path(survey: Survey, name: str) -> str:
     return "it has no `SKILL.md` in any directory, so choose another source or version"
 
 
-def suggest_plugin_path(survey: Survey, selected: Sequence[str]) -> str:
+def suggest_plugin_path(survey: ArtifactSurvey, selected: Sequence[str]) -> str:
     """Return a hint for a source without a usable `plugin.json`, from which `selected` skills are wanted."""
     if survey.plugins:
         return f"set `path` to a directory with a `plugin.json`: {format_directories(survey.plugins)}"

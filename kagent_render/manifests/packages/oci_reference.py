@@ -125,7 +125,7 @@ def _malformed_error(problem: str) -> OciError:
 
 
 @value_class
-class Endpoint:
+class RegistryEndpoint:
     """A repository on a registry or mirror.
 
     `insecure_hosts` lists the hosts that may be contacted over plain HTTP. The list is empty if the endpoint
@@ -167,7 +167,7 @@ class Endpoint:
 
 def list_endpoints(
     reference: DigestReference | TaggedReference, mirrors: Mapping[str, str], insecure: Collection[str]
-) -> tuple[Endpoint, ...]:
+) -> tuple[RegistryEndpoint, ...]:
     """Return the endpoints to try, mirrors first. `mirrors` maps a registry to its mirror's `host/path`."""
     found = []
     for registry, mirror in mirrors.items():
@@ -179,6 +179,6 @@ def list_endpoints(
     return tuple(dict.fromkeys(found))
 
 
-def _make_endpoint(host: str, repository: str, insecure: Collection[str]) -> Endpoint:
+def _make_endpoint(host: str, repository: str, insecure: Collection[str]) -> RegistryEndpoint:
     plain = frozenset(name.lower() for name in insecure)
-    return Endpoint(host, repository, plain if host in plain else frozenset())
+    return RegistryEndpoint(host, repository, plain if host in plain else frozenset())

@@ -46,7 +46,7 @@ def is_text(data: bytes) -> bool:
 
 
 @value_class
-class Survey:
+class ArtifactSurvey:
     """What a whole artifact holds, including the part outside `source.path`. Paths start at its top.
 
     Attributes:
@@ -60,7 +60,7 @@ class Survey:
     broken_links: tuple[str, ...] = ()
 
 
-def survey_paths(paths: Iterable[str], broken_links: Iterable[str] = ()) -> Survey:
+def survey_paths(paths: Iterable[str], broken_links: Iterable[str] = ()) -> ArtifactSurvey:
     """Find the skills and plugins among the paths of an artifact's files."""
     skills, plugins = [], []
     for path in sorted(paths):
@@ -70,7 +70,7 @@ def survey_paths(paths: Iterable[str], broken_links: Iterable[str] = ()) -> Surv
         # Claude, Codex and Cursor keep their own formats in directories such as `.claude-plugin`.
         elif name == "plugin.json" and not directory.rpartition("/")[2].startswith("."):
             plugins.append(directory)
-    return Survey(tuple(skills), tuple(plugins), tuple(sorted(broken_links)))
+    return ArtifactSurvey(tuple(skills), tuple(plugins), tuple(sorted(broken_links)))
 
 
 @value_class
@@ -89,7 +89,7 @@ class Package:
     links: Mapping[str, str] = field(default_factory=dict)
     outside: tuple[str, ...] = ()
     location: str = field(default="", compare=False, repr=False)
-    survey: Survey | None = field(default=None, compare=False, repr=False)
+    survey: ArtifactSurvey | None = field(default=None, compare=False, repr=False)
     _paths: tuple[str, ...] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:

@@ -10,13 +10,13 @@ from __future__ import annotations
 import itertools
 import unicodedata
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.errors import RenderError
+from kagent_render.common.values import value_class
 from kagent_render.manifests.packages.locations import suggest_skill_path
 from kagent_render.manifests.packages.package import Package, PinnedSelection, survey_paths, tree_digest
 
@@ -45,7 +45,7 @@ _YAML_1_2_SUBSTITUTES: Final = {0x85: "\u2003", 0x2028: "\u2003", 0x2029: "\u200
 """Replacements for characters that are special to PyYAML (YAML 1.1) but ordinary in YAML 1.2."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class ContentProblem:
     """A problem in an artifact's content. The caller turns it into a diagnostic for a manifest field.
 

@@ -11,7 +11,6 @@ import io
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
@@ -20,6 +19,7 @@ from ruamel.yaml import YAML
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString, LiteralScalarString
 
 from kagent_render.common.diagnostics.model import FieldPath
+from kagent_render.common.values import value_class
 from kagent_render.manifests.objects import get_field, walk_fields
 
 _DOCUMENT_START: Final = re.compile(
@@ -30,7 +30,7 @@ _SAFE_UNQUOTED: Final = re.compile(r"(?!(?i:y|n|yes|no|on|off)$)[A-Za-z/].*")
 """Matches text that is read the same without quotes in YAML 1.1 (Kubernetes) and YAML 1.2 (ruamel.yaml)."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class Replacement:
     """The documents to write in place of one document.
 
@@ -43,7 +43,7 @@ class Replacement:
     move: Callable[[FieldPath], FieldPath | None] = lambda path: path
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class _Comment:
     text: str
     field: FieldPath | None

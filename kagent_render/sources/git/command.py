@@ -6,12 +6,13 @@ import os
 import re
 import subprocess
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from pathlib import Path
 from typing import Final
 
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
+from kagent_render.common.values import value_class
 
 # Git sets these variables for hooks. Inheriting them could redirect a command to the wrong repository.
 _REPOSITORY_VARIABLES: Final = (
@@ -52,7 +53,7 @@ class GitUnavailableError(GitCommandError):
     """Git is missing or refuses the repository, so the failure says nothing about the question we asked."""
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class GitResult:
     """The exit status and output of a `git` command."""
 
@@ -66,7 +67,7 @@ class GitResult:
         return self.stdout.decode(errors="replace").strip()
 
 
-@dataclass(frozen=True, slots=True)
+@value_class
 class GitRunner:
     """Runs `git` commands in the directory `repository`.
 

@@ -105,7 +105,7 @@ class Build:
 
 
 @dataclass
-class Context:
+class BuildContext:
     """One version of a repository, and the means to build its sources.
 
     Attributes:
@@ -172,7 +172,7 @@ class Source:
     """Why any account may have roles that are not among `objects`, if so."""
 
     def __init__(
-        self, context: Context, label: str, path: str, parent: Source | None, definition: Document | None
+        self, context: BuildContext, label: str, path: str, parent: Source | None, definition: Document | None
     ) -> None:
         self.context, self.checkout = context, context.checkout
         self.label, self.path, self.parent, self.definition = label, path, parent, definition

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from kagent_render.common.formats.document import Document
 from kagent_review.inventory.blobs import Blob
 from kagent_review.inventory.kinds.base import (
-    Context,
+    BuildContext,
     Source,
     is_object,
 )
@@ -18,7 +18,7 @@ class FileSource(Source):
 
     is_plain = True
 
-    def __init__(self, context: Context, path: str) -> None:
+    def __init__(self, context: BuildContext, path: str) -> None:
         super().__init__(context, path, path, None, None)
         self.files = {path}
 

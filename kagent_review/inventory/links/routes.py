@@ -42,7 +42,7 @@ LOGIN_PROXY: Final = re.compile(r"(oauth2?|auth|oidc|rbac|vouch|goauthentik)[-_/
 _UPSTREAM: Final = re.compile(r"(?i)mcp|tool|/sse|upstream|backend|target")
 
 
-@dataclass(slots=True)
+@dataclass
 class Route:
     """Where requests to an MCP server go. Routes are cached, so callers must not modify them.
 

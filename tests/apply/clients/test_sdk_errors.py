@@ -23,7 +23,7 @@ from google.protobuf.json_format import ParseDict
 from kagent_apply import RunningServer
 from kagent_apply.conversations.conversations import Conversations
 from kagent_apply.loop import run_on_loop
-from kagent_apply.model.errors import Reason
+from kagent_apply.model.errors import RpcReason
 from kagent_apply.server.errors import RpcError, RpcFailure
 from tests.apply.clients.service import NEEDS_APPROVAL, Service, bearer
 from tests.apply.server.a2a_agent import NAMESPACE
@@ -90,14 +90,14 @@ def cases(service: Service) -> Iterator[list[Case]]:
         r"^\| `(\w+)` \| (.+?) \|", read_page("docs/reference/instance-api.md"), re.M
     ):
         statuses |= dict.fromkeys(re.findall("`([A-Z_]+)`", cell), status)
-    for reason in sorted(set(Reason) - {case.reason for case in found}):
+    for reason in sorted(set(RpcReason) - {case.reason for case in found}):
         found.append(Case(reason, "", found[0].tenant, {"message": message(reason)}))
     send = Conversations.send
 
     async def fail_on_request(conversations: Conversations, instance: Any, sent: Any, **options: Any) -> Any:
         text = sent.parts[0].text
         if text in statuses:
-            raise RpcError(RpcFailure(statuses[text], Reason(text), "a long cause " * 500, "retry"))
+            raise RpcError(RpcFailure(statuses[text], RpcReason(text), "a long cause " * 500, "retry"))
         return await send(conversations, instance, sent, **options)
 
     with patch.object(Conversations, "send", fail_on_request):

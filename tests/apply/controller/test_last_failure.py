@@ -13,7 +13,7 @@ import yaml
 
 from kagent_apply import Client
 from kagent_apply.revisions.outages import LastFailure
-from kagent_runtime.engine import Progress, TurnError
+from kagent_runtime.engine import TurnError, TurnState
 from kagent_runtime.protocol import read_failure
 from tests.apply.cli.real_server import wait_for
 from tests.apply.controller.cluster import Cluster, Replica, objects
@@ -66,7 +66,7 @@ def test_crash_is_named_without_its_instance(cluster: Cluster, pool: Pool, clien
 def test_runtime_cannot_put_text_into_the_status(cluster: Cluster, client: Client) -> None:
     def fail_turn(reason: str) -> str:
         error = TurnError(reason, "gooseberry (HTTP 403)", "gooseberry")
-        with patch.object(Progress, "count_request", side_effect=error):
+        with patch.object(TurnState, "count_request", side_effect=error):
             failure = read_failure(client.send(NAMESPACE, instance, "gooseberry").status)
         assert failure is not None
         return failure.reason

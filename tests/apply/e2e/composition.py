@@ -11,7 +11,7 @@ from kagent_apply.backends.registry import select_backend
 from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.server import components
 from kagent_apply.server.components import Components
-from kagent_apply.server.listener import Server, build_server
+from kagent_apply.server.listener import ApiServer, build_server
 from kagent_apply.settings.model import Settings
 
 LIMITS = OperationLimits(
@@ -21,7 +21,7 @@ LIMITS = OperationLimits(
 
 
 @contextmanager
-def run_in_process(settings: Settings, directory: Path) -> Iterator[tuple[Server, Components]]:
+def run_in_process(settings: Settings, directory: Path) -> Iterator[tuple[ApiServer, Components]]:
     """Start a server, and drain it at the end of the block."""
     with (
         patch.object(components, "OperationLimits", lambda **_: LIMITS),

@@ -9,7 +9,7 @@ from enum import StrEnum
 from threading import RLock
 from typing import Any, TypeVar
 
-from kagent_apply.backends.driver import Actor, ActorName, ActorState, Route
+from kagent_apply.backends.driver import Actor, ActorName, ActorRoute, ActorState
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverDeniedError,
@@ -80,7 +80,7 @@ class MemoryDriver:
         assert actor.actor_template == member.actor_template
         return self._call(actor.name, "restrict", timeout, lambda: self._require_actor(actor))
 
-    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[Route, bool]:
+    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[ActorRoute, bool]:
         raise AssertionError("only a turn starts an actor")
 
     def suspend(self, actor: Actor, timeout: float) -> Actor:

@@ -12,7 +12,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.instances.waiting import _result_or_raise
-from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.errors import RpcReason, StatusCode
 from kagent_apply.model.instance import (
     AgentName,
     FailureReason,
@@ -150,63 +150,68 @@ def with_a_bug() -> object:
 
 CLAIMED = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
 CREATE, SUSPEND, RESUME, DELETE = OPERATIONS
-CASES: list[tuple[Arrange, StatusCode, Reason | FailureReason]] = [
-    (no_revision, StatusCode.FAILED_PRECONDITION, Reason.NO_REVISION_SERVES),
-    (ref_not_read, StatusCode.UNAVAILABLE, Reason.REVISION_UNKNOWN),
-    (used_for_another_agent, StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED),
-    (after_operations(CREATE, CREATE, SUSPEND), StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE),
-    (after_operations(CREATE, CREATE, DELETE), StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE),
-    (after_operations(RESUME, CREATE), StatusCode.ABORTED, Reason.WRONG_STATE),
-    (after_operations(SUSPEND, CREATE, SUSPEND), StatusCode.ABORTED, Reason.WRONG_STATE),
-    (after_operations(DELETE, CREATE, DELETE), StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
-    (unknown_instance, StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
-    (other_creator, StatusCode.NOT_FOUND, Reason.INSTANCE_NOT_FOUND),
-    (operation_in_progress, StatusCode.ABORTED, Reason.OPERATION_IN_PROGRESS),
+CASES: list[tuple[Arrange, StatusCode, RpcReason | FailureReason]] = [
+    (no_revision, StatusCode.FAILED_PRECONDITION, RpcReason.NO_REVISION_SERVES),
+    (ref_not_read, StatusCode.UNAVAILABLE, RpcReason.REVISION_UNKNOWN),
+    (used_for_another_agent, StatusCode.ALREADY_EXISTS, RpcReason.REQUEST_ID_USED),
+    (after_operations(CREATE, CREATE, SUSPEND), StatusCode.FAILED_PRECONDITION, RpcReason.WRONG_STATE),
+    (after_operations(CREATE, CREATE, DELETE), StatusCode.FAILED_PRECONDITION, RpcReason.WRONG_STATE),
+    (after_operations(RESUME, CREATE), StatusCode.ABORTED, RpcReason.WRONG_STATE),
+    (after_operations(SUSPEND, CREATE, SUSPEND), StatusCode.ABORTED, RpcReason.WRONG_STATE),
+    (after_operations(DELETE, CREATE, DELETE), StatusCode.NOT_FOUND, RpcReason.INSTANCE_NOT_FOUND),
+    (unknown_instance, StatusCode.NOT_FOUND, RpcReason.INSTANCE_NOT_FOUND),
+    (other_creator, StatusCode.NOT_FOUND, RpcReason.INSTANCE_NOT_FOUND),
+    (operation_in_progress, StatusCode.ABORTED, RpcReason.OPERATION_IN_PROGRESS),
     (
         after_waiting(CLAIMED, LifecycleStatus(State.READY, None, 3)),
         StatusCode.ABORTED,
-        Reason.OPERATION_SUPERSEDED,
+        RpcReason.OPERATION_SUPERSEDED,
     ),
     (
         after_waiting(CLAIMED, LifecycleStatus(State.READY, None, 2)),
         StatusCode.UNAVAILABLE,
-        Reason.OPERATION_ABANDONED,
+        RpcReason.OPERATION_ABANDONED,
     ),
-    (with_fault(CREATE, Fault.NOT_READY), StatusCode.UNAVAILABLE, Reason.TEMPLATES_NOT_READY),
-    (with_fault(CREATE, Fault.REQUEST_LOST), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_UNAVAILABLE),
-    (with_fault(CREATE, Fault.DENIED), StatusCode.UNAVAILABLE, Reason.SUBSTRATE_DENIED),
-    (with_fault(SUSPEND, Fault.REFUSED), StatusCode.FAILED_PRECONDITION, Reason.SUBSTRATE_REFUSED),
+    (with_fault(CREATE, Fault.NOT_READY), StatusCode.UNAVAILABLE, RpcReason.TEMPLATES_NOT_READY),
+    (with_fault(CREATE, Fault.REQUEST_LOST), StatusCode.UNAVAILABLE, RpcReason.SUBSTRATE_UNAVAILABLE),
+    (with_fault(CREATE, Fault.DENIED), StatusCode.UNAVAILABLE, RpcReason.SUBSTRATE_DENIED),
+    (with_fault(SUSPEND, Fault.REFUSED), StatusCode.FAILED_PRECONDITION, RpcReason.SUBSTRATE_REFUSED),
     (with_fault(CREATE, Fault.REFUSED), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_REFUSED),
     (with_fault(CREATE, Fault.GONE, 2), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING),
     (crashed_before_the_creation_is_retried, StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_CRASHED),
     (with_fault(CREATE, Fault.NAME_CLASH, 1), StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISMATCH),
-    (too_many_operations, StatusCode.UNAVAILABLE, Reason.TOO_MANY_OPERATIONS),
-    (while_stopping, StatusCode.UNAVAILABLE, Reason.SERVER_STOPPING),
-    (waited_for_too_long, StatusCode.DEADLINE_EXCEEDED, Reason.DEADLINE_EXCEEDED),
-    (without_a_store, StatusCode.INTERNAL, Reason.DATABASE_FAILED),
-    (with_a_bug, StatusCode.INTERNAL, Reason.INTERNAL),
+    (too_many_operations, StatusCode.UNAVAILABLE, RpcReason.TOO_MANY_OPERATIONS),
+    (while_stopping, StatusCode.UNAVAILABLE, RpcReason.SERVER_STOPPING),
+    (waited_for_too_long, StatusCode.DEADLINE_EXCEEDED, RpcReason.DEADLINE_EXCEEDED),
+    (without_a_store, StatusCode.INTERNAL, RpcReason.DATABASE_FAILED),
+    (with_a_bug, StatusCode.INTERNAL, RpcReason.INTERNAL),
 ]
 
 RPC_REASONS = {
-    Reason.TASK_NOT_FOUND,
-    Reason.TASK_IN_PROGRESS,
-    Reason.TASK_FINISHED,
-    Reason.MESSAGE_ID_USED,
-    Reason.NOT_DELIVERED,
-    Reason.UNSUPPORTED_CONTENT,
-    Reason.PUSH_NOT_SUPPORTED,
-    Reason.VERSION_NOT_SUPPORTED,
-    Reason.INPUT_REQUIRED,
-    Reason.UPDATE_REFUSED,
-    *(Reason.INVALID_REQUEST, Reason.MALFORMED_REQUEST, Reason.NOT_ALLOWED, Reason.LIMIT_EXCEEDED),
+    RpcReason.TASK_NOT_FOUND,
+    RpcReason.TASK_IN_PROGRESS,
+    RpcReason.TASK_FINISHED,
+    RpcReason.MESSAGE_ID_USED,
+    RpcReason.NOT_DELIVERED,
+    RpcReason.UNSUPPORTED_CONTENT,
+    RpcReason.PUSH_NOT_SUPPORTED,
+    RpcReason.VERSION_NOT_SUPPORTED,
+    RpcReason.INPUT_REQUIRED,
+    RpcReason.UPDATE_REFUSED,
     *(
-        Reason.UNAUTHENTICATED,
-        Reason.AUTHENTICATION_UNAVAILABLE,
+        RpcReason.INVALID_REQUEST,
+        RpcReason.MALFORMED_REQUEST,
+        RpcReason.NOT_ALLOWED,
+        RpcReason.LIMIT_EXCEEDED,
     ),
-    *(Reason.CHECKPOINT_NOT_FOUND, Reason.TOO_MANY_CHECKPOINTS, Reason.ACTOR_UNUSABLE),
-    *(Reason.DATABASE_UNAVAILABLE, Reason.DATABASE_FULL),
+    *(
+        RpcReason.UNAUTHENTICATED,
+        RpcReason.AUTHENTICATION_UNAVAILABLE,
+    ),
+    *(RpcReason.CHECKPOINT_NOT_FOUND, RpcReason.TOO_MANY_CHECKPOINTS, RpcReason.ACTOR_UNUSABLE),
+    *(RpcReason.DATABASE_UNAVAILABLE, RpcReason.DATABASE_FULL),
     FailureReason.SNAPSHOT_UNUSABLE,
-    Reason.CALL_NOT_SERVED,
+    RpcReason.CALL_NOT_SERVED,
 }
 """Reasons that are tested in `tests/apply/server`, `tests/apply/cli` and `tests/apply/checkpoints`."""
 
@@ -215,7 +220,7 @@ RPC_REASONS = {
     ("arrange", "status", "reason"), CASES, ids=[f"{status} {reason}" for _, status, reason in CASES]
 )
 def test_error_status_reason_and_message(
-    arrange: Arrange, status: StatusCode, reason: Reason | FailureReason, snapshot: SnapshotAssertion
+    arrange: Arrange, status: StatusCode, reason: RpcReason | FailureReason, snapshot: SnapshotAssertion
 ) -> None:
     with pytest.raises(OperationError) as caught:
         arrange()
@@ -229,4 +234,4 @@ def test_error_status_reason_and_message(
 
 
 def test_cases_cover_every_reason() -> None:
-    assert {reason for *_, reason in CASES} == {*Reason, *FailureReason} - RPC_REASONS
+    assert {reason for *_, reason in CASES} == {*RpcReason, *FailureReason} - RPC_REASONS

@@ -12,7 +12,7 @@ import pytest
 from kagent_apply.backends.driver import ActorState
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
-from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.errors import RpcReason, StatusCode
 from kagent_apply.model.instance import FailureReason, Operation, State
 from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.scenario import ENDS, OPERATIONS, Scenario
@@ -83,8 +83,8 @@ def _reason(case: Case) -> FailureReason | None:
 
 
 RETRYABLE_REASONS = {
-    *(Reason.SUBSTRATE_REFUSED, Reason.SUBSTRATE_DENIED, Reason.SUBSTRATE_UNAVAILABLE),
-    Reason.TEMPLATES_NOT_READY,
+    *(RpcReason.SUBSTRATE_REFUSED, RpcReason.SUBSTRATE_DENIED, RpcReason.SUBSTRATE_UNAVAILABLE),
+    RpcReason.TEMPLATES_NOT_READY,
 }
 """Reasons for errors that do not fail the instance."""
 

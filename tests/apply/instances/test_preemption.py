@@ -7,7 +7,7 @@ import pytest
 from kagent_apply.backends.driver import ActorName
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.service import Operations
-from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.errors import RpcReason, StatusCode
 from kagent_apply.model.instance import Operation, State
 from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.observed_store import no_hook
@@ -65,7 +65,7 @@ def test_other_replica_can_delete_after_lease_expires() -> None:
     scenario, _ = _stall(Operation.RESUME, 3, Fault.REFUSED)
     another = scenario.process()
     reported = _delete_error(scenario, another)
-    assert (reported.status, reported.reason) == (StatusCode.ABORTED, Reason.OPERATION_IN_PROGRESS)
+    assert (reported.status, reported.reason) == (StatusCode.ABORTED, RpcReason.OPERATION_IN_PROGRESS)
     scenario.seconds.now += scenario.limits.lease_seconds
     assert scenario.request(another, Operation.DELETE).status.state is State.DELETED
     scenario.assert_consistent()
@@ -117,7 +117,7 @@ def test_create_retry_is_rejected_during_deletion() -> None:
     scenario.driver.hook = request
     assert scenario.instance().status.state is State.CREATING
     scenario.request(process, Operation.DELETE)
-    assert (reported[0].status, reported[0].reason) == (StatusCode.FAILED_PRECONDITION, Reason.WRONG_STATE)
+    assert (reported[0].status, reported[0].reason) == (StatusCode.FAILED_PRECONDITION, RpcReason.WRONG_STATE)
     assert "being deleted" in reported[0].message
 
 
@@ -126,7 +126,7 @@ def test_waiting_deletion_stops_on_shutdown_and_is_recovered() -> None:
     process.executor.stop.set()
     with pytest.raises(OperationError) as reported:
         scenario.request(process, Operation.DELETE)
-    assert reported.value.reason is Reason.SERVER_STOPPING
+    assert reported.value.reason is RpcReason.SERVER_STOPPING
     assert scenario.driver.calls == []
     assert (scenario.instance().status.state, scenario.instance().status.operation) == (
         State.CREATING,

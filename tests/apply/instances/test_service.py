@@ -19,8 +19,8 @@ from kagent_apply.instances.waiting import _result_or_raise, await_operation, st
 from kagent_apply.model.errors import DriverRejectedError, StatusCode
 from kagent_apply.model.instance import (
     AgentName,
-    Failure,
     FailureReason,
+    InstanceFailure,
     InstanceName,
     LifecycleStatus,
     MemberProgress,
@@ -47,7 +47,7 @@ WRITES = {
     Operation.DELETE: "READY DELETE suspended, DELETING DELETE fenced, DELETED deleted",
 }
 
-CRASHED = Failure(FailureReason.ACTOR_CRASHED, "the Actor of the root has crashed")
+CRASHED = InstanceFailure(FailureReason.ACTOR_CRASHED, "the Actor of the root has crashed")
 SUSPENDING = LifecycleStatus(State.READY, Operation.SUSPEND, 2)
 
 NOW = datetime(2026, 11, 30, 12, tzinfo=UTC)

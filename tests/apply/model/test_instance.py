@@ -10,12 +10,18 @@ from typing import Any
 import pytest
 
 from kagent_apply.api.v1alpha1 import agent_instances_pb2
-from kagent_apply.model.instance import Activity, Operation, State, member_token_digest, new_member_token
+from kagent_apply.model.instance import (
+    InstanceActivity,
+    Operation,
+    State,
+    member_token_digest,
+    new_member_token,
+)
 
 ENUMS: dict[str, type[IntEnum]] = {
     "AgentInstanceState": State,
     "AgentInstanceOperation": Operation,
-    "AgentInstanceActivity": Activity,
+    "AgentInstanceActivity": InstanceActivity,
 }
 
 SEVENS = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc"

@@ -8,11 +8,11 @@ from typing import cast
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.errors import RpcReason, StatusCode
 from kagent_apply.model.instance import (
     AgentName,
-    Failure,
     FailureReason,
+    InstanceFailure,
     LifecycleStatus,
     Operation,
     State,
@@ -33,8 +33,8 @@ from kagent_apply.model.lifecycle import (
 )
 
 AGENT = AgentName("payments", "python", "triage")
-GONE = Failure(FailureReason.ACTOR_MISSING, "the Actor of the root is gone")
-MISMATCH = Failure(FailureReason.ACTOR_MISMATCH, "the Actor of the root has another template")
+GONE = InstanceFailure(FailureReason.ACTOR_MISSING, "the Actor of the root is gone")
+MISMATCH = InstanceFailure(FailureReason.ACTOR_MISMATCH, "the Actor of the root has another template")
 
 STATUSES = {
     "none": None,
@@ -127,7 +127,7 @@ def test_request_id_cannot_be_reused_for_another_agent(status: str) -> None:
     assert current is not None
     outcome = repeat_creation(current, same_agent=False)
     assert isinstance(outcome, Rejected)
-    assert (outcome.code, outcome.reason) == (StatusCode.ALREADY_EXISTS, Reason.REQUEST_ID_USED)
+    assert (outcome.code, outcome.reason) == (StatusCode.ALREADY_EXISTS, RpcReason.REQUEST_ID_USED)
 
 
 REJECTIONS = [
@@ -152,9 +152,9 @@ def test_rejection_message(operation: Operation, status: str, snapshot: Snapshot
 
 
 REASONS = {
-    "NOT_FOUND": {Reason.INSTANCE_NOT_FOUND},
-    "ABORTED": {Reason.OPERATION_IN_PROGRESS, Reason.WRONG_STATE},
-    "FAILED_PRECONDITION": {Reason.WRONG_STATE},
+    "NOT_FOUND": {RpcReason.INSTANCE_NOT_FOUND},
+    "ABORTED": {RpcReason.OPERATION_IN_PROGRESS, RpcReason.WRONG_STATE},
+    "FAILED_PRECONDITION": {RpcReason.WRONG_STATE},
 }
 
 
@@ -168,7 +168,7 @@ def test_reason_distinguishes_busy_from_wrong_state(status: str, operation: Oper
     assert (
         current is None
         or expected != "ABORTED"
-        or (outcome.reason is Reason.WRONG_STATE) == (not current.operation)
+        or (outcome.reason is RpcReason.WRONG_STATE) == (not current.operation)
     )
 
 
@@ -216,7 +216,7 @@ def test_issued_operation_can_be_joined_but_not_abandoned(status: str) -> None:
 @pytest.mark.parametrize("reason", FailureReason)
 def test_only_a_creation_can_fail(status: str, reason: FailureReason) -> None:
     claimed = IN_PROGRESS[status]
-    failure = Failure(reason, "as it is")
+    failure = InstanceFailure(reason, "as it is")
     assert claimed.operation is not None
     if claimed.operation is Operation.CREATE:
         assert fail(claimed, claimed, failure) == LifecycleStatus(

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from kagent_apply.model.instance import (
-    Failure,
     FailureReason,
+    InstanceFailure,
     LifecycleStatus,
     Operation,
     State,
@@ -170,7 +170,7 @@ class LifecycleMachine(RuleBasedStateMachine):
         if work.operation is not Operation.CREATE:
             return
         reason = data.draw(st.sampled_from(sorted(FailureReason)))
-        stored = fail(current_status, claim_status, Failure(FailureReason(reason), "as it is"))
+        stored = fail(current_status, claim_status, InstanceFailure(FailureReason(reason), "as it is"))
         assert isinstance(stored, LifecycleStatus) == (work is self.open)
         if isinstance(stored, LifecycleStatus):
             self.stored, self.open, self.model_state = stored, None, "failed"

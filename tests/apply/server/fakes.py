@@ -11,9 +11,9 @@ from typing import Any, cast
 from unittest.mock import Mock
 
 from kagent_apply.model.instance import (
-    Activity,
     AgentName,
     Instance,
+    InstanceActivity,
     InstanceName,
     LifecycleStatus,
     Member,
@@ -82,8 +82,8 @@ class MemoryStore:
         ]
         return found[: page.limit + 1]
 
-    def activities(self, instances: Sequence[Instance]) -> Mapping[str, Activity]:
-        return {item.id: Activity.PAUSED for item in instances if item.status.state is State.READY}
+    def activities(self, instances: Sequence[Instance]) -> Mapping[str, InstanceActivity]:
+        return {item.id: InstanceActivity.PAUSED for item in instances if item.status.state is State.READY}
 
     def mark_used(self, instance_id: str, at: datetime) -> None:
         self.ping()

@@ -14,7 +14,7 @@ from google.protobuf.message_factory import GetMessageClass
 from google.rpc import error_details_pb2, status_pb2
 
 from kagent_apply.server.dispatch import ServerLimits
-from kagent_apply.server.listener import INSTANCES, REVISIONS, Server, build_server
+from kagent_apply.server.listener import INSTANCES, REVISIONS, ApiServer, build_server
 from kagent_apply.settings.model import Settings
 from tests.apply.server.fakes import Fakes
 
@@ -92,7 +92,7 @@ def wait_until(condition: Callable[[], object]) -> None:
 @contextmanager
 def serving(
     fakes: Fakes, limits: ServerLimits | None = None, **replaced: Any
-) -> Iterator[tuple[Server, Client]]:
+) -> Iterator[tuple[ApiServer, Client]]:
     """Serve the fakes, and yield the server and a client. `replaced` overrides dependencies."""
     server = build_server(
         replace(fakes.dependencies(), **replaced),

@@ -9,7 +9,7 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_apply.instances.errors import OperationError
-from kagent_apply.model.errors import Reason, StatusCode
+from kagent_apply.model.errors import RpcReason, StatusCode
 from kagent_apply.model.instance import FailureReason, State
 from kagent_apply.server.errors import instance_not_found
 from kagent_apply.server.listener import INSTANCES
@@ -148,7 +148,7 @@ def test_operation_error_is_passed_through(fakes: Fakes, client: Client, name: s
     def act(*_: object) -> Any:
         raise OperationError(
             StatusCode(status),
-            Reason.OPERATION_IN_PROGRESS,
+            RpcReason.OPERATION_IN_PROGRESS,
             "another operation is running",
             "retry later",
         )
@@ -180,7 +180,7 @@ def test_store_error_is_internal(fakes: Fakes, client: Client, name: str) -> Non
 
 @pytest.mark.parametrize(
     "bug",
-    [KeyError("a secret"), OperationError(StatusCode.INTERNAL, Reason.INTERNAL, "a secret", "")],
+    [KeyError("a secret"), OperationError(StatusCode.INTERNAL, RpcReason.INTERNAL, "a secret", "")],
     ids=["handler", "operation"],
 )
 def test_bug_returns_incident_id_without_exception_text(fakes: Fakes, client: Client, bug: Exception) -> None:

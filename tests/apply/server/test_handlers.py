@@ -11,8 +11,8 @@ from kagent_apply.api.gitops.v1alpha1.revisions_pb2 import ListRevisionsResponse
 from kagent_apply.api.v1alpha1.common_pb2 import PageResponse
 from kagent_apply.model.instance import (
     AgentName,
-    Failure,
     FailureReason,
+    InstanceFailure,
     InstanceName,
     LifecycleStatus,
     Operation,
@@ -55,7 +55,7 @@ def test_instance_id_is_normalized(fakes: Fakes, client: Client) -> None:
     assert client.call("GetAgentInstance", **spelled).message.agent_instance.id == uuid(1)
 
 
-FAILURE = Failure(FailureReason.ACTOR_MISSING, "the actor is gone")
+FAILURE = InstanceFailure(FailureReason.ACTOR_MISSING, "the actor is gone")
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ from google.protobuf.message import Message
 
 from kagent_apply.server.a2a import A2A, A2AHandlers
 from kagent_apply.server.auth.limits import LimitExceededError
-from kagent_apply.server.listener import Server
+from kagent_apply.server.listener import ApiServer
 from kagent_runtime.protocol.values import MAX_REQUEST_VALUES
 from tests.apply.server.a2a_calls import BINDINGS, HTTP, Caller, error_reason, message
 from tests.apply.server.fakes import Fakes, uuid
@@ -41,16 +41,16 @@ DENSE: dict[str, dict[str, Any]] = {
 
 
 @pytest.fixture(scope="module")
-def server() -> Iterator[Server]:
+def server() -> Iterator[ApiServer]:
     with serving(Fakes()) as (served, _):
         yield served
 
 
-def caller(server: Server, binding: str) -> Caller:
+def caller(server: ApiServer, binding: str) -> Caller:
     return Caller(Mock(address=f"127.0.0.1:{server.port}", http_url=server.http_url), binding, TENANT)
 
 
-def send_headers(server: Server, route: str, token: str, length: int | None) -> socket.socket:
+def send_headers(server: ApiServer, route: str, token: str, length: int | None) -> socket.socket:
     """Begin a request. The server answers `100 Continue` when it starts to read the body."""
     framing = "Transfer-Encoding: chunked" if length is None else f"Content-Length: {length}"
     connection = socket.create_connection(("127.0.0.1", int(server.http_url.rpartition(":")[2])), 60)
@@ -70,7 +70,7 @@ def read_status(connection: socket.socket) -> int:
     ("token", "length", "status"), [("ann", 9, 100), ("nobody", 9, 401), ("ann", 6 << 20, 413)]
 )
 def test_headers_decide_whether_the_body_is_read(
-    server: Server, route: str, token: str, length: int, status: int
+    server: ApiServer, route: str, token: str, length: int, status: int
 ) -> None:
     with send_headers(server, route, token, length) as connection:
         assert read_status(connection) == status
@@ -122,7 +122,7 @@ def test_waiting_messages_hold_up_no_other_grpc_request(monkeypatch: pytest.Monk
 
 @pytest.mark.parametrize("token", ["ann", "nobody"])
 def test_body_with_too_many_chunks_ends_the_connection(
-    server: Server, token: str, monkeypatch: pytest.MonkeyPatch
+    server: ApiServer, token: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kagent_apply.server.http_listener.MAX_REQUEST_VALUES", 3)
     monkeypatch.setattr("kagent_apply.server.http_listener._REQUEST_TIMEOUT_SECONDS", 600)
@@ -136,13 +136,13 @@ def test_body_with_too_many_chunks_ends_the_connection(
 
 @pytest.mark.parametrize("binding", BINDINGS)
 @pytest.mark.parametrize("shape", DENSE)
-def test_request_with_too_many_values_is_refused(server: Server, binding: str, shape: str) -> None:
+def test_request_with_too_many_values_is_refused(server: ApiServer, binding: str, shape: str) -> None:
     sent = message("Hello") | DENSE[shape]
     assert caller(server, binding).reason("SendMessage", message=sent) == "LIMIT_EXCEEDED"
 
 
 @pytest.mark.parametrize("binding", BINDINGS)
-def test_text_is_one_value_whatever_it_holds(server: Server, binding: str) -> None:
+def test_text_is_one_value_whatever_it_holds(server: ApiServer, binding: str) -> None:
     sent = message('{"a": ["\\", 1]},\\' * MANY)
     assert caller(server, binding).reason("SendMessage", message=sent) == "INSTANCE_NOT_FOUND"
 
@@ -153,7 +153,7 @@ def test_fields_outside_the_schema_count_as_values(client: Client, field: bytes)
     assert (reply.code, reply.details["ErrorInfo"].reason) == ("RESOURCE_EXHAUSTED", "LIMIT_EXCEEDED")
 
 
-def test_another_encoding_cannot_hide_values(server: Server) -> None:
+def test_another_encoding_cannot_hide_values(server: ApiServer) -> None:
     # In UTF-16, one byte of the first character is a quotation mark.
     body = json.dumps({"x": "\u2200", "y": [0] * MANY}, ensure_ascii=False).encode("utf-16")
     url = f"{server.http_url}/agents/{TENANT}/message:send"

@@ -14,7 +14,7 @@ import pytest
 from kagent_apply import Client
 from kagent_apply.instances.checkpoints import Checkpoints
 from kagent_apply.instances.service import Operations
-from kagent_runtime.engine import Progress
+from kagent_runtime.engine import TurnState
 from tests.apply.server.pool import Pool
 from tests.support import REPOSITORY
 
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.process
 
 _INTERRUPTS: dict[str, tuple[type, str, Signals]] = {
     "create": (Operations, "create", SIGINT),
-    "talk": (Progress, "count_request", SIGINT),
+    "talk": (TurnState, "count_request", SIGINT),
     "checkpoint": (Checkpoints, "create", SIGTERM),
     "fork": (Checkpoints, "fork", SIGHUP),
     "delete": (Operations, "delete", SIGINT),

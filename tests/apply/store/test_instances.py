@@ -10,8 +10,8 @@ from datetime import UTC, datetime, timedelta, timezone
 import pytest
 
 from kagent_apply.model.instance import (
-    Failure,
     FailureReason,
+    InstanceFailure,
     InstanceName,
     Lease,
     LifecycleStatus,
@@ -106,7 +106,7 @@ STATUSES = [
     LifecycleStatus(State.READY, Operation.SUSPEND, 7),
     LifecycleStatus(State.SUSPENDED, Operation.RESUME, 8, issued=True),
     LifecycleStatus(
-        State.FAILED, None, 9, failure=Failure(FailureReason.ACTOR_MISSING, "the actor `a` is gone")
+        State.FAILED, None, 9, failure=InstanceFailure(FailureReason.ACTOR_MISSING, "the actor `a` is gone")
     ),
     LifecycleStatus(State.DELETING, Operation.DELETE, 10, issued=True),
     LifecycleStatus(State.DELETED, None, 11),

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from kagent_apply.backends.driver import Actor, ActorName
 from kagent_apply.model.instance import PreparedMember
-from kagent_local.backend.commands import Command
+from kagent_local.backend.commands import LocalCommand
 from kagent_local.backend.directories import Directories
 from kagent_local.backend.driver import LocalDriver, LocalOptions
 from kagent_local.backend.processes import ProcessRunner
@@ -33,7 +33,7 @@ def open_driver(directory: Path, command: Sequence[str]) -> LocalDriver:
     """Open a backend whose actors run `command`. `PROGRAM` records its PIDs in `directory/lives`."""
     (directory / "lives").mkdir(exist_ok=True)
     directories = Directories(directory / "backend", TIMEOUT)
-    commands = {IMAGE: Command(command, {"LIVES": str(directory / "lives")})}
+    commands = {IMAGE: LocalCommand(command, {"LIVES": str(directory / "lives")})}
     return LocalDriver(directories, ProcessRunner(directories, commands, os.environ), LocalOptions())
 
 

@@ -13,10 +13,10 @@ import yaml
 from kagent_apply.backends.container import Container, read_container
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_local.backend.commands import (
-    Command,
     InvalidCommandsError,
+    LocalCommand,
     Ports,
-    Workspace,
+    ProcessResources,
     build_arguments,
     build_environment,
     find_command,
@@ -29,8 +29,8 @@ from tests.running import EXAMPLE
 _DIGEST = IMAGE.rpartition("@")[2]
 _OTHER = IMAGE.replace("0" * 64, "1" * 64)
 
-_WORKSPACE = Workspace(Path("/actors/u/data"), Path("/actors/u/scratch"), Ports(4001, 4002))
-_RUN = Command(("run",))
+_WORKSPACE = ProcessResources(Path("/actors/u/data"), Path("/actors/u/scratch"), Ports(4001, 4002))
+_RUN = LocalCommand(("run",))
 
 
 @pytest.mark.parametrize(
@@ -154,7 +154,7 @@ def test_malformed_card_is_unchanged(card: str) -> None:
 )  # fmt: skip
 def test_detects_unsafe_variable_unless_overridden(name: str) -> None:
     assert find_unsafe_variables(_container(**{name: "x"}), _RUN) == (name,)
-    assert find_unsafe_variables(_container(**{name: "x"}), Command(("run",), {name: "mine"})) == ()
+    assert find_unsafe_variables(_container(**{name: "x"}), LocalCommand(("run",), {name: "mine"})) == ()
     allowing = parse_commands({IMAGE: {"command": ["run"], "allowEnv": [name]}})[IMAGE]
     assert build_environment(_container(**{name: "x"}), allowing, _WORKSPACE, {})[name] == "x"
 
@@ -180,12 +180,12 @@ def test_allows_ordinary_variable(name: str) -> None:
     ],
 )
 def test_expands_variable_references(argument: str, expanded: str) -> None:
-    got = build_arguments(Container(IMAGE, [argument]), Command(("run", argument)), {"PORT": "4001"})
+    got = build_arguments(Container(IMAGE, [argument]), LocalCommand(("run", argument)), {"PORT": "4001"})
     assert got == ["run", expanded, expanded]
 
 
 def test_command_env_overrides_template() -> None:
-    got = build_environment(_container(A="theirs"), Command(("run",), {"A": "mine"}), _WORKSPACE, {})
+    got = build_environment(_container(A="theirs"), LocalCommand(("run",), {"A": "mine"}), _WORKSPACE, {})
     assert got["A"] == "mine"
 
 

@@ -11,7 +11,7 @@ import pytest
 from kagent_apply.backends.container import read_container
 from kagent_apply.backends.driver import ActorName
 from kagent_apply.model.instance import PreparedRevision
-from kagent_local.backend.commands import Command
+from kagent_local.backend.commands import LocalCommand
 from kagent_local.backend.directories import Directories
 from kagent_local.backend.driver import LocalDriver, LocalOptions
 from kagent_local.backend.processes import ProcessRunner
@@ -41,7 +41,7 @@ def test_process_gets_the_value_of_a_credential_ref(tmp_path: Path) -> None:
     )
     (tmp_path / "lives").mkdir()
     directories = Directories(tmp_path / "backend", TIMEOUT)
-    command = Command([*PROGRAM, "serve"], {"LIVES": str(tmp_path / "lives")}, allowed=["GIT_TOKEN"])
+    command = LocalCommand([*PROGRAM, "serve"], {"LIVES": str(tmp_path / "lives")}, allowed=["GIT_TOKEN"])
     runner = ProcessRunner(directories, {read_container(member.manifest).image: command}, os.environ)
     with closing(LocalDriver(directories, runner, LocalOptions(secrets=read_secrets(secrets)))) as driver:
         driver.check(revision)

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from kagent_review.access.findings import Fact
 from kagent_review.access.steps import Step
-from kagent_review.diff.changes import Change, ChangeKind, Manifest, Patch
+from kagent_review.diff.changes import Change, ChangeKind, EditedItem, Patch
 from kagent_review.diff.edits import compare_values
 from kagent_review.diff.model import (
     LockState,
@@ -55,7 +55,7 @@ def side(state: LockState = LockState.CURRENT, messages: tuple[str, ...] = ()) -
 
 def edited(old: object, new: object, name: str = PAIR) -> Subject:
     """Build an agent whose manifest has changed."""
-    manifest = Manifest("Agent", name.rpartition("/")[2], "team", "agents.yaml", 1)
+    manifest = EditedItem("Agent", name.rpartition("/")[2], "team", "agents.yaml", 1)
     return Subject(
         SubjectType.AGENT,
         name,
@@ -92,7 +92,7 @@ def hostile_review(text: str) -> Review:
     changes.append(
         Change("edit", text, ChangeKind.CHANGED, field=("skills", text), patches=(patch,), detail=text)
     )
-    changes = [replace(change, manifest=Manifest(text, text, text, text, 1)) for change in changes]
+    changes = [replace(change, manifest=EditedItem(text, text, text, text, 1)) for change in changes]
     fact = Fact(text, tools=(text,), via=(Step(text),), notes=(text,))
     changes.append(Change("ability", text, ChangeKind.ADDED, fact=fact))
     hostile = replace(

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from kagent_local.conformance.mcp_server import McpServer, ToolCall, serving_mcp
+from kagent_local.conformance.mcp_server import ReceivedCall, RecordingServer, serving_mcp
 from tests.upstream_runtime.adk.chat_model import ChatModel, serving_chat_model
 from tests.upstream_runtime.adk.serving import send_message, serving_kagent_adk, stream_message
 from tests.upstream_runtime.environments import actor_environments
@@ -33,8 +33,8 @@ SCRIPT = {"I am lead": [("find", {"task": "outage"}), ("watch", {"task": "metric
 @dataclass(frozen=True)
 class Turn:
     model: ChatModel
-    search: McpServer
-    events: McpServer
+    search: RecordingServer
+    events: RecordingServer
     task: dict[str, Any]
     streamed: list[dict[str, Any]]
     directory: Path
@@ -63,8 +63,8 @@ def turn(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Turn]:
 
 
 def test_calls_selected_tools_and_replies(turn: Turn) -> None:
-    assert turn.search.calls == [ToolCall("find", {"task": "outage"})] * 2
-    assert turn.events.calls == [ToolCall("watch", {"task": "metrics"})] * 2
+    assert turn.search.calls == [ReceivedCall("find", {"task": "outage"})] * 2
+    assert turn.events.calls == [ReceivedCall("watch", {"task": "metrics"})] * 2
     assert turn.task["status"]["state"] == "completed"
     assert "I am lead <Help.> heard: " in str(turn.task["artifacts"])
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.compiler.controller.v0.model import Member, Use, V0Agent, list_approvals
+from kagent_render.compiler.controller.v0.model import CallNode, Use, V0Agent, list_approvals
 from kagent_render.compiler.lock.fields import Fields, copy_fields, copy_metadata, copy_spec, format_key
 from kagent_render.compiler.lock.io import seal_lock
 from kagent_render.compiler.lock.model import IN_PROMPT, OBJECT_SECTIONS, Lock, object_key, tool_key
@@ -55,7 +55,7 @@ def _describe_header(document: Document, kind: str, version: str) -> Fields:
     return entry | copy_metadata({"annotations": get_field(document.value, "metadata", "annotations")})
 
 
-def _describe_member(member: Member, version: str) -> Fields:
+def _describe_member(member: CallNode, version: str) -> Fields:
     if member.document is None:
         return {"name": member.name, "note": "listed under another path, missing or invalid"}
     entry = {"name": member.name, **_describe_header(member.document, "Agent", version)}
@@ -76,7 +76,7 @@ def _describe_member(member: Member, version: str) -> Fields:
     return entry
 
 
-def _describe_tools(member: Member) -> Iterator[Fields]:
+def _describe_tools(member: CallNode) -> Iterator[Fields]:
     approvals, servers = list_approvals(member), {use.field: use for use in member.uses if use.is_server}
     for index, tool in enumerate(get_list(member.get(*v0.DECLARATIVE), "tools")):
         lines = copy_fields(tool)
@@ -131,7 +131,7 @@ def _choose_section(use: Use) -> str:
     return {"ModelConfig": "models", "ConfigMap": "configMaps"}.get(use.kind, "objects")
 
 
-def _describe_config_map(member: Member, use: Use, document: Document, known: Mapping[str, Any]) -> Fields:
+def _describe_config_map(member: CallNode, use: Use, document: Document, known: Mapping[str, Any]) -> Fields:
     """Add the keys that one reference reads to those that are `known` from other references."""
     lines = {key: value for key, value in known.items() if key != "external"}
     is_prompt = v0.is_prompt_source(use.field) and document is use.definitions[0]

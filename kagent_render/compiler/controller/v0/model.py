@@ -76,7 +76,7 @@ class Use:
 
 
 @value_class
-class Member:
+class CallNode:
     """One node in the call tree of a kagent 0.x agent: the agent itself, or an agent that it calls.
 
     Attributes:
@@ -118,7 +118,7 @@ class V0Agent:
 
     pair: PairRef
     document: Document
-    members: tuple[Member, ...]
+    members: tuple[CallNode, ...]
     diagnostics: tuple[Diagnostic, ...]
     blocked: bool = False
 
@@ -135,7 +135,7 @@ class V0Agent:
         return None if any(problem.is_error for problem in self.diagnostics) else self
 
 
-def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
+def list_approvals(member: CallNode) -> dict[tuple[str, str | None], str]:
     """Return the same as `tool_approvals`, for a kagent 0.x agent."""
     bindings = [(use.label, use.tool["mcpServer"]) for use in member.uses if use.is_server]
     approvals = {}
@@ -151,12 +151,12 @@ def list_approvals(member: Member) -> dict[tuple[str, str | None], str]:
     return expand_pinned(approvals, list_pinned(member), is_enforced=False)
 
 
-def list_pinned(member: Member) -> PinnedTools:
+def list_pinned(member: CallNode) -> PinnedTools:
     """Return the pinned definitions of the tools that a kagent 0.x agent uses."""
     return {(use.label, name): tool for use in member.uses if use.pin for name, tool in use.pin.tools.items()}
 
 
-def list_skill_sources(member: Member) -> Iterator[tuple[str, ArtifactSource | None]]:
+def list_skill_sources(member: CallNode) -> Iterator[tuple[str, ArtifactSource | None]]:
     """Yield the name and source of each skill of a kagent 0.x agent. A source with a password is None."""
     if member.document is None:
         return

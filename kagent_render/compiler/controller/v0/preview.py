@@ -11,7 +11,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.controller.stand_ins import create_unknown_server
 from kagent_render.compiler.controller.v0.agents import decode_as
-from kagent_render.compiler.controller.v0.model import Member, Use, V0Agent
+from kagent_render.compiler.controller.v0.model import CallNode, Use, V0Agent
 from kagent_render.compiler.model.origins import SERVICE_SUFFIX
 from kagent_render.manifests import v0
 from kagent_render.manifests.external import CHART_MODEL, STAND_IN_PATH
@@ -73,7 +73,7 @@ def add_templates(index: ObjectIndex, agents: Sequence[V0Agent]) -> tuple[Object
     return replace(index, **tables), builder.diagnostics
 
 
-def _index_runnable(agents: Sequence[V0Agent]) -> dict[tuple[str, str], Member]:
+def _index_runnable(agents: Sequence[V0Agent]) -> dict[tuple[str, str], CallNode]:
     """Return the agents that need no image of their own, by namespace and name. The first of a name wins."""
     runnable = {}
     for agent in reversed(agents):
@@ -134,7 +134,7 @@ class _Builder:
         if approved := tuple(tool for tool in guarded if tool in selected or not selected):
             yield McpBinding("RemoteMCPServer", name, approved, require_approval=True)
 
-    def add_template(self, agent: Document, member: Member, tools: list[McpBinding | AgentBinding]) -> None:
+    def add_template(self, agent: Document, member: CallNode, tools: list[McpBinding | AgentBinding]) -> None:
         """Add an agent's template and model."""
         use = next(use for use in member.uses if use.kind == "ModelConfig" and len(use.field) <= 3)
         spec = use.definitions[0].value.get("spec") if use.definitions else CHART_MODEL

@@ -9,14 +9,14 @@ from collections.abc import Iterator, Sequence
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.compiler.controller.v0.model import Member, Use
+from kagent_render.compiler.controller.v0.model import CallNode, Use
 from kagent_render.manifests.objects import admits_other_namespaces, get_list
 from kagent_render.manifests.v0 import DECLARATIVE, DEFAULT_MODEL, OLD_VERSION
 
 _Problems = Iterator[tuple[FieldPath, str, str]]
 
 
-def find_refusals(members: Sequence[Member]) -> Iterator[Diagnostic]:
+def find_refusals(members: Sequence[CallNode]) -> Iterator[Diagnostic]:
     """Check the first of `members`. The others are the agents that it calls."""
     agent = members[0].document
     if agent is None or agent.ref.api_version != OLD_VERSION or not members[0].get(*DECLARATIVE):
@@ -32,7 +32,7 @@ def find_refusals(members: Sequence[Member]) -> Iterator[Diagnostic]:
         yield agent.diagnostic(Reason.REFUSED_BY_KAGENT, field, message, hint=hint, severity=Severity.WARNING)
 
 
-def _check_fields(agent: Member) -> _Problems:
+def _check_fields(agent: CallNode) -> _Problems:
     # The CRD describes a default, but the controller never applies it.
     if not agent.get(*DECLARATIVE, "modelConfig"):
         yield (

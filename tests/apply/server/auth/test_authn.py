@@ -19,8 +19,8 @@ from kagent_apply.server.auth.authn import (
     AuthenticatorChain,
     AuthMethod,
     CertificateAuth,
+    InvalidCredentials,
     LoopbackAuth,
-    Rejected,
     StaticTokenAuth,
     is_local_peer,
     parse_tokens,
@@ -51,7 +51,7 @@ class FakeTokenAuth:
     accepts: ClassVar[str] = "a token that is known"
     uses_token: ClassVar[bool] = True
 
-    def identify(self, credentials: Credentials) -> Caller | Rejected | None:
+    def identify(self, credentials: Credentials) -> Caller | InvalidCredentials | None:
         if credentials.bearer == self.rejected:
             return EXPIRED_TOKEN
         return Caller(f"of {self.token}", (), self.name) if credentials.bearer == self.token else None

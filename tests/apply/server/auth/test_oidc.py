@@ -18,7 +18,12 @@ import pytest
 import trustme
 
 from kagent_apply.server.auth import oidc
-from kagent_apply.server.auth.authn import EXPIRED_TOKEN, INVALID_TOKEN, AuthenticatorChain, Rejected
+from kagent_apply.server.auth.authn import (
+    EXPIRED_TOKEN,
+    INVALID_TOKEN,
+    AuthenticatorChain,
+    InvalidCredentials,
+)
 from kagent_apply.server.auth.model import (
     AuthenticationUnavailableError,
     Caller,
@@ -45,7 +50,7 @@ from tests.servers import Request, serving
 ALICE = Caller("alice", (), "oidc")
 FUTURE = 4_000_000_000
 
-Result = Caller | Rejected | None
+Result = Caller | InvalidCredentials | None
 Identify = Callable[..., Result]
 
 

@@ -13,7 +13,7 @@ from kagent_apply.server.auth.files import InvalidFileError, WatchedFile
 from kagent_apply.server.auth.model import Caller, Verb
 from kagent_apply.server.auth.policy import (
     WILDCARD_VERBS,
-    Policy,
+    AccessPolicy,
     PolicyFile,
     PolicyRule,
     default_policy,
@@ -133,20 +133,20 @@ CALLER = st.builds(Caller, NAMES, st.lists(NAMES, max_size=2).map(tuple))
 def test_rules_are_additive_and_unordered(
     rules: list[PolicyRule], more: PolicyRule, caller: Caller, verb: Verb, namespace: str
 ) -> None:
-    before = Policy(tuple(rules)).allows(caller, verb, namespace)
-    after = Policy((more, *rules)).allows(caller, verb, namespace)
-    assert after == (before or Policy((more,)).allows(caller, verb, namespace))
-    assert Policy(tuple(reversed(rules))).allows(caller, verb, namespace) == before
+    before = AccessPolicy(tuple(rules)).allows(caller, verb, namespace)
+    after = AccessPolicy((more, *rules)).allows(caller, verb, namespace)
+    assert after == (before or AccessPolicy((more,)).allows(caller, verb, namespace))
+    assert AccessPolicy(tuple(reversed(rules))).allows(caller, verb, namespace) == before
 
 
 @settings(max_examples=60)
 @given(rules=st.lists(RULE, max_size=4), caller=CALLER, verb=st.sampled_from(list(Verb)), namespace=NAMES)
 def test_unlisted_verb_is_denied(rules: list[PolicyRule], caller: Caller, verb: Verb, namespace: str) -> None:
-    policy = Policy(
+    policy = AccessPolicy(
         tuple(PolicyRule(rule.subjects, rule.groups, rule.namespaces, rule.verbs - {verb}) for rule in rules)
     )
     assert not policy.allows(caller, verb, namespace)
-    assert not Policy(()).allows(caller, verb, namespace)
+    assert not AccessPolicy(()).allows(caller, verb, namespace)
 
 
 def test_wildcard_excludes_all_creators() -> None:

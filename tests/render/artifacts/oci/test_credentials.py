@@ -13,9 +13,9 @@ import pytest
 
 from kagent_render.artifacts.oci.credentials import Keychain, Login
 from kagent_render.manifests.packages.oci_errors import OciError
-from kagent_render.manifests.packages.oci_reference import DOCKER_HUB, Endpoint
+from kagent_render.manifests.packages.oci_reference import DOCKER_HUB, RegistryEndpoint
 
-HOST, HUB = Endpoint("r.example:5000", "team/skills"), Endpoint(DOCKER_HUB, "library/redis")
+HOST, HUB = RegistryEndpoint("r.example:5000", "team/skills"), RegistryEndpoint(DOCKER_HUB, "library/redis")
 USER, OTHER = Login("user", "secret-word"), Login("other", "secret-of-another")
 TOKEN = Login("", "secret-token", is_token=True)
 
@@ -67,7 +67,7 @@ def answering(login: Login, user: str | None = None) -> str:
     ],
 )
 def test_matches_equivalent_registry_names(
-    tmp_path: Path, auths: dict[str, Any], endpoint: Endpoint, login: Login | None
+    tmp_path: Path, auths: dict[str, Any], endpoint: RegistryEndpoint, login: Login | None
 ) -> None:
     assert keychain(tmp_path, {"auths": auths}).find_login(endpoint) == login
 
@@ -124,7 +124,7 @@ def test_reports_unreadable_config(tmp_path: Path) -> None:
     ],
 )
 def test_helper_receives_registry_name(
-    tmp_path: Path, config: dict[str, Any], endpoint: Endpoint, asked: str
+    tmp_path: Path, config: dict[str, Any], endpoint: RegistryEndpoint, asked: str
 ) -> None:
     helper(tmp_path, f'[ "$(cat)" = {asked} ] || exit 1; {answering(USER)}')
     login = keychain(tmp_path, config).find_login(endpoint)
@@ -148,7 +148,9 @@ def test_falls_back_to_auths_if_helper_has_no_entry(tmp_path: Path) -> None:
 def test_helper_runs_once_per_registry(tmp_path: Path) -> None:
     helper(tmp_path, 'echo once >> "${0%/*}/calls"; ' + answering(USER))
     keys = keychain(tmp_path, {"credsStore": "test"})
-    assert [keys.find_login(Endpoint("r.example:5000", name)) for name in ("a", "b", "a")] == [USER] * 3
+    assert [keys.find_login(RegistryEndpoint("r.example:5000", name)) for name in ("a", "b", "a")] == [
+        USER
+    ] * 3
     assert (tmp_path / "calls").read_text() == "once\n" * 2  # the second call is for an unknown host
 
 

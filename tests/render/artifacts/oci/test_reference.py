@@ -7,7 +7,7 @@ import pytest
 from kagent_render.manifests.packages.oci_errors import OciError
 from kagent_render.manifests.packages.oci_reference import (
     DigestReference,
-    Endpoint,
+    RegistryEndpoint,
     TaggedReference,
     list_endpoints,
     parse_image,
@@ -204,11 +204,11 @@ def test_mirror_comes_before_registry(reference: str, mirrors: dict[str, str], e
     ],
 )
 def test_builds_blob_url(host: str, repository: str, plain: bool, address: str) -> None:
-    endpoint = Endpoint(host, repository, frozenset({host} if plain else ()))
+    endpoint = RegistryEndpoint(host, repository, frozenset({host} if plain else ()))
     assert endpoint.url_for("blobs", DIGEST) == address + DIGEST
 
 
-SECURE, INSECURE = Endpoint("ghcr.io", "a"), Endpoint("plain:5000", "a", PLAIN)
+SECURE, INSECURE = RegistryEndpoint("ghcr.io", "a"), RegistryEndpoint("plain:5000", "a", PLAIN)
 
 
 @pytest.mark.parametrize(
@@ -233,7 +233,9 @@ SECURE, INSECURE = Endpoint("ghcr.io", "a"), Endpoint("plain:5000", "a", PLAIN)
         (INSECURE, "", False),
     ],
 )
-def test_allows_only_https_or_configured_insecure_hosts(endpoint: Endpoint, url: str, allowed: bool) -> None:
+def test_allows_only_https_or_configured_insecure_hosts(
+    endpoint: RegistryEndpoint, url: str, allowed: bool
+) -> None:
     assert endpoint.allows_url(url) is allowed
 
 

@@ -1,8 +1,8 @@
-"""The adapters for the runtime images that ship with kagent 1.0 ("stock"), for the target `kagent/v1`.
+"""The adapters for the runtime images that ship with kagent 1.0, for the target `kagent/v1`.
 
 kagent's controller writes the configuration of these runtimes. The adapters work out which credentials and
 tools an agent gets, and report the settings that the controller rejects or ignores. Each runtime's supported
-features are listed in `capabilities/catalog/stock/`.
+features are listed in `capabilities/catalog/controller/`.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _OTHER_HARNESS: Final = "use a `kagent` Harness"
 
 
 @dataclass
-class StockAdapter:
+class ControllerAdapter:
     """The `Adapter` for one of kagent's runtimes.
 
     Attributes:
@@ -85,19 +85,19 @@ class StockAdapter:
         return re.fullmatch(self.reserved_env, name) is not None
 
     def can_express(self, requirement: Requirement) -> bool:  # noqa: ARG002 - required by the Adapter protocol
-        """Return True. Unsupported features are caught by the lists in `capabilities/catalog/stock/`."""
+        """Return True. Unsupported features are caught by the lists in `capabilities/catalog/controller/`."""
         return True
 
 
-_KAGENT: Final = StockAdapter(
+_KAGENT: Final = ControllerAdapter(
     python.NAME,
     builtin_tools=("bash", "read_file", "write_file", "edit_file", "list_files", "grep_file", "ask_user"),
 )
-ADAPTERS: Final[Mapping[Variant, StockAdapter]] = {
+ADAPTERS: Final[Mapping[Variant, ControllerAdapter]] = {
     Variant.KAGENT: _KAGENT,
     Variant.PYTHON: _KAGENT,
-    Variant.BYO: StockAdapter("byo"),
-    Variant.CLAUDE: StockAdapter(
+    Variant.BYO: ControllerAdapter("byo"),
+    Variant.CLAUDE: ControllerAdapter(
         "claude",
         "KAGENT_CLAUDE_MCP_CREDENTIAL",
         builtin_tools=("Bash", "Read", "Write", "Edit", "the other default tools of Claude Code"),
@@ -106,7 +106,7 @@ ADAPTERS: Final[Mapping[Variant, StockAdapter]] = {
         "|IS_SANDBOX|OTEL_(TRACES|METRICS|LOGS)_EXPORTER|OTEL_LOG_(?!LEVEL$).*|TRACEPARENT|TRACESTATE"
         "|OTEL_EXPORTER_PROMETHEUS_(HOST|PORT)|KAGENT_CLAUDE_MCP_CREDENTIAL_.*",
     ),
-    Variant.CODEX: StockAdapter(
+    Variant.CODEX: ControllerAdapter(
         "codex",
         "KAGENT_CODEX_MCP_CREDENTIAL",
         builtin_tools=("shell", "apply_patch (edits files)", "the other default tools of Codex"),
