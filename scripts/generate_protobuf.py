@@ -9,7 +9,7 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.support import REPOSITORY
+REPOSITORY = Path(__file__).parents[1]
 
 
 @dataclass(frozen=True)
@@ -26,6 +26,7 @@ class Messages:
 
     @property
     def directory(self) -> Path:
+        """The directory of the generated modules."""
         return REPOSITORY / self.package.replace(".", "/")
 
 
@@ -74,6 +75,7 @@ def _rewrite_imports(path: Path) -> bytes:
 
 
 def main() -> None:
+    """Overwrite the generated modules of every package."""
     for messages in ALL.values():
         with tempfile.TemporaryDirectory() as directory:
             for name, data in generate(messages, Path(directory)).items():
