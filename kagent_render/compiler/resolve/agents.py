@@ -1,4 +1,10 @@
-"""Join the resolved templates of one sandbox into a tree of agents."""
+"""Join the resolved templates of one sandbox into a tree of agents.
+
+`templates.py` resolves each template by itself, without knowing who calls it. This module follows the
+bindings between the templates. A Shared sub-agent runs in its parent's sandbox, so its whole configuration is
+nested in the parent's. A Dedicated sub-agent has a sandbox of its own, so its parent only gets a tool that
+calls it.
+"""
 
 from __future__ import annotations
 
@@ -50,6 +56,7 @@ def _configure_agent(
         template=template,
         provenance=binding or Provenance(template.document, ("spec",)),
         children=tuple(shared),
+        # Only the root agent, whose path is empty, answers the caller. A sub-agent answers its parent.
         output_schema=None if node.path else resolved_template.output_schema,
     )
 

@@ -1,4 +1,9 @@
-"""Resolve MCP server headers. ConfigMap values are inlined, and Secrets remain references."""
+"""Resolve MCP server headers. ConfigMap values are inlined, and Secrets remain references.
+
+The renderer never reads a Secret. A header that comes from one is therefore split in two: `credential_env`
+declares a variable that refers to the Secret, and `format_headers` writes a reference to that variable as the
+header's value, which the runtime expands.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +18,17 @@ from kagent_render.compiler.model.env import EnvVar, Provenance
 from kagent_render.compiler.model.origins import url_origin
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
 
+CREDENTIAL_PREFIX = "KAGENT_CREDENTIAL"
+
 
 def resolve_server(
     server: McpServer, config_map_value: Callable[[ConfigMapKeyRef, McpServer, int], str | Diagnostic]
 ) -> tuple[ResolvedServer | None, list[Diagnostic]]:
-    """Look up the values of an MCP server's headers. Return the result (None on error) and diagnostics."""
+    """Look up the values of an MCP server's headers. Return the result (None on error) and diagnostics.
+
+    `config_map_value` gets the reference, the server and the header's index, and returns the value or an
+    error.
+    """
     diagnostics = list(_check_server(server))
     headers: list[tuple[str, str | SecretKeyRef]] = []
     for index, header in enumerate(server.headers):
@@ -49,9 +60,6 @@ def _check_server(server: McpServer) -> Iterator[Diagnostic]:
         )
 
 
-CREDENTIAL_PREFIX = "KAGENT_CREDENTIAL"
-
-
 def credential_name(namespace: str, reference: SecretKeyRef, prefix: str = CREDENTIAL_PREFIX) -> str:
     """Return the environment variable name for a Secret key, using kagent's naming scheme."""
     text = f"{namespace}\0{reference.name}\0{reference.key}"
@@ -65,7 +73,7 @@ def format_headers(resolved: ResolvedServer, variable_syntax: str) -> dict[str, 
     """
     namespace = resolved.server.namespace
     return {
-        name: variable_syntax.format(credential_name(namespace, value, CREDENTIAL_PREFIX))
+        name: variable_syntax.format(credential_name(namespace, value))
         if isinstance(value, SecretKeyRef)
         else value
         for name, value in sorted(resolved.headers, key=lambda header: header[0])

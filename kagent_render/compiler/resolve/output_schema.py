@@ -1,6 +1,8 @@
 """Validate an agent's output schema against the subset of JSON Schema that kagent 1.0 accepts.
 
-See docs/reference/manifests.md for the allowed keywords.
+An output schema makes an agent answer with JSON. A schema that kagent or the model's provider rejects would
+fail only when the agent runs, so we check it while compiling. Only the first problem is reported. See
+docs/reference/manifests.md for the allowed keywords.
 """
 
 from __future__ import annotations
@@ -89,6 +91,7 @@ def read_output_schema(
     if problem is None:
         return OutputSchema(schema, strict, provenance)
     path, message, hint = problem
+    # A diagnostic cannot point into the JSON text of a ConfigMap, so the message names the place instead.
     in_config_map = isinstance(source, str)
     location = f" at `{format_field(path)}`" if in_config_map and path else ""
     return provenance.document.diagnostic(
@@ -148,6 +151,8 @@ def _check_strict_object(schema: Mapping[str, Any], path: FieldPath) -> Iterator
 
 
 def _check_references(root: Mapping[str, Any]) -> Iterator[_Problem]:
+    """Require each `$ref` to name an entry of `$defs`, such as `#/$defs/Item`, without forming a cycle."""
+    # A reference is a JSON Pointer (RFC 6901), which escapes `~` and `/`.
     names = {
         _DEFINITIONS + name.replace("~", "~0").replace("/", "~1"): name for name in root.get("$defs", {})
     }

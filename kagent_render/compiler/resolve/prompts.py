@@ -1,4 +1,14 @@
-"""Build an AgentTemplate's system prompt from inline text, ConfigMaps and Go templates."""
+"""Build an AgentTemplate's system prompt from inline text, ConfigMaps and Go templates.
+
+The prompt's text is either `spec.systemPrompt`, or the key of a ConfigMap that `spec.systemPromptFrom` names.
+If `spec.promptTemplate` is set, that text is a Go template, as in:
+
+    You are {{ .AgentTemplateName }}. {{ include "rules/safety" }}
+
+Here `rules` is one of the ConfigMaps in `promptTemplate.dataSources`, and `safety` is one of its keys. We
+expand the template while compiling, so that the lock shows the text that the model gets. We also record which
+keys were read, so that editing any other key of a shared ConfigMap changes no revision.
+"""
 
 from __future__ import annotations
 
@@ -46,14 +56,27 @@ def compose_prompt(template: AgentTemplate, config_maps: ConfigMapLookup) -> Pro
         return tuple(diagnostics)
     prompt = template.system_prompt
     used = {(prompt.name, prompt.key)} if isinstance(prompt, ConfigMapKeyRef) else set()
+    # Without `promptTemplate`, braces are ordinary text.
     if template.prompt_sources is None:
         return Prompt(text, templated=False, used=tuple(used))
+
+    # Most prompts are plain text, so import the template engine only when needed.
+    from kagent_render.common.gotemplate.exec import TemplateContext, parse_template
+
+    context: TemplateContext = {
+        "AgentTemplateName": template.name,
+        "AgentTemplateNamespace": template.namespace,
+        "Description": template.description,
+        "ToolNames": tool_names(template),
+    }
     try:
-        text, included = _render(text, template, {path: source.text for path, source in sources.items()})
+        rendering = parse_template(text).render(
+            context, {path: source.text for path, source in sources.items()}
+        )
     except TemplateError as error:
         return (_template_error(template, error),)
-    used |= {(sources[path].config_map, sources[path].key) for path in included}
-    return Prompt(text, templated=True, used=tuple(sorted(used)))
+    used |= {(sources[path].config_map, sources[path].key) for path in rendering.included}
+    return Prompt(rendering.text, templated=True, used=tuple(sorted(used)))
 
 
 def tool_names(template: AgentTemplate) -> tuple[str, ...]:
@@ -64,6 +87,8 @@ def tool_names(template: AgentTemplate) -> tuple[str, ...]:
 
 @value_class
 class _SourceKey:
+    """An entry of a ConfigMap that a prompt can include."""
+
     config_map: str
     key: str
     text: str
@@ -72,6 +97,7 @@ class _SourceKey:
 def _prompt_text(
     template: AgentTemplate, config_maps: ConfigMapLookup, diagnostics: list[Diagnostic]
 ) -> str | None:
+    """Return the prompt before it is expanded. If it is missing, add to `diagnostics` and return None."""
     prompt = template.system_prompt
     if isinstance(prompt, str):
         return prompt
@@ -108,20 +134,6 @@ def _source_keys(
     return found
 
 
-def _render(text: str, template: AgentTemplate, sources: dict[str, str]) -> tuple[str, tuple[str, ...]]:
-    # Most prompts are plain text, so import the template engine only when needed.
-    from kagent_render.common.gotemplate.exec import TemplateContext, parse_template
-
-    context: TemplateContext = {
-        "AgentTemplateName": template.name,
-        "AgentTemplateNamespace": template.namespace,
-        "Description": template.description,
-        "ToolNames": tool_names(template),
-    }
-    rendering = parse_template(text).render(context, sources)
-    return rendering.text, rendering.included
-
-
 def _missing_config_map_error(template: AgentTemplate, name: str, field: FieldPath) -> Diagnostic:
     return report_missing(template.document, Reason.CONFIG_MAP_NOT_FOUND, field, "ConfigMap", name)
 
@@ -132,14 +144,10 @@ def _missing_key_error(template: AgentTemplate, prompt: ConfigMapKeyRef, config_
         hint = f"move `{prompt.key}` from `binaryData` to `data`"
     else:
         message = f"ConfigMap `{prompt.name}` has no key `{prompt.key}`"
-        hint = _key_hint(prompt, config_map)
+        nearest = suggest_sorted_name(prompt.key, sorted(config_map.data))
+        hint = f"did you mean `{nearest}`?" if nearest else f"add `{prompt.key}` to ConfigMap `{prompt.name}`"
     field = ("spec", "systemPromptFrom", "key")
     return template.document.diagnostic(Reason.CONFIG_MAP_KEY_NOT_FOUND, field, message, hint=hint)
-
-
-def _key_hint(prompt: ConfigMapKeyRef, config_map: ConfigMap) -> str:
-    nearest = suggest_sorted_name(prompt.key, sorted(config_map.data))
-    return f"did you mean `{nearest}`?" if nearest else f"add `{prompt.key}` to ConfigMap `{prompt.name}`"
 
 
 def _duplicate_source_error(

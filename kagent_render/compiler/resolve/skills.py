@@ -1,4 +1,13 @@
-"""Select a template's skills from their artifacts and pin them by content digest."""
+"""Select a template's skills from their artifacts and pin them by content digest.
+
+An artifact is something that can be downloaded: a Git commit, an OCI image or an S3 object. It holds either
+one skill, or a plugin with several. The compiler does no I/O, so this takes two passes. `list_requests` says
+which artifacts a template needs, the pipeline fetches them, and `pin_artifacts` then validates the selected
+skills and computes their digests.
+
+An artifact may be unavailable, as it is with `--offline`. We then use the copies in the committed output or,
+failing that, the digests in an existing lock, with a note that the content was not read.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +37,7 @@ if TYPE_CHECKING:
     from kagent_render.manifests.packages.skill import ContentProblem
 
 Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
+"""For each artifact: its files, or what the existing output knows about it, or why we have neither."""
 
 _SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
@@ -121,6 +131,7 @@ def check_skill_names(template: AgentTemplate) -> Iterator[Diagnostic]:
     ]
     known: set[str] = set()
     for name, field in selected:
+        # The Agent Skills specification compares names in this form, in which a ligature equals its letters.
         directory = unicodedata.normalize("NFKC", name)
         if directory in known:
             yield template.document.diagnostic(
@@ -144,6 +155,7 @@ class _ArtifactPinner:
         self._delivery = delivery
 
     def add_skill(self, index: int, name: str, source: ArtifactSource) -> None:
+        """Record the digest of the skill at `spec.skills[index]`, which is a whole artifact."""
         field: FieldPath = ("spec", "skills", index)
         outcome = self._lookup(source, (*field, "source"), SkillRequest((name,), False, self._delivery))
         content = None
@@ -196,6 +208,7 @@ class _ArtifactPinner:
         assert plugin.manifest is not None
         name = plugin.manifest[0]
         earlier = [other.manifest[0] for _, other in self.artifacts if other.manifest]
+        # A review makes up the name of a plugin that it could not download, so that name proves nothing.
         if name in earlier and plugin.location != PLACEHOLDER:
             message = f"the template has two plugins named `{name}`, which kagent refuses"
             hint = "use the plugin once, and list a skill of another version under `spec.skills`"

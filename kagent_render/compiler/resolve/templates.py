@@ -1,4 +1,13 @@
-"""Resolve the references of an AgentTemplate. Each template is resolved once, even if many agents use it."""
+"""Resolve the references of an AgentTemplate. Each template is resolved once, even if many agents use it.
+
+A template names a ModelConfig, MCP servers and ConfigMaps, all in its own namespace. `resolve_template` looks
+them up, hands each to the neighbouring module that understands it, and records everything that it read,
+because those objects are the inputs that the lock pins.
+
+A reference can fail in two ways. If the object does not exist, the error belongs to the field that names it.
+If the object exists but is invalid, it already has an error of its own, so the template is only marked as
+*blocked*. One broken ModelConfig thus gives one error, however many agents use it.
+"""
 
 from __future__ import annotations
 
@@ -93,10 +102,10 @@ def resolve_template(
     """
     resolver = _Resolver(template, index, {} if providers is None else providers)
     model_field = Provenance(template.document, ("spec", "modelConfig", "name"))
-    provider = resolver.provider(template.model_config, model_field) if template.model_config else None
-    output_schema = resolver.output_schema()
-    prompt = resolver.prompt()
-    servers = resolver.servers()
+    provider = resolver.read_provider(template.model_config, model_field) if template.model_config else None
+    output_schema = resolver.read_output_schema()
+    prompt = resolver.read_prompt()
+    servers = resolver.read_servers()
     content, diagnostics = pin_artifacts(template, packages, delivery)
     found = (*resolver.diagnostics, *diagnostics)
     failed = resolver.blocked or any(diagnostic.is_error for diagnostic in found)
@@ -120,8 +129,8 @@ def resolve_root(
     """Look up an Agent's EgressPolicies and its Harness's models, and add them to its resolved template."""
     resolver = _Resolver(template, index, {})
     harness = index.harnesses.get((agent.namespace, agent.harness))
-    models = tuple(resolver.harness_models(harness)) if harness else ()
-    policies = tuple(resolver.egress_policies(agent))
+    models = tuple(resolver.read_harness_models(harness)) if harness else ()
+    policies = tuple(resolver.read_egress_policies(agent))
     resolved, diagnostics = resolution.resolved, (*resolution.diagnostics, *resolver.diagnostics)
     if resolved is None or resolver.blocked or any(diagnostic.is_error for diagnostic in diagnostics):
         return Resolution(None, diagnostics, resolution.blocked or resolver.blocked)
@@ -148,13 +157,13 @@ class _Resolver:
         self._index = index
         self._providers = providers
 
-    def harness_models(self, harness: Harness) -> Iterator[HarnessModel]:
+    def read_harness_models(self, harness: Harness) -> Iterator[HarnessModel]:
         for purpose, path, name in harness.model_references():
             field = Provenance(harness.document, ("spec", *path))
-            if provider := self.provider(name, field):
+            if provider := self.read_provider(name, field):
                 yield HarnessModel(purpose, provider, field)
 
-    def egress_policies(self, agent: Agent) -> Iterator[EgressPolicy]:
+    def read_egress_policies(self, agent: Agent) -> Iterator[EgressPolicy]:
         policies = self._index.egress_policies
         for index, name in enumerate(agent.egress_policies):
             if policy := policies.get((agent.namespace, name)):
@@ -164,7 +173,7 @@ class _Resolver:
                 field = Provenance(agent.document, ("spec", "egressPolicyRefs", index, "name"))
                 self._report_missing(Reason.EGRESS_POLICY_NOT_FOUND, "EgressPolicy", name, field, policies)
 
-    def output_schema(self) -> OutputSchema | None:
+    def read_output_schema(self) -> OutputSchema | None:
         template, declared = self._template, self._template.output_schema
         if declared is None:
             return None
@@ -185,13 +194,14 @@ class _Resolver:
             return None
         return result
 
-    def provider(self, name: str, field: Provenance) -> Provider | None:
+    def read_provider(self, name: str, field: Provenance) -> Provider | None:
         models = self._index.model_configs
         model = models.get((self._template.namespace, name))
         if model is None:
             self._report_missing(Reason.MODEL_CONFIG_NOT_FOUND, "ModelConfig", name, field, models)
             return None
         self._record_object(model)
+        # A review makes up an empty object for one that it cannot find. That has nothing to resolve.
         if is_stand_in(model.document):
             return None
         provider = self._providers.get(model.ref) or self._resolve_provider(model)
@@ -211,19 +221,20 @@ class _Resolver:
             self._providers[model.ref] = provider
         return provider
 
-    def prompt(self) -> Prompt | None:
+    def read_prompt(self) -> Prompt | None:
         composed = compose_prompt(self._template, self._config_map)
         if not isinstance(composed, Prompt):
-            self.diagnostics.extend(
-                diagnostic for diagnostic in composed if not self._caused_by_invalid_config_map(diagnostic)
-            )
+            for diagnostic in composed:
+                # An invalid ConfigMap has its own error, and "not found" would mislead.
+                if not (self.blocked and diagnostic.reason is Reason.CONFIG_MAP_NOT_FOUND):
+                    self.diagnostics.append(diagnostic)
             return None
         for name, key in composed.used:
             config_map = self._index.config_maps[self._template.namespace, name]
             self.inputs.append(UsedInput(config_map, (key,)))
         return composed
 
-    def servers(self) -> dict[int, ResolvedServer]:
+    def read_servers(self) -> dict[int, ResolvedServer]:
         bindings = [
             (index, tool) for index, tool in enumerate(self._template.tools) if isinstance(tool, McpBinding)
         ]
@@ -231,6 +242,7 @@ class _Resolver:
         return {index: server for index, server in resolved.items() if server is not None}
 
     def _server(self, index: int, binding: McpBinding) -> ResolvedServer | None:
+        """Resolve the server of `spec.tools[index]`, with the pins of its selected tools."""
         namespace, kind, name = self._template.namespace, binding.server_kind, binding.server_name
         server = self._index.mcp_servers.get((kind, namespace, name))
         if server is None:
@@ -261,9 +273,6 @@ class _Resolver:
             self.diagnostics.extend(self._index.deferred_errors.get(identity, ()))
         return self._index.config_maps.get((self._template.namespace, name))
 
-    def _caused_by_invalid_config_map(self, diagnostic: Diagnostic) -> bool:
-        return self.blocked and diagnostic.reason is Reason.CONFIG_MAP_NOT_FOUND
-
     def _caused_by_invalid_secret(self, diagnostic: Diagnostic, model: ModelConfig) -> bool:
         secret = ("Secret", model.namespace, str(model.spec.get("apiKeySecret")))
         return diagnostic.reason is Reason.CREDENTIAL_KEYS_UNKNOWN and secret in self._index.broken
@@ -281,7 +290,9 @@ class _Resolver:
     def _config_map_value(
         self, reference: ConfigMapKeyRef, referrer: ManifestObject, field: FieldPath
     ) -> str | Diagnostic:
+        """Return the value of a ConfigMap's key, or an error at `field` of the object that refers to it."""
         config_map = self._config_map(reference.name)
+        # The ConfigMap may exist but be invalid. The template fails anyway, so this value is never used.
         if config_map is None and self.blocked:
             return ""
         if config_map is None:
@@ -302,6 +313,7 @@ class _Resolver:
         return config_map.data[reference.key]
 
     def _record_object(self, used: ManifestObject) -> None:
+        """Record an input of the lock. An object that no lock can hold blocks the template."""
         if used.ref not in self._index.unlockable:
             self.inputs.append(UsedInput(used))
         else:

@@ -1,4 +1,8 @@
-"""Reject the objects that a lock could not copy, because its revision is a digest of canonical JSON."""
+"""Reject the objects that a lock could not copy, because its revision is a digest of canonical JSON.
+
+YAML can express values that canonical JSON (RFC 8785) cannot, such as an integer that is too large for a
+float64. Finding them here gives an error with a position, instead of an exception while the lock is written.
+"""
 
 from __future__ import annotations
 
