@@ -1,33 +1,73 @@
-"""Remember facts about texts and objects, because each round of the search asks for them again.
+"""Search files and settings for words, to find out what a build may produce without running it.
 
-Most files are the same in both versions of a repository, so both share one `Blobs`.
+For example, a kustomization can rename objects only if one of its files has a word such as `namePrefix`. Such
+a search is much cheaper than a build, but `search.py` repeats it in every round, and for both versions of a
+repository. So each distinct text becomes one `Blob`, which remembers its answers.
+
+Settings that are already parsed, such as Helm values, have a different layout in every chart. We cannot know
+which of their fields matters, so `walk_texts` and `ParsedBlob` offer all keys and values to the same
+searches.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import cached_property, wraps
 from typing import Final, TypeVar
 
+import yaml
+
 from kagent_render.common.formats.document import Document
 from kagent_render.sources.builds.built import with_metadata
-from kagent_render.sources.builds.secrets import without_comments
 from kagent_render.sources.builds.substitution import list_variables
 from kagent_render.sources.files.parsing import mentions_deployer, mentions_kagent, visible_text
 
 _Fact = TypeVar("_Fact")
 
 _RENAMES: Final = re.compile(rb"nameprefix|namesuffix|generator|replacements|/metadata/name|name:.*\$\{")
+"""Matches, in lower case, a way to make a new name, such as `secretGenerator` or `name: ${APP}-mcp`."""
 _AFFIX: Final = re.compile(rb"name(prefix|suffix)|(prefix|suffix)transformer")
+"""Matches, in lower case, `namePrefix: prod-` or `kind: SuffixTransformer`."""
 _COPIES: Final = re.compile(rb"\b(replacements|vars)\W{0,2}:")
+"""Matches the kustomization fields `replacements:` and `vars:`, with or without quotes."""
 _GROUP: Final = re.compile(rb"system:(serviceaccounts|authenticated|\$)")
+"""Matches `system:serviceaccounts:shop` and `system:authenticated`, and also `system:${GROUP}`."""
 _PARTIAL_NAME: Final = re.compile(r"(?<![\w-])([\w-]*+)\$\{[^{}]*\}([\w-]*)")
+"""Captures `prod-` and `-mcp` in `prod-${APP}-mcp`."""
 _VARIABLE_KIND: Final = re.compile(rb"(?m)^(?:kind|apiVersion):.*\$\{")
+"""Matches `kind: ${KIND}`."""
+
+
+def walk_texts(value: object) -> Iterator[str]:
+    """Yield each key and each scalar of parsed YAML as text, in order.
+
+    Unlike `walk_keys_and_strings`, this includes numbers and bytes. `parse_values` returns bytes for a file
+    that it cannot parse, and a search must not overlook such a file.
+    """
+    if isinstance(value, dict):
+        for key, item in value.items():
+            yield key
+            yield from walk_texts(item)
+    elif isinstance(value, list | tuple):
+        for item in value:
+            yield from walk_texts(item)
+    elif value is not None:
+        yield value.decode(errors="replace") if isinstance(value, bytes) else str(value)
+
+
+def join_texts(value: object) -> str:
+    """Return the results of `walk_texts` on separate lines, for a search that also applies to plain text."""
+    return "\n".join(walk_texts(value))
+
+
+def has_kagent_text(value: object) -> bool:
+    """Return whether a string, or any key or value of parsed YAML, names kagent or kube-agents."""
+    return any(mentions_kagent(text.encode(errors="replace")) for text in walk_texts(value))
 
 
 def split_words(text: str) -> set[str]:
-    """Return the words of a text. A name that a build assembles from parts consists of its inputs' words."""
+    """Return the lower-case words of a text, such as `prod` and `tools` for `prod-tools`."""
     return set(re.findall(r"[a-z0-9]+", _without_repeats(text.lower())))
 
 
@@ -48,6 +88,7 @@ class Blob:
 
     def may_contain(self, *words: bytes) -> bool:
         """Return whether YAML in this text may have one of some words, however it is escaped."""
+        # A `!!binary` value is in base64, so it could hide any word.
         return any(word in self._visible for word in (*words, b"!!binary"))
 
     @cached_property
@@ -63,7 +104,11 @@ class Blob:
     @cached_property
     def without_comments(self) -> Blob:
         """The text without YAML's comments. This is slow, so ask only after the whole text has matched."""
-        return Blob(without_comments(self.data.decode(errors="replace")).replace("\\n", " ").encode())
+        try:
+            events = yaml.parse(self.data.decode(errors="replace"), yaml.CSafeLoader)
+            return ParsedBlob([event.value for event in events if isinstance(event, yaml.ScalarEvent)])
+        except yaml.YAMLError:
+            return self  # In a template, we cannot tell what is a comment.
 
     @cached_property
     def names(self) -> frozenset[str]:
@@ -75,7 +120,7 @@ class Blob:
 
     @cached_property
     def words(self) -> set[str]:
-        """See `split_words`."""
+        """The lower-case words in the text. A name that a build assembles consists of its inputs' words."""
         return split_words(self.data.decode(errors="replace"))
 
     @cached_property
@@ -113,6 +158,14 @@ class Blob:
     def names_group(self) -> bool:
         """Whether it names a group that has ServiceAccounts in it."""
         return bool(_GROUP.search(self._visible))
+
+
+class ParsedBlob(Blob):
+    """The keys and values of parsed settings, such as the patches in a Flux Kustomization."""
+
+    def __init__(self, value: object) -> None:
+        super().__init__(join_texts(value).encode(errors="replace"))
+        self.without_comments = self  # A `#` that has survived parsing is part of a value.
 
 
 class Blobs:
@@ -154,3 +207,8 @@ def per_object(function: Callable[[Document], _Fact]) -> Callable[[Document], _F
         return facts[key]
 
     return remember
+
+
+def list_per_object(generator: Callable[[Document], Iterator[_Fact]]) -> Callable[[Document], list[_Fact]]:
+    """Like `per_object`, but for a generator, whose results are collected in a list."""
+    return per_object(wraps(generator)(lambda document: list(generator(document))))

@@ -1,7 +1,11 @@
 """Download Helm charts from OCI registries and HTTP chart repositories.
 
-Registries get credentials by the rules for skills. HTTP repositories never get any. Archives are not unpacked
-here: Helm reads them, and limits their size.
+A release may ask for a range of versions, such as `0.7.x`. So we first list the registry's tags or read the
+repository's `index.yaml`, choose the newest version that matches, and then download its archive.
+
+A pull request chooses the address, so each download is limited in size and time. A registry gets the same
+credentials as it would for a skill, and an HTTP repository never gets any. Archives are not unpacked here:
+Helm reads them, and limits their size.
 """
 
 from __future__ import annotations
@@ -33,10 +37,12 @@ _CHART_LAYER: Final = "application/vnd.cncf.helm.chart.content.v1.tar+gzip"
 _MAX_BYTES: Final = 32 * MIB
 _MAX_DEPTH: Final = 50
 _MAX_EVENTS: Final = 500_000
+"""With `_MAX_DEPTH`, this limits how much YAML one chart's entries in an index can make us load."""
 _CONTEXT: Final = FetchContext(
     limits=SizeLimits(archive=_MAX_BYTES), timeouts=Timeouts(body=60, retry_window=2)
 )
 _TAG: Final = re.compile(r"(?![vV]?\d)[\w.-]{2,}")
+"""Matches a tag such as `latest`, as opposed to a version or range such as `v1.2`, `1.x` or `>=1`."""
 
 
 def download_chart(chart: RemoteChart, settings: OciConfig, *, anonymous: bool) -> bytes:
@@ -89,7 +95,11 @@ def _download_from_index(chart: RemoteChart) -> bytes:
 
 
 def _read_versions(index: bytes, name: str) -> list[object]:
-    """Return one chart's entries in an index. Loading all of a large index would take gigabytes."""
+    """Return the list at `entries.NAME` in a repository's index, which has one item for each version.
+
+    Loading all of a large index would take gigabytes. So we go through the parser's events, keep only those
+    of that list, and load them as a document of their own.
+    """
     depth, key, events = 0, None, list[yaml.Event]()
     for event in yaml.parse(index, yaml.CBaseLoader):
         depth += isinstance(event, yaml.CollectionStartEvent)
@@ -101,6 +111,7 @@ def _read_versions(index: bytes, name: str) -> list[object]:
         elif depth > 2 and key == name:
             events.append(event)
         depth -= isinstance(event, yaml.CollectionEndEvent)
+        # The chart's list has just ended.
         if events and depth == 2:
             stream = [yaml.StreamStartEvent(), yaml.DocumentStartEvent(), *events, yaml.DocumentEndEvent()]
             return get_list(yaml.load(yaml.emit(stream, Dumper=yaml.CSafeDumper), yaml.CBaseLoader))  # noqa: S506 (only strings)
@@ -108,6 +119,7 @@ def _read_versions(index: bytes, name: str) -> list[object]:
 
 
 def _get(url: str) -> bytes:
+    """Return the body at a URL, without sending credentials, or raise `OciError`."""
     origin = parse_origin(url)
     if origin is None:
         raise fetch_error(
@@ -139,7 +151,7 @@ def _choose_version(chart: RemoteChart, available: Iterable[str]) -> str:
     for text in available:
         with suppress(ValueError):
             versions[semantic_version.Version(text.removeprefix("v"))] = text
-    # Helm's ranges are npm's, except that they allow commas, and spaces after an operator.
+    # Helm's ranges are npm's, except that they allow commas and more spaces, as in `>= 1.2, < 2`.
     constraint = re.sub(r"(?<=[<>=~^]) ", "", " ".join(chart.version.replace(",", " ").split()))
     with suppress(ValueError):
         if best := semantic_version.NpmSpec(constraint or "*").select(versions):

@@ -1,8 +1,12 @@
-"""Find what brings a project's output to life: the objects that sync it, and the servers that run it.
+"""Find the Flux and Argo CD objects that sync a project's output, and the kagent-apply servers that run it.
 
-Nothing deploys the manifests of a rendered agent, so following those would never lead here. But whoever
-points Argo CD, Flux or kagent-apply at another repository replaces every agent without editing any. The rule
-`source` turns what this module finds into grants.
+For a rendered agent, the cluster gets the files in a directory such as `rendered/`, and not the agent's
+manifests. No reference leads from the agent to the Application that syncs this directory. But whoever points
+that Application, or kagent-apply, at another repository replaces every agent without editing any of them.
+
+So we search from the other end. We follow the paths of each *deployer* (a Flux Kustomization, or an Argo CD
+Application or ApplicationSet) to see whether they reach the output. We also collect the settings of each
+workload that runs kagent-apply. `access/rules/source.py` compares the results of two versions.
 """
 
 from __future__ import annotations
@@ -33,6 +37,7 @@ _DEPLOYERS: Final = (
     ("kustomize.toolkit.fluxcd.io", "Kustomization"),
 )
 _REMOTE: Final = re.compile(r"\w+://|git@|github\.com[/:]")
+"""Matches the start of a remote base, such as `https://`, `git@` or `github.com/org/repo`."""
 
 
 class ServerSetting(NamedTuple):
@@ -73,19 +78,24 @@ class OutputDelivery:
                 for config_map in config_maps or self.graph.list_configuration(workload)[1:]:
                     settings += _read_config_map(config_map)
                 servers[source.label, workload] = settings
-        # If a build fails, as with a remote base, we see no workload. Its files still configure the server.
-        for source in self._inventory.sources:
-            if source.is_built or not source.is_tried:
-                continue
+        for document in self._list_unbuilt_settings():
+            servers[document.path, document] = list(_read_file(document.value, document, ()))
+        return servers
+
+    def _list_unbuilt_settings(self) -> Iterator[Document]:
+        """Yield the access policies and settings files of each failed build that mentions kagent-apply.
+
+        If a build fails, as with a remote base, we see no workload. Its files still configure the server.
+        """
+        failed = [source for source in self._inventory.sources if source.is_tried and not source.is_built]
+        for source in failed:
             if not any(text.may_contain(b"kagent-apply", b"apply.kagent.dev") for text in source.texts):
                 continue
             for path in sorted(source.inputs):
                 for document in self._inventory.checkout.documents(path):
-                    if document.ref.kind == "AccessPolicy" or not (
-                        document.ref.kind or is_kustomization(path)
-                    ):
-                        servers[path, document] = list(_read_file(document.value, document, ()))
-        return servers
+                    is_settings_file = not document.ref.kind and not is_kustomization(path)
+                    if is_settings_file or document.ref.kind == "AccessPolicy":
+                        yield document
 
     def syncs(self, deployer: Document, project: str, output: str) -> bool:
         """Return whether a deployer applies any part of `output`, which is a directory of a `project`."""
@@ -142,11 +152,13 @@ class OutputDelivery:
 def list_paths(deployer: Document) -> list[str]:
     """Return the directories that a deployer names, with `*` for each placeholder. The root is ""."""
     spec, paths = deployer.value.get("spec"), []
+    # Flux's path defaults to the top of the repository.
     if deployer.ref.kind == "Kustomization":
         spec = {"path": get_field(spec, "path") or "."}
     for at, text in walk_fields(spec):
         # A path that is only a placeholder would match everything. The generator has the real pattern.
         if at[-1:] == ("path",) and not re.fullmatch(r"{{[^{}]*}}", text):
+            # `./apps/{{name}}` and `apps/${NAME}` both become `apps/*`.
             paths.append(posixpath.normpath("/" + re.sub(r"{{[^{}]*}}|\$\{[^}]*\}", "*", text)).lstrip("/"))
     return paths
 
@@ -177,9 +189,11 @@ def _name_variable(name: object) -> str:
 
 
 def _read_workload(workload: Document) -> Iterator[ServerSetting]:
+    """Yield the image, options and environment variables of the containers that run kagent-apply."""
     for container in filter(_runs_server, get_list(pod_template(workload), "spec", "containers")):
         yield ServerSetting("image", image_repository(str(container.get("image"))), workload, ("spec",))
         command = " ".join(map(str, get_list(container, "command") + get_list(container, "args")))
+        # This matches `--name=value`, `--name value`, and a `--name` without a value.
         for name, value in re.findall(r"--([\w-]+)(?:[=\s]+(?!--)(\S+))?", command):
             yield ServerSetting(name, value, workload, ("spec",))
         for variable in get_list(container, "env"):
@@ -187,8 +201,8 @@ def _read_workload(workload: Document) -> Iterator[ServerSetting]:
             value = get_field(variable, "value") or get_field(variable, "valueFrom")
             if name.startswith("KAGENT_APPLY_"):
                 yield ServerSetting(_name_variable(name), value, workload, ("spec",))
-            # An argument or another variable can take its value from this one.
-            elif re.search(rf"\$[({{]?{re.escape(name)}\b", str(container)):
+            # An argument or another variable can take its value from this one, as in `--source=$(URL)`.
+            elif any(re.search(rf"\$[({{]?{re.escape(name)}\b", text) for text in walk_strings(container)):
                 yield ServerSetting("config", variable, workload, ("spec",))
         # We cannot see which variables a Secret supplies, so it is one more place for any setting.
         for entry in get_list(container, "envFrom"):
@@ -197,6 +211,7 @@ def _read_workload(workload: Document) -> Iterator[ServerSetting]:
 
 
 def _read_config_map(config_map: Document) -> Iterator[ServerSetting]:
+    """Yield the settings in a ConfigMap. Each key holds either a whole YAML file or one variable."""
     for key, text in as_mapping(config_map.value.get("data")).items():
         content = as_mapping(parse_values(str(text).encode(errors="replace")))
         yield from _read_file(content or {key: text}, config_map, ("data", key))

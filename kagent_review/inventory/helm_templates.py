@@ -1,5 +1,9 @@
 """Prove that Helm templates give the same result in every cluster and at any time.
 
+The review builds a chart without a cluster. A template such as `{{ if .Release.IsUpgrade }}` could therefore
+show us a harmless agent, and deploy a powerful one. Searching for suspicious words would not be enough, since
+`{{ index . $a $b }}` can read the same field with computed keys. So we parse the templates.
+
 A template can learn about the cluster or the time by calling a function, or by reading Helm's top-level
 object (the *context*). Allowlists limit both the functions and the context's fields. To keep a function from
 reading other fields, the whole context may only be stored in a new variable or passed to a named template.
@@ -7,7 +11,6 @@ reading other fields, the whole context may only be stored in a new variable or 
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import Final
@@ -48,24 +51,9 @@ _FIELDS: Final = (
     *((name,) for name in ("Values", "Chart", "Files", "Template")),
     *(("Release", name) for name in ("Name", "Namespace", "Service")),
 )
+"""The fields of the context that are the same in every cluster, such as `.Values` and `.Release.Name`."""
 _TOP_LEVEL: Final = b""
-
-
-_PROMPT: Final = re.compile(rb"(?m)^( +)system(?:Message|Prompt): [|>][+-]?\n(?:\1 .*\n| *\n)+")
-"""Matches a prompt that is written in a template as a YAML block."""
-
-
-def without_prompt_text(template: bytes) -> bytes:
-    """Return a template without the plain-text lines of its prompts, which can change nothing else."""
-
-    def keep_code(prompt: re.Match[bytes]) -> bytes:
-        key, *lines = prompt[0].split(b"\n")
-        code = [line for line in lines if re.search(rb"\{\{|\}\}|\r|\xc2\x85|\xe2\x80[\xa8\xa9]", line)]
-        # A line could leave the prompt if it is part of an action, or if `-}}` removes its indentation.
-        is_plain = all(line.count(b"{{") == line.count(b"}}") and b"-}}" not in line for line in code)
-        return b"\n".join((key, *code, b"")) if is_plain else prompt[0]
-
-    return _PROMPT.sub(keep_code, template)
+"""Our name for the part of a file that is outside any `define`."""
 
 
 class _NotAllowedError(Exception):
@@ -108,14 +96,18 @@ class _ContextChecker:
     def _check_nodes(self, nodes: Iterable[Node], holders: set[str]) -> None:
         for node in nodes:
             match node:
+                # `{{ $root := . }}` gives the context another name.
                 case Action(Pipeline((variable,), False, (CommandNode((value,)),))) if _is_context(
                     value, holders
                 ):
                     holders.add(variable)
+                # `{{ template "labels" . }}` passes the context on.
                 case Invoke(name, Pipeline((), _, (CommandNode((value,)),))) if _is_context(value, holders):
                     self.check_template(name)
+                # Any other action must not see the whole context.
                 case Action(pipeline) | Invoke(_, Pipeline() as pipeline):
                     self._check_value(pipeline, holders)
+                # Inside `with` and `range`, the dot stands for another value.
                 case Branch(keyword, pipeline, body, otherwise):
                     self._check_value(pipeline, holders)
                     self._check_nodes(body, set(holders) if keyword == "if" else holders - {"."})
@@ -125,6 +117,7 @@ class _ContextChecker:
         """Raise an error if an expression exposes Helm's root context or one of its forbidden fields."""
         parts: Iterable[Operand | CommandNode] = ()
         match value:
+            # `include "labels" .` passes the context on, so we check that template too.
             case CommandNode((Function("include"), name, argument)) if _is_context(argument, holders):
                 parts = (name,)
                 # A computed name may select any template.

@@ -16,7 +16,7 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.values import index_by
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_review.inventory.blobs import split_words
+from kagent_review.inventory.blobs import split_words, walk_texts
 from kagent_review.inventory.links.graph import ObjectGraph
 from kagent_review.inventory.links.references import (
     ANY,
@@ -89,14 +89,15 @@ def find_needs(graph: ObjectGraph, start: Sequence[Document], is_built: Callable
         is_built: Returns whether an object is the result of a build, and so has its final namespace.
     """
     reached = set(graph.follow(start))
+    # An Ingress to kagent's UI or to a tool server matters even if we have not found that Service.
     for service in (*graph.list_chart_services(), *graph.dead_ends):
         reached.update(graph.list_in_front(*service))
     needs = Needs(reached, _list_missing_names(graph), _list_targets(graph, reached))
     needs.aliases.update(_list_aliases(graph, reached))
     needs.references.update(graph.list_followed())
-    for kind, namespace, name, *_ in needs.references:
-        if kind == "ServiceAccount":
-            needs.accounts.add((namespace or "", name))
+    needs.accounts = {
+        (used.namespace or "", used.name) for used in needs.references if used.kind == "ServiceAccount"
+    }
     _follow_roles(graph, needs, is_built)
     needs.namespaces = {document.ref.namespace or DEFAULT_NAMESPACE for document in reached} | needs.footholds
     if start:
@@ -112,7 +113,7 @@ def find_needs(graph: ObjectGraph, start: Sequence[Document], is_built: Callable
 
 
 def _list_missing_names(graph: ObjectGraph) -> list[set[str]]:
-    """Return the value of `Needs.names`."""
+    """Return the words of each missing object's name, such as `{"prod", "tools"}` for `prod-tools`."""
     names = {name for _, name in graph.dead_ends}
     for reference in graph.missing:
         # A generator or a name prefix may produce these under a name that no manifest has.
@@ -123,6 +124,7 @@ def _list_missing_names(graph: ObjectGraph) -> list[set[str]]:
 
 
 def _list_targets(graph: ObjectGraph, reached: set[Document]) -> set[str]:
+    """Return the names of the Services, accounts, routes and roles that agents refer to."""
     names = {name for _, name in graph.dead_ends}
     names.update(reference.name for reference in graph.missing if reference.kind in _TARGET_KINDS)
     names.update(found.ref.name or "" for found in reached if found.ref.kind in _TARGET_KINDS)
@@ -130,6 +132,7 @@ def _list_targets(graph: ObjectGraph, reached: set[Document]) -> set[str]:
 
 
 def _list_aliases(graph: ObjectGraph, reached: set[Document]) -> Iterator[str]:
+    """Yield the outside hosts of MCP servers, and the labels that a Service without Pods selects."""
     for document in reached:
         ref = document.ref
         if ref.kind in ("RemoteMCPServer", "ToolServer"):
@@ -176,7 +179,7 @@ def _only_reads(role: Document) -> bool:
     for rule in get_list(role.value, "rules"):
         # For a subresource such as `pods/exec`, the verb `get` is enough to run a command. A wildcard or a
         # variable could stand for such a subresource.
-        if re.search(r"[*/$]", str(get_field(rule, "resources"))):
+        if any(re.search(r"[*/$]", resource) for resource in walk_texts(get_field(rule, "resources"))):
             return False
         if any(verb not in ("get", "list", "watch") for verb in get_list(rule, "verbs")):
             return False

@@ -1,4 +1,10 @@
-"""Write the `kagent-render.yaml` that follows the remedies of a repository's gaps."""
+"""Propose a `kagent-render.yaml` with which the review can see more of a repository.
+
+If a script installs kagent's chart, the review cannot see the chart's agents, and reports the script as a
+gap. The user can close the gap by listing the chart in `spec.entrypoints`, and then excluding the script in
+`spec.sources`. This module combines the suggestions of all gaps into one file that the user can edit and
+commit.
+"""
 
 from __future__ import annotations
 
@@ -11,14 +17,17 @@ from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.manifests.objects import get_list, is_foreign_agent
 from kagent_render.manifests.redaction.display import format_sentence
 from kagent_render.sources.files.rewrite import format_document
-from kagent_review.inventory.gaps import KAGENT_CHART
+from kagent_review.inventory.gaps.remedies import KAGENT_CHART
 from kagent_review.inventory.kinds.base import Gap
 from kagent_review.inventory.search import Inventory
 
 _VERSION: Final = re.compile(
-    rb"(?i)(?:helm/kagent(?:-crds)?(?::|\s(?:[^\n]|\\\n){0,400}?--version\W)"  # In a command.
-    rb"|kagent[_-]?(?:chart[_-]?)?version"  # In a variable.
-    rb"|(?:chart(?:name)?\W+|helm/)kagent(?:-crds)?[\"']?\s[\s\S]{0,150}?(?:version|revision|tag)"  # In YAML.
+    # In a command: `helm/kagent:0.7.1`, or `helm/kagent ... --version 0.7.1`.
+    rb"(?i)(?:helm/kagent(?:-crds)?(?::|\s(?:[^\n]|\\\n){0,400}?--version\W)"
+    # In a variable: `KAGENT_VERSION=0.7.1`.
+    rb"|kagent[_-]?(?:chart[_-]?)?version"
+    # In YAML: `chart: kagent`, with `version: 0.7.1` a few lines below.
+    rb"|(?:chart(?:name)?\W+|helm/)kagent(?:-crds)?[\"']?\s[\s\S]{0,150}?(?:version|revision|tag)"
     rb")\W{0,12}v?(\d+\.\d+\.\d+(?:-[\w.]*\w)?)"
 )
 """Matches a version of kagent's chart, or of the chart of its CRDs, which is released with it."""
@@ -41,6 +50,7 @@ def format_proposal(
     charts = {name: chart for name, chart in charts.items() if lists_local or name == KAGENT_CHART}
     if KAGENT_CHART in charts:
         version = charts[KAGENT_CHART].get("version") or _guess_version(inventory)
+        # Put the version directly below the chart.
         charts[KAGENT_CHART] = {"chart": KAGENT_CHART, "version": version, **charts[KAGENT_CHART]}
     if charts:
         notes.append("Edit this to match your installation. Put `--set` values in a values file.")
@@ -72,6 +82,7 @@ def _list_exclusions(gaps: Sequence[Gap], charts: Iterable[Mapping[str, object]]
 def _merge_listings(listings: Iterable[Mapping[str, object]]) -> dict[object, dict[str, object]]:
     """Return one entry for each chart. A script may give its version, and another gap its values."""
     charts: dict[object, dict[str, object]] = {}
+    # The listing with the most fields comes last, and wins.
     for listing in sorted(listings, key=len):
         known = charts.get(listing["chart"], {})
         charts[listing["chart"]] = {**listing, "values": listing["values"] or known.get("values", [])}

@@ -24,7 +24,7 @@ from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.manifests.objects import get_field, walk_strings
 
 CREDENTIAL_KEY: Final = re.compile(r"(?i)((api|access|license)_?key|password|token|(client|cookie)_?secret)$")
-"""Matches the name of a Helm value that holds one credential, and so cannot configure anything."""
+"""Matches the name of a Helm value that holds one credential and configures nothing, such as `apiKey`."""
 
 # A quoted string on one line. A double-quoted one may have escapes, and interpolations that contain quotes
 # themselves, as in `"${lookup(names, "a")}"`.
@@ -74,32 +74,21 @@ _TUNING: Final = re.compile(
 
 We have not seen the chart, so this relies on naming conventions. No risk rule looks at these settings.
 """
-_BUNDLED: Final = {
-    "agents": (
-        "argo-rollouts-agent",
-        "cilium-debug-agent",
-        "cilium-manager-agent",
-        "cilium-policy-agent",
-        "helm-agent",
-        "istio-agent",
-        "k8s-agent",
-        "kgateway-agent",
-        "observability-agent",
-        "promql-agent",
-    ),
-    "tools": ("grafana-mcp", "querydoc"),
-}
-
-
-def _list_switches() -> list[str]:
-    switches = []
-    for group, names in _BUNDLED.items():
-        for name in names:
-            switches += [f"{name}.enabled", f"{group}.{name}.enabled"]
-    return switches
-
-
-_SWITCHES: Final = _list_switches()
+_BUNDLED: Final = (
+    "agents.argo-rollouts-agent",
+    "agents.cilium-debug-agent",
+    "agents.cilium-manager-agent",
+    "agents.cilium-policy-agent",
+    "agents.helm-agent",
+    "agents.istio-agent",
+    "agents.k8s-agent",
+    "agents.kgateway-agent",
+    "agents.observability-agent",
+    "agents.promql-agent",
+    "tools.grafana-mcp",
+    "tools.querydoc",
+)
+_SWITCHES: Final = [f"{path}.enabled" for name in _BUNDLED for path in (name.partition(".")[2], name)]
 """The Helm values that turn the agents and servers in kagent's chart on or off.
 
 Depending on the chart's version, such a switch is at `k8s-agent.enabled` or at `agents.k8s-agent.enabled`.
@@ -168,11 +157,7 @@ def split_values(layers: Sequence[object], release: object = None) -> list[objec
         layers: The release's Helm values. Later layers override earlier ones.
         release: Anything else that decides what the release deploys, such as its chart.
     """
-    significant_layers = []
-    for layer in layers:
-        significant = without_tuning(layer, _SWITCHES)
-        if significant:
-            significant_layers.append(significant)
+    significant_layers = filter(None, (without_tuning(layer, _SWITCHES) for layer in layers))
     (values_digest,) = digest_units([[release, *significant_layers]])
 
     units: list[object] = [values_digest]

@@ -1,7 +1,15 @@
-"""What all kinds of source have in common. Paths are relative to the repository.
+"""Define the interface of a source, which is anything in a repository that yields Kubernetes objects.
 
-A source states facts about its files, and can be built. `reasons.py` decides whether to build it, and only
-`search.py` changes it.
+A directory with a `kustomization.yaml` is a source, and so are a Helm release and a plain manifest. Running
+kustomize or Helm is slow, so a source has two stages:
+
+1. Before it is built, it offers what is cheap to know: its files, their words, and the objects as they are
+   written. From these, `reasons.py` decides whether the source may affect an agent.
+2. If it may, `search.py` calls `build` and stores the result. The source then offers the built objects, and a
+   `Gap` for each part that could not be built, such as a chart whose download failed.
+
+Sources nest. If a kustomization yields a HelmRelease, that object is the *definition* of another source, and
+the kustomization is that source's *parent*. All paths are relative to the repository.
 """
 
 from __future__ import annotations
@@ -17,6 +25,7 @@ from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.json import text_digest
+from kagent_render.common.values import fingerprint
 from kagent_render.manifests.objects import get_field, get_list, walk_strings
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.sources.builds.built import (
@@ -30,7 +39,13 @@ from kagent_render.sources.files.checkout import (
     parent_paths,
     resolve_path,
 )
-from kagent_review.inventory.blobs import Blob, Blobs, split_words
+from kagent_review.inventory.blobs import (
+    Blob,
+    Blobs,
+    ParsedBlob,
+    split_words,
+    walk_texts,
+)
 from kagent_review.inventory.links.graph import ObjectGraph
 from kagent_review.inventory.links.references import Reference
 from kagent_review.inventory.needs import Needs
@@ -40,11 +55,16 @@ from kagent_review.inventory.units import (
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
 """The Flux and Argo CD fields that decide what is applied and where, but do not show in the build."""
-# Signs that a chart's values describe an agent, or attach something to one.
-AGENT_VALUES: Final = re.compile(
-    r"'(systemMessage|toolNames|modelConfig(Ref|Name)?|a2aConfig|remoteM(CP|cp)Servers?|kagent)':"
-    r"|kagent\.dev/v\d|kagent-tool-server"
+_AGENT_KEY: Final = re.compile(
+    r"systemMessage|toolNames|modelConfig(Ref|Name)?|a2aConfig|remoteM(CP|cp)Servers?|kagent"
 )
+"""Matches the keys with which Helm values describe an agent, or attach something to one."""
+_AGENT_TEXT: Final = re.compile(r"kagent\.dev/v\d|kagent-tool-server")
+"""Matches an API version such as `kagent.dev/v1alpha2`, or the name of kagent's own MCP server."""
+_SECRET_KIND: Final = re.compile(r"""(?m)^[\s{-]{0,4}["']?kind["']?: *["']?Secret\b""")
+"""Matches `kind: Secret` in YAML or JSON, unless it is indented as deeply as a reference would be."""
+_NAME: Final = re.compile(r"""\bname["']?: *["']?([\w.-]*)""")
+"""Captures a name up to its first variable, such as `keys-` in `name: keys-${STAGE}`."""
 USE_THE_CLUSTER: Final = "to see what it deploys, run `kagent-render show --cluster`"
 
 
@@ -130,8 +150,17 @@ class BuildContext:
             self._files[path] = self.blobs.scan(self.checkout.peek(path))
         return self._files[path]
 
+    def is_built(self, document: Document) -> bool:
+        """Return whether an object is the result of a build, as opposed to an input that may still change."""
+        return any(owner.is_built for owner in self.owners.get(document, ()))
+
     def is_elsewhere(self, source: Source, document: Document) -> bool:
-        """Return whether only other clusters get an object. A cluster has one root of a name."""
+        """Return whether an object is deployed only to other clusters than `source` is.
+
+        `clusters/dev` and `clusters/prod` may each have a Flux Kustomization named `flux-system`. One cluster
+        cannot have both, so outermost definitions with the same name in different files stand for different
+        clusters.
+        """
         own = source.chain[0].definition
         for owner in self.owners[document]:
             other = owner.chain[0].definition
@@ -140,7 +169,12 @@ class BuildContext:
         return True
 
     def closeness(self, source: Source, document: Document) -> tuple[int, bool, int]:
-        """Rank the copies of an object by how likely each is to be deployed together with `source`."""
+        """Return a sort key that is highest for the copy of an object that `source` most likely uses.
+
+        If `overlays/dev` and `overlays/prod` both have a ModelConfig `default`, each agent should get its own
+        overlay's. We prefer a copy with the same parents, then one that is also built (or also a plain file),
+        and then the nearest in the directory tree.
+        """
         ranks = []
         for owner in self.owners.get(document, ()):
             shared_parents = len(set(owner.chain) & set(source.chain))
@@ -154,10 +188,12 @@ class Source:
 
     Attributes:
         label: Names the source in messages, and identifies it in both versions of the repository.
-        identity: The label, and all that the build depends on besides `inputs` and Flux variables.
+        identity: The label and an opaque key for `options`, by which we notice that a definition changed.
+        options: The parsed settings of the build, such as a release's chart, namespace and inline values.
         path: The file that defines it.
         files: The files that it may read, as far as they are known without building it.
         parent: The source that deploys `definition`.
+        chain: The outermost source, each source between that one and this one, and finally this one.
         definition: The Flux or Argo CD object, or the kustomization with `helmCharts`, that defines it.
         order: Its index among the sources of an Application. If several define an object, the last one wins.
         result: What `build` returned, once the search has called it.
@@ -171,6 +207,9 @@ class Source:
     assumption = ""
     """Why any account may have roles that are not among `objects`, if so."""
 
+    _searched_options: object = None
+    """The part of `options` that can show up in the built objects. It becomes the first of `texts`."""
+
     def __init__(
         self, context: BuildContext, label: str, path: str, parent: Source | None, definition: Document | None
     ) -> None:
@@ -178,6 +217,7 @@ class Source:
         self.label, self.path, self.parent, self.definition = label, path, parent, definition
         self.chain: tuple[Source, ...] = (*parent.chain, self) if parent else (self,)
         self.identity = label, ""
+        self.options: object = None
         self.files: set[str] = set()
         self.order = 0
         self.result: Build | None = None
@@ -210,7 +250,7 @@ class Source:
 
     @property
     def settings(self) -> list[Document]:
-        """See `Build`."""
+        """The parts of `definition` that say where the objects come from and go, once it is built."""
         return self.result.settings if self.result else []
 
     @property
@@ -220,7 +260,7 @@ class Source:
 
     @property
     def overrides(self) -> dict[str, str]:
-        """See `Build`."""
+        """The values and patches that a chart was built without, each with a name for messages."""
         return self.result.overrides if self.result else {}
 
     @cached_property
@@ -228,22 +268,23 @@ class Source:
         return self._read_written(lambda _: True)
 
     def _read_written(self, _is_wanted: Callable[[Blob], bool], /) -> list[Document]:
+        """Parse the manifests in the wanted files. A chart has none, because templates are not YAML."""
         return []
 
     def search(self, is_wanted: Callable[[Blob], bool]) -> list[Document]:
-        """Return `objects`, or at least those from some of the files. This saves parsing the others."""
+        """Return `objects`, but before a build, parse only the files whose text `is_wanted` accepts.
+
+        This only saves time. The result may include other objects, so the caller must still check each one.
+        """
         return self.result.objects if self.result else self._read_written(is_wanted)
 
     @cached_property
     def texts(self) -> list[Blob]:
         """The settings in its definition, and then the content of each of `files`."""
         return [
-            self.context.blobs.scan(self._describe_options()),
+            ParsedBlob(self._searched_options),
             *map(self.context.scan, sorted(self.files)),
         ]
-
-    def _describe_options(self) -> bytes:
-        return b""
 
     @cached_property
     def mentions_kagent(self) -> bool:
@@ -263,19 +304,26 @@ class Source:
         return []
 
     def replaces(self, _earlier: Source, /) -> bool:
-        """Return whether this is an earlier source, read again with fewer values missing."""
+        """Return whether this source supersedes an earlier one, as a release does once we find its values."""
         return False
 
     def list_claimed(self) -> set[str]:
-        """Return the inputs that are not deployed as they are written."""
+        """Return the files that must not also count as plain manifests.
+
+        A patch, for example, looks like an object, but it is applied only as a part of its kustomization.
+        """
         return self.inputs
 
     def list_read(self) -> set[str]:
-        """Return the inputs whose whole effect shows in `objects` or `gaps`."""
+        """Return the files that need no further review, because their effect shows in `objects` or `gaps`.
+
+        `gaps/files.py` examines every file that no source returns here, such as a manifest that does not
+        parse.
+        """
         return self.list_claimed() if self.objects else set()
 
     def list_variables(self) -> set[str]:
-        """Return the Flux variables whose values come from outside `inputs`."""
+        """Return the names of the Flux variables, such as `DOMAIN`, that another source has to supply."""
         return set()
 
     def list_lookups(self) -> list[Reference]:
@@ -283,11 +331,15 @@ class Source:
         return []
 
     def list_gaps(self, _needs: Needs, /) -> list[Gap]:
-        """Return `gaps` with their final grants, given all that agents depend on."""
+        """Return `gaps`, each with the `grants` that decide which of its edits are a risk.
+
+        Whether an edit concerns agents depends on all that they need, so call this after the search has
+        ended.
+        """
         return self.gaps
 
     def guess_secrets(self, _graph: ObjectGraph, /) -> Iterator[Document]:
-        """Yield the Secrets, and the objects that create them, that agents hidden in `gaps` may use."""
+        """Yield the Secrets, and the objects that create them, that an unbuilt chart's agents may use."""
         return iter(())
 
     def build(self) -> Build:
@@ -295,36 +347,49 @@ class Source:
         return Build(self.files, self._written, has_succeeded=True)
 
     def digest_secret(self, secret: Document) -> str:
-        """Return a digest of a Secret's values, which are not part of `objects`. Never show or store it."""
+        """Return a digest that changes with a Secret's values. Never show or store it.
+
+        Parsing drops those values, so we hash the text of each manifest, patch and generator that may supply
+        them.
+        """
         parts: list[object] = []
         for path in sorted(self.inputs):
             for text in split_stream(self.checkout.peek(path).decode(errors="replace")):
-                for written in _list_secret_names(text):
-                    if written in (secret.ref.name or ""):  # A build may add a prefix or a suffix.
-                        parts.append(without_comments(text))
+                if _SECRET_KIND.search(text):
+                    # A build may add a prefix or a suffix, and a patch without a name may apply to any
+                    # Secret.
+                    written_names = _NAME.findall(text) or [""]
+                    parts += [
+                        without_comments(text) for name in written_names if name in (secret.ref.name or "")
+                    ]
         for kustomization in self.checkout.documents(secret.path):
             for generator in get_list(kustomization.value, "secretGenerator"):
                 if str(get_field(generator, "name")) in (secret.ref.name or ""):
-                    parts += [generator, *self._read_named(posixpath.dirname(secret.path), generator)]
-        return text_digest(repr(parts))
+                    parts += [generator, *self.read_named(posixpath.dirname(secret.path), generator)]
+        return text_digest(fingerprint(parts))
 
-    def _read_named(self, directory: str, value: object) -> Iterator[bytes]:
+    def read_named(self, directory: str, value: object) -> Iterator[bytes]:
         """Yield the content of each file that a string in `value` names, as `PATH` or `KEY=PATH`."""
         for text in walk_strings(value):
             path = resolve_path(directory, text.rpartition("=")[2])
             if path and not self.context.is_skipped(path):
                 yield self.checkout.peek(path)
 
-    def _make_gap(
+    def make_gap(
         self,
-        error: Diagnostic | tuple[str, str],
+        error: Diagnostic,
         content: object,
         inputs: Iterable[str],
         units: Iterable[object] = (),
     ) -> Gap:
-        """Return a gap for a build error, or for a message and remedy. `units` become its grants."""
-        if isinstance(error, tuple):
-            error = Diagnostic(Reason.BUILD_UNSUPPORTED, error[0], hint=error[1])
+        """Return a gap for a part of this source that was not built.
+
+        Args:
+            error: What went wrong. Its hint becomes the remedy.
+            content: The data in which any change fails `--fail-on widening`.
+            inputs: The files that feed the part.
+            units: The data in which a new or changed item fails `--fail-on risk`.
+        """
         return Gap(
             self.path,
             error.reason,
@@ -347,23 +412,31 @@ class Source:
         return [replace(self.definition, value={**self.definition.value, "metadata": metadata, "spec": spec})]
 
 
-def _list_secret_names(text: str) -> list[str]:
-    """Return the names in a YAML document that defines or patches a Secret, up to the first variable."""
-    if not re.search(r"""(?m)^[\s{-]{0,4}["']?kind["']?: *["']?Secret\b""", text):
-        return []
-    return re.findall(r"""\bname["']?: *["']?([\w.-]*)""", text) or [""]
+def unsupported(message: str, remedy: str = USE_THE_CLUSTER) -> Diagnostic:
+    """Return the error for a part of a source that is valid, but that the review cannot reproduce."""
+    return Diagnostic(Reason.BUILD_UNSUPPORTED, message, hint=remedy)
 
 
 def is_object(document: Document) -> bool:
     """Return whether a YAML mapping is a Kubernetes object, unlike Helm values or our own settings."""
     ref = document.ref
-    return bool(ref.kind and ref.api_version) and (ref.api_version, ref.kind) != (
-        CONFIG_API_VERSION,
-        CONFIG_KIND,
-    )
+    is_our_config = ref.api_version == CONFIG_API_VERSION and ref.kind == CONFIG_KIND
+    return bool(ref.kind and ref.api_version) and not is_our_config
+
+
+def describes_agents(values: object) -> bool:
+    """Return whether Helm values seem to configure an agent, as `helper: {toolNames: [...]}` does."""
+    if isinstance(values, dict):
+        return any(map(_AGENT_KEY.fullmatch, values)) or describes_agents([*values, *values.values()])
+    if isinstance(values, list):
+        return any(map(describes_agents, values))
+    return any(map(_AGENT_TEXT.search, walk_texts(values)))
 
 
 def names_agents(address: str) -> bool:
-    """Return whether the name or address of a chart or directory suggests agents or their tools."""
+    """Return whether an address suggests agents or their tools, as `charts/github-mcp` does.
+
+    One such as `kagent-crds` does not, because CRDs alone run nothing.
+    """
     words = split_words(address.replace("kagent-dev", ""))  # That organization also publishes Substrate.
     return "crds" not in words and not words.isdisjoint(("kagent", "agents", "kmcp", "mcp"))

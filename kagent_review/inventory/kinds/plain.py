@@ -1,4 +1,7 @@
-"""Manifests that no build includes."""
+"""Treat a manifest that no kustomization or chart includes as deployed.
+
+Somebody may apply such a file with `kubectl apply -f`, so its objects count exactly as they are written.
+"""
 
 from __future__ import annotations
 

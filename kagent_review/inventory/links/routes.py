@@ -1,7 +1,15 @@
 """Follow the address of an MCP server to the workloads that answer it.
 
-A route is an upper bound. An object without a namespace matches every namespace, every copy of an object is
-followed, and so is every HTTP rule that can match, whatever its precedence.
+What a tool can do depends on the ServiceAccount of the Pod that runs it, but an agent only has a URL. Between
+the two there may be several objects:
+
+    http://gateway.infra/mcp -> Gateway -> HTTPRoute -> Service -> Deployment
+
+The functions at the top read the Pods and addresses of a single object. `Routes` indexes all objects, and
+`_Tracer` uses that index to pass an imaginary request from one object to the next.
+
+The resulting `Route` is an upper bound. An object without a namespace matches every namespace, every copy of
+an object is followed, and so is every HTTP rule that can match, whatever its precedence.
 """
 
 from __future__ import annotations
@@ -18,7 +26,7 @@ from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import index_by, value_class
 from kagent_render.manifests.objects import get_field, get_list, image_repository, walk_fields, walk_strings
 from kagent_render.manifests.v0 import list_data_references
-from kagent_review.inventory.blobs import per_object
+from kagent_review.inventory.blobs import list_per_object, per_object
 
 NamespacedName = tuple[str, str]
 """A namespace and a name."""
@@ -31,15 +39,29 @@ _TOOLHIVE_SERVICES: Final = {
     "MCPRemoteProxy": "mcp-{}-remote-proxy",
     "VirtualMCPServer": "vmcp-{}",
 }
-_URL: Final = re.compile(r"(?:(\w+)://)?(?:[^/?#]*@)?((?:\$\{[^}]*\}|[^:/?#])*)[^/?#]*([^?#]*)")
+"""The name of the Service that ToolHive's operator creates for each kind. `{}` is the object's name."""
+_URL: Final = re.compile(
+    r"""(?x)
+    (?: (?P<scheme> \w+ ) :// )?
+    (?: [^/?#]* @ )?                              # user:password@
+    (?P<host> (?: \$\{[^}]*\} | [^:/?#] )* )      # tools.shop, or tools.${DOMAIN:=example.com}
+    [^/?#]*                                       # :8080
+    (?P<path> [^?#]* )
+    """
+)
+"""Splits any text as a URL. Unlike `urlsplit`, it accepts a bare host and Flux variables."""
 _ADDRESS: Final = re.compile(
+    # A URL, such as `http://tools:8080/mcp`.
     r"""(?i)\b[a-z][a-z0-9+]{1,15}://[^\s"',;<>\])]+"""
+    # A host that has `.svc` or a port, such as `tools.shop.svc` or `tools:8080`.
     r"""|(?<![\w./:@-])[a-z][\w.-]{1,200}(?:\.svc[\w.]*(?::\d+)?|:\d{2,5}(?![\w.:-]))"""
 )
 PROXY: Final = re.compile(r"proxy|gateway|nginx|envoy|caddy|traefik|cloudflared|tunnel|pomerium|oathkeeper")
 """Matches the names and images of the programs that forward requests."""
 LOGIN_PROXY: Final = re.compile(r"(oauth2?|auth|oidc|rbac|vouch|goauthentik)[-_/]proxy|pomerium|oathkeeper")
+"""Matches the image of a proxy that checks its callers, such as `oauth2-proxy` or `kube-rbac-proxy`."""
 _UPSTREAM: Final = re.compile(r"(?i)mcp|tool|/sse|upstream|backend|target")
+"""Matches a setting whose address may be another MCP server, such as `UPSTREAM_URL=http://tools:8080`."""
 
 
 @dataclass
@@ -70,7 +92,9 @@ class _Request:
     path: str = ""
 
 
-_Hops = Iterator[tuple[Document, _Request]]
+_Hop = tuple[Document, _Request]
+"""An object, and the request as it arrives there."""
+_Hops = Iterator[_Hop]
 
 
 @per_object
@@ -79,11 +103,18 @@ def pod_template(document: Document) -> Mapping[str, Any]:
     ref, spec = document.ref, as_mapping(document.value.get("spec"))
     if ref.kind == "Pod":
         return document.value
-    if ref.kind != "MCPServer":
-        owner = get_field(spec, "jobTemplate", "spec") or spec
-        template = as_mapping(get_field(owner, "template"))
-        is_pod = "selector" in as_mapping(owner) or get_field(template, "spec", "containers")
-        return template if is_pod else {}
+    if ref.kind == "MCPServer":
+        return _predict_server_pod(document)
+    owner = get_field(spec, "jobTemplate", "spec") or spec  # A CronJob has one more level.
+    template = as_mapping(get_field(owner, "template"))
+    # Other kinds, such as a SealedSecret, have a `template` that is not for Pods.
+    is_pod = "selector" in as_mapping(owner) or get_field(template, "spec", "containers")
+    return template if is_pod else {}
+
+
+def _predict_server_pod(server: Document) -> Mapping[str, Any]:
+    """Return the Pod template that the operator of an MCPServer, either ToolHive or kmcp, creates for it."""
+    ref, spec = server.ref, as_mapping(server.value.get("spec"))
     # Both operators create an account for a server that names none.
     if ref.group == _TOOLHIVE_GROUP:
         pod = as_mapping(get_field(spec, "podTemplateSpec", "spec"))
@@ -129,7 +160,7 @@ def find_addresses(text: str) -> list[str]:
     """Return the URLs, Service names and `HOST:PORT` pairs in a text, apart from its comments."""
     if ":" not in text and ".svc" not in text.lower():
         return []
-    # A password may hold any punctuation, but `:8080/a@b` is a port and a path.
+    # Remove `user:password@`. A password may hold any punctuation, but `:8080/a@b` is a port and a path.
     text = re.sub(r"://[^\s/@]*:(?!\d+/)[^\s@]{0,200}@", "://", text)
     return _ADDRESS.findall(re.sub(r"(?m)(^|\s)#.*", "", text))
 
@@ -146,6 +177,7 @@ def _list_config_maps(workload: Document) -> list[str]:
 
 
 def _list_settings(document: Document) -> Iterator[str]:
+    """Yield the values of a ConfigMap, or each container's command line and its variables as `NAME=VALUE`."""
     yield from walk_strings(document.value.get("data"))
     for container in get_list(pod_template(document), "spec", "containers"):
         yield " ".join(map(str, get_list(container, "command") + get_list(container, "args")))
@@ -155,7 +187,7 @@ def _list_settings(document: Document) -> Iterator[str]:
 
 @per_object
 def list_programs(workload: Document) -> list[str]:
-    """Return the last two segments of each image of a workload. Unlike its name, they say what runs."""
+    """Return what a workload runs, such as `kagent/tools` for `ghcr.io/kagent-dev/kagent/tools:1`."""
     containers = get_list(pod_template(workload), "spec", "containers")
     images = [image_repository(str(get_field(container, "image"))) for container in containers]
     return ["/".join(image.split("/")[-2:]) for image in images]
@@ -211,7 +243,10 @@ class Routes:
         return self._traced[document]
 
     def select(self, namespace: str, *key: object) -> list[Document]:
-        """Return the objects with a key such as (kind,) or (kind, name). An empty namespace means any."""
+        """Return the objects with a key from `list_index_keys`, as in `select("shop", "Service", "mcp")`.
+
+        An empty namespace stands for any.
+        """
         documents = self._by_key.get(tuple(map(str, key)), ())
         return [document for document in documents if may_be_same(document.ref.namespace, namespace)]
 
@@ -249,6 +284,7 @@ class Routes:
 
     def find_by_host(self, host: str) -> list[Document]:
         """Return the routes for a host. One that accepts every host says nothing about where DNS sends it."""
+        # `mcp.example.com` is also served by `*.example.com` and `*.com`.
         wildcards = [f"*{host[index:]}" for index, char in enumerate(host) if char == "."]
         return [route for pattern in (host, *wildcards) for route in self._by_host.get(pattern, ())]
 
@@ -266,10 +302,7 @@ class Routes:
                 policies.append(policy)
         # Istio's policies select Pods. One without a target applies to its whole namespace.
         mesh_policies = self.select("", "mesh policy")
-        if not mesh_policies:
-            return policies
-        pod = describe_pods(document)
-        if pod:
+        if pod := describe_pods(document):
             for policy in mesh_policies:
                 home, selector = policy.ref.namespace, get_field(policy.value, "spec", "selector")
                 is_in_scope = home == MESH_ROOT or may_be_same(home, namespace)
@@ -287,16 +320,20 @@ class Routes:
 
 def may_be_same(first: object, second: object) -> bool:
     """Return whether two namespaces may be equal once deployed. Either may be missing or a Flux variable."""
-    return first == second or not first or not second or "${" in f"{first}{second}"
+    return first == second or not first or not second or "${" in str(first) or "${" in str(second)
 
 
-@per_object
-def list_index_keys(document: Document) -> list[tuple[str, ...]]:
-    """Return the keys by which `Routes.select` finds an object."""
-    return list(_find_index_keys(document))
+@list_per_object
+def list_index_keys(document: Document) -> Iterator[tuple[str, ...]]:
+    """List the keys by which `Routes.select` finds an object.
 
-
-def _find_index_keys(document: Document) -> Iterator[tuple[str, ...]]:
+    - `(KIND,)`, `(KIND, NAME)` and `("in namespace", NAMESPACE)` find any object.
+    - `("pod label", KEY, VALUE)` finds a workload, and `("selector", KEY, VALUE)` a Service that selects it.
+    - `("child of", KIND, NAME)` finds the routes that attach to a Gateway or a Service.
+    - `("policy for", KIND, NAME)` finds the policies for an object. The name is empty if they select by
+      labels.
+    - `("mesh policy",)` and `("network policy",)` find the policies that select Pods.
+    """
     ref, spec = document.ref, document.value.get("spec")
     name = ref.name or ""
     yield from ((ref.kind,), (ref.kind, name), ("in namespace", ref.namespace or ""))
@@ -343,16 +380,18 @@ class _Tracer:
         self._find = routes.select
         self._route = Route()
 
-    def follow(self, start: Iterable[tuple[Document, _Request]]) -> Route:
+    def follow(self, start: Iterable[_Hop]) -> Route:
+        """Return the route from some first objects to all workloads, including those behind proxies."""
         hops = list(start)
         unproxied = route = self._follow(hops, 0)
+        # A workload may be a proxy for further ones. The list grows as we find those.
         for workload, (namespace, _) in self._route.accounts_by_workload:
             count = len(hops)
             hops += [hop for hop in self._list_upstreams(workload, namespace) if hop not in hops]
             route = self._follow(hops, count)
         return route if route == unproxied else replace(route, unproxied=unproxied)
 
-    def _follow(self, hops: list[tuple[Document, _Request]], first: int) -> Route:
+    def _follow(self, hops: list[_Hop], first: int) -> Route:
         """Visit `hops` from the index `first`, appending those that they lead to. Return the route so far."""
         route = self._route
         for document, arrived in islice(hops, first, None):
@@ -363,6 +402,8 @@ class _Tracer:
                 account = spec.get("serviceAccountName") or spec.get("serviceAccount") or "default"
                 route.accounts_by_workload.append((document, (request.namespace, str(account))))
                 continue
+            # If an object leads nowhere and records no end of its own, it is the dead end. An example is a
+            # Service that selects no known Pods.
             ends = len(route.dead_ends) + len(route.external_hosts)
             following = list(_HOPS.get(document.ref.kind, _Tracer.from_addresses)(self, document, request))
             if not following and ends == len(route.dead_ends) + len(route.external_hosts):
@@ -386,15 +427,22 @@ class _Tracer:
             for address in read(document):
                 # Most addresses are not MCP servers, so one that leads nowhere is no dead end.
                 hops = _Tracer(self._routes).resolve_url(address, namespace)
+                # kagent's tool server is the exception, because its chart may not have been built yet.
                 if "kagent-tools" in address:
                     hops = self.resolve_url(address, namespace)
-                yield from (hop for hop in hops if hop[0].ref.kind in ("Service", "MCPServer"))
+                yield from (
+                    (target, request)
+                    for target, request in hops
+                    if target.ref.kind in ("Service", "MCPServer")
+                )
 
     def resolve_url(self, url: str, namespace: str) -> _Hops:
+        """Yield the objects that first get a request from a Pod in `namespace`, or record where it ends."""
         parts = _URL.match(url.strip())
         assert parts is not None
-        scheme, host, path = parts[1], parts[2].lower().rstrip("."), parts[3]
+        scheme, host, path = parts["scheme"], parts["host"].lower().rstrip("."), parts["path"]
         request = _Request(namespace, host, path or ("/" if scheme else ""))
+        # A public host can lead back into the cluster, through an Ingress or an HTTPRoute.
         routes = [route for route in self._routes.find_by_host(host) if _list_backends(route, request)]
         yield from ((route, replace(request, namespace="")) for route in routes)
 
@@ -411,6 +459,7 @@ class _Tracer:
             self._route.external_hosts.append(host)
 
     def _resolve_reference(self, reference: object, request: _Request) -> _Hops:
+        """Return the objects for a reference such as `{name: tools}`, or record a dead end."""
         kind, name = get_field(reference, "kind") or "Service", str(get_field(reference, "name"))
         namespace = str(get_field(reference, "namespace") or request.namespace)
         # kgateway can delegate to all the HTTPRoutes of a namespace.
@@ -420,12 +469,14 @@ class _Tracer:
         return ((document, replace(request, namespace=namespace)) for document in found)
 
     def from_service(self, service: Document, request: _Request) -> _Hops:
+        """Follow a Service to its `externalName`, its endpoints, and the Gateway or Pods that it selects."""
         namespace, spec = request.namespace, as_mapping(service.value.get("spec"))
         if spec.get("externalName"):
             yield from self.resolve_url(f"https://{spec['externalName']}{request.path or '/*'}", namespace)
         selector = as_mapping(spec.get("selector"))
         targets = self._find(namespace, "Endpoints", service.ref.name)
         targets += self._find(namespace, "Gateway", selector.get("gateway.networking.k8s.io/gateway-name"))
+        # One label is enough to find the candidates in the index.
         for label in list(selector.items())[:1]:
             for workload in self._find(namespace, "pod label", *label):
                 if matches_selector({"matchLabels": selector}, pod_template(workload)):
@@ -435,22 +486,21 @@ class _Tracer:
         yield from ((target, request) for target in targets)
 
     def from_gateway(self, gateway: Document, request: _Request) -> _Hops:
-        attached = []
+        """Follow a Gateway to the attached routes that can match the request."""
+        attached, matching = [], []
         for route in self._find("", "child of", "Gateway", gateway.ref.name):
             if gateway in self._routes.list_gateways(route) and _list_backends(route, request):
                 attached.append(route)
-        matching = []
-        for route in attached:
-            has_hostnames = get_list(route.value, "spec", "hostnames")
-            serves_host = any(
-                fnmatchcase(request.host, pattern) for pattern in self._routes.list_hosts(route)
-            )
-            if not has_hostnames or not request.host or serves_host:
-                matching.append(route)
+                serves_host = any(
+                    fnmatchcase(request.host, pattern) for pattern in self._routes.list_hosts(route)
+                )
+                if serves_host or not request.host or not get_list(route.value, "spec", "hostnames"):
+                    matching.append(route)
         # If no route serves the URL's host, the client probably sends a Host header of its own.
         return ((route, request) for route in matching or attached)
 
     def from_route(self, route: Document, request: _Request) -> _Hops:
+        """Follow a route or an Ingress to its backends. The policies of its Gateways apply on the way."""
         for gateway in self._routes.list_gateways(route):
             self._record(gateway, gateway.ref.namespace or "")
         for backend in _list_backends(route, request):
@@ -458,6 +508,7 @@ class _Tracer:
             yield from self._resolve_reference(backend, _Request(request.namespace))
 
     def from_backend(self, backend: Document, request: _Request) -> _Hops:
+        """Follow a backend of agentgateway or kgateway, which names or selects its MCP servers."""
         yield from self.from_addresses(backend, request)
         for target in get_list(backend.value, "spec", "mcp", "targets"):
             if reference := get_field(target, "static", "backendRef"):
@@ -473,6 +524,7 @@ class _Tracer:
                     yield service, _Request(namespace)
 
     def from_virtual_server(self, server: Document, request: _Request) -> _Hops:
+        """Follow ToolHive's VirtualMCPServer to all servers in its group."""
         for kind in ("MCPServer", "MCPRemoteProxy", "MCPServerEntry"):
             for member in self._find(request.namespace, kind):
                 if _toolhive_group(member) == _toolhive_group(server):
@@ -501,6 +553,7 @@ _HOPS: Final[Mapping[str, Callable[[_Tracer, Document, _Request], _Hops]]] = {
 
 
 def _toolhive_group(document: Document) -> object:
+    """Return the name in a `groupRef`, which is either a string or a mapping with a `name`."""
     spec = document.value.get("spec")
     reference = get_field(spec, "groupRef") or get_field(spec, "config", "groupRef")
     return get_field(reference, "name") or reference
@@ -510,10 +563,12 @@ def _list_backends(route: Document, request: _Request) -> list[Any]:
     """Return the references to backends in those rules of a route or Ingress that can match a request."""
     backends = [get_field(route.value, "spec", "defaultBackend", "service")]
     for rule in get_list(route.value, "spec", "rules"):
+        # The rule of an HTTPRoute. Without `matches`, it takes every request.
         paths = [as_mapping(get_field(match, "path")) for match in get_list(rule, "matches")] or [{}]
         if any(_may_match(path.get("type", "Prefix"), path.get("value"), request.path) for path in paths):
             backends += get_list(rule, "backendRefs")
             backends += (get_field(step, "requestMirror", "backendRef") for step in get_list(rule, "filters"))
+        # The rule of an Ingress.
         for entry in get_list(rule, "http", "paths"):
             if _may_match(get_field(entry, "pathType"), get_field(entry, "path"), request.path):
                 backends.append(get_field(entry, "backend", "service"))
@@ -521,6 +576,10 @@ def _list_backends(route: Document, request: _Request) -> list[Any]:
 
 
 def _may_match(match_type: object, pattern: object, path: str) -> bool:
+    """Return whether a rule such as `PathPrefix /mcp` may match the path of a request.
+
+    We assume that it does if the rule is a regular expression, the path is unknown, or either has a variable.
+    """
     if (
         match_type not in ("Exact", "Prefix", "PathPrefix")
         or path in ("", "/*")

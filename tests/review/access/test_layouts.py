@@ -494,6 +494,11 @@ GAINS: dict[str, tuple[str, Json, Json]] = {
         | argo(source=None, sources=[FLEET | {"path": path} for path in ("chart", "envs/dev")]),
         {"envs/dev/agent.yaml": None},
     ),
+    "any directory in an ApplicationSet with agents": (
+        "unreviewed",
+        in_dev(BASE) | under("web", NOTES) | directories("envs/dev"),
+        directories("envs/dev", "web"),
+    ),
     "directory of roles in an ApplicationSet": (
         "unreviewed",
         in_dev(BASE) | MORE_ROLES | directories("envs/dev"),
@@ -545,10 +550,6 @@ ROUTINE: dict[str, Scenario] = {
     "optional values that never existed": (
         chart("view") | installed(SETTINGS | {"optional": True}),
         installed(),
-    ),
-    "unrelated directory in an ApplicationSet": (
-        in_dev(BASE) | under("web", NOTES) | directories("envs/dev"),
-        directories("envs/dev", "web"),
     ),
 }
 

@@ -68,6 +68,19 @@ RISKY: dict[str, dict[str, Any]] = {
         "a.sh": "kubectl create rolebinding a --role=before --serviceaccount=shop:clerk",
     },
     "copy of staging's values": {"dev/kagent.yaml": "a: after", "prod/kagent.yaml": "a: before"},
+    "other release in a Helmfile": {
+        "helmfile.yaml": {"releases": [{"chart": "x/kagent"}, {"chart": "x/before"}]}
+    },
+    "input provider that a selector may match": {
+        **provider("b"),
+        "a.yaml": resource(
+            OPERATOR,
+            "ResourceSet",
+            "a",
+            resourcesTemplate=agent(),
+            inputsFrom=[{"selector": {"matchLabels": {"a": "b"}}}],
+        ),
+    },
     "input provider": provider("a"),
     "remote chart of agents": with_flux("oci://x", "1.0.0", {"toolNames": ["before"]}, "helper"),
     "kagent-enterprise": with_flux("oci://x", "1.0.0", {"a": "before"}, "kagent-enterprise"),
@@ -82,9 +95,6 @@ HARMLESS: dict[str, dict[str, Any]] = {
     "message of a script": {"a.sh": 'echo "run helm install kagent before"'},
     "scaffold": {"a.yaml.j2": CLERK.replace("clerk", "${{ values.name }}")},
     "values that mention kagent": {"metrics/values.yaml": "scrape: [kagent, before]"},
-    "other release in a Helmfile": {
-        "helmfile.yaml": {"releases": [{"chart": "x/kagent"}, {"chart": "x/before"}]}
-    },
     "other input provider": provider("b"),
     "monitoring agent": with_flux("oci://x", "1.0.0", {"a": "before"}, "log-agent", targetNamespace="logs"),
     "rotated key": secret_value("openAI.apiKey"),
