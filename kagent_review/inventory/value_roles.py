@@ -98,6 +98,10 @@ def find_value_roles(layers: Sequence[object]) -> list[ValueRole]:
     """Return the roles and bindings in a release's values files and flags (see `HelmSource.layers`)."""
     flags = [layer for layer in layers if isinstance(layer, str)]
     values = merge_layers([{}, *(layer for layer in layers if isinstance(layer, dict))])
+    # A file with several YAML documents stays in bytes. We do not merge it, but must still search it.
+    unmerged = [normalize(layer) for layer in layers if isinstance(layer, bytes)]
+    if unmerged:
+        values = [values, *unmerged]
     roles = [replace(role, flags=_select_flags(flags, role)) for role in _walk_roles(values)]
     # Several flags, such as `--set=objects[0].kind=RoleBinding`, make up one object.
     roles += _walk_roles(" ".join(flags))

@@ -60,6 +60,7 @@ def custom(name: str, strength: str, **fields: Json) -> Json:
 
 _FORMS: dict[str, Callable[[str], Json]] = {
     "objects": lambda name: release({"resources": [bind(name)]}),
+    "several documents": lambda name: argo(values=to_yaml([{"resources": [bind(name)]}, {"color": "red"}])),
     "text": lambda name: release({"templates": [to_yaml([bind(name)])]}),
     "json": lambda name: release({"templates": [json.dumps(bind(name))]}),
     "template": lambda name: release({"role": name, "templates": [to_yaml([bind("{{ .Values.role }}")])]}),
