@@ -46,6 +46,8 @@ _HELM_ACTION: Final = re.compile(rb'\.(Values|Release)\.|\binclude "[^"]*" [.$]'
 """Matches what marks a Helm template, such as `.Values.image` or `include "labels" .`."""
 _SCAFFOLD: Final = re.compile(r"\$\{\{-? *(values|parameters)\.|\{\{-? *cookiecutter\.")
 """Matches a placeholder of Backstage, `${{ values.name }}`, or of Cookiecutter, `{{ cookiecutter.name }}`."""
+_SCAFFOLD_PATH: Final = re.compile(r"(?i)template|skeleton|scaffold|cookiecutter|backstage|\.j2$")
+"""Matches a path at which we expect such placeholders, such as `templates/new-agent/skeleton/agent.yaml`."""
 
 
 def check_files(repository: SearchedRepository) -> Iterator[Gap]:
@@ -76,7 +78,10 @@ def _is_scaffolding(repository: SearchedRepository, path: str) -> bool:
     """
     # A placeholder must not excuse a script or a build's input, because those take effect as they are.
     takes_effect = path in repository.relevant_files or SCRIPT_PATH.search(path)
-    return not takes_effect and bool(_SCAFFOLD.search(repository.read_text(path)))
+    # The path must fit too, or a pull request could exempt `main.tf` by adding a placeholder to a string.
+    return not takes_effect and bool(
+        _SCAFFOLD_PATH.search(path) and _SCAFFOLD.search(repository.read_text(path))
+    )
 
 
 def _check_script_or_manifest(repository: SearchedRepository, path: str) -> Gap | None:

@@ -52,6 +52,11 @@ def secret_value(target: str) -> dict[str, Any]:
 
 
 RISKY: dict[str, dict[str, Any]] = {
+    "placeholder in Terraform": {
+        "a.tf": RELEASE_TF + 'locals { a = "{{ cookiecutter.a }}" }',
+        "prod.tfvars": 'release = "before"',
+    },
+    "placeholder in values": {"kagent-values.yaml": "a: before\nb: '${{ values.b }}'"},
     "tfvars": {"a.tf": RELEASE_TF, "env/prod.tfvars": 'release = "before"'},
     "argument of a module": {
         "m/a.tf": RELEASE_TF,
