@@ -1,7 +1,11 @@
 """Draw a project's agents and their dependencies as Mermaid and Graphviz diagrams.
 
+Callers first fill a `Diagram`, which is independent of the format, and then pass it to `format_mermaid`,
+`format_dot` or `draw_svg`. Names come from manifests, so each format escapes them for its own syntax.
+
 A diagram has two kinds of content. `Diagram.add_agent` adds a flat graph of everything that an agent depends
-on, in which agents share their vertices. `sandboxes.py` adds boxes that are nested in each other.
+on, in which two agents with the same ModelConfig point at one vertex. `sandboxes.py` adds boxes that are
+nested in each other. We call a box that has others inside it a *frame*.
 """
 
 from __future__ import annotations
@@ -13,39 +17,49 @@ import subprocess
 import textwrap
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple
+from typing import Final
 
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
-from kagent_render.common.values import group_by
+from kagent_render.common.values import group_by, value_class
 from kagent_render.manifests.hub import Isolation
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_review.graph.dependencies import Dependency
 from kagent_review.graph.overview import Overview
 
+
+@value_class
+class _Look:
+    """How to draw one kind of vertex. In `mermaid_brackets`, `%s` stands for the label."""
+
+    color: str
+    dot_shape: str
+    mermaid_brackets: str
+
+
 SHAPES: Final = {
-    # The color, Graphviz's shape and Mermaid's brackets. Fills are translucent, so they suit any background.
-    "entrance": ("#f85149", "box", ">%s]"),
-    "agent": ("#4493f8", "box", "[%s]"),
-    "server": ("#3fb950", "box3d", "[[%s]]"),
-    "account": ("#ab7df8", "tab", "(%s)"),
-    "role": ("#db6d28", "note", "(%s)"),
-    "secret": ("#d29922", "note", "([%s])"),
-    "object": ("#8c959f", "note", "([%s])"),
-    "tree": ("#8c959f", "box", "[%s]"),
-    "pod": ("#8c959f", "box", "[%s]"),
-    "sandbox": ("#4493f8", "box", "[%s]"),
-    "member": ("#4493f8", "box", "(%s)"),
-    "host": ("#d29922", "box", "[%s]"),
+    "entrance": _Look("#f85149", "box", ">%s]"),
+    "agent": _Look("#4493f8", "box", "[%s]"),
+    "server": _Look("#3fb950", "box3d", "[[%s]]"),
+    "account": _Look("#ab7df8", "tab", "(%s)"),
+    "role": _Look("#db6d28", "note", "(%s)"),
+    "secret": _Look("#d29922", "note", "([%s])"),
+    "object": _Look("#8c959f", "note", "([%s])"),
+    "tree": _Look("#8c959f", "box", "[%s]"),
+    "pod": _Look("#8c959f", "box", "[%s]"),
+    "sandbox": _Look("#4493f8", "box", "[%s]"),
+    "member": _Look("#4493f8", "box", "(%s)"),
+    "host": _Look("#d29922", "box", "[%s]"),
 }
 ACCESS_SHAPES: Final = ("entrance", "server", "account", "role")
-LEGEND: Final = "Thick red arrows give an ability without approval."
+
 
 _RED: Final = "#cf222e"
 _LABEL_WIDTH: Final = 40
 _GRAPHVIZ_HINT: Final = "install Graphviz from https://graphviz.org/download/, or use `-o mermaid`"
-_BLUE: Final = SHAPES["sandbox"][0]
+_BLUE: Final = SHAPES["sandbox"].color
 _OPACITY: Final = "1a"
+"""The alpha value of a fill, in hex. Fills are 10% opaque, so that they suit light and dark backgrounds."""
 _FONT: Final = 'fontname="Helvetica", fontsize=11, fontcolor="#1f2328"'
 _DOT_HEADER: Final = (
     f"graph [rankdir=LR, compound=true, newrank=true, nodesep=0.25, ranksep=0.35, {_FONT}]",
@@ -57,6 +71,7 @@ _DARK_THEME: Final = (
 )
 _MERMAID_HEADER: Final = "---\nconfig: {flowchart: {wrappingWidth: 420}}\n---\n"
 _MERMAID_SPECIAL: Final = re.compile(r"[^\w ./:,@()=?-]")
+"""Matches any character that Mermaid might take for markup, such as `<`, `#` or a quote."""
 
 
 @dataclass(eq=False)
@@ -69,7 +84,8 @@ class Vertex:
     children: list[Vertex] = field(default_factory=list)
 
 
-class Arrow(NamedTuple):
+@value_class
+class Arrow:
     """An arrow between two nested boxes. Either may be a frame. The label is untrusted."""
 
     source: Vertex
@@ -100,8 +116,8 @@ class Diagram:
 
     @property
     def legend(self) -> str:
-        """Explains the red arrows, if there are any."""
-        return LEGEND if any(self.arrows.values()) else ""
+        """The sentence that explains the red arrows, or "" if there are none."""
+        return "Thick red arrows give an ability without approval." if any(self.arrows.values()) else ""
 
     def add_box(self, frame: Vertex | None, shape: str, *texts: str) -> Vertex:
         """Add a vertex that nothing shares, inside a `frame`."""
@@ -116,7 +132,8 @@ class Diagram:
         vertex = self.vertices.setdefault(key, Vertex(f"n{len(self.vertices)}", [], shape))
         for text in texts:
             lines = textwrap.wrap(abbreviate_hashes(printable(text)), _LABEL_WIDTH, break_long_words=False)
-            vertex.lines.extend([] if set(lines) <= set(vertex.lines) else lines)
+            if not set(lines) <= set(vertex.lines):
+                vertex.lines += lines
         return vertex.id
 
     def add_arrow(self, source: str, target: str, is_risky: bool, is_dashed: bool = False) -> None:
@@ -139,9 +156,7 @@ class Diagram:
             if member.path:
                 is_dedicated = member.facts.get("isolation") == Isolation.DEDICATED
                 self.add_arrow(ids[member.facts.get("parent", "")], vertex, bool(own.risks), is_dedicated)
-            manifests = list(member.manifests)
-            if not member.path:
-                manifests.append(overview.harness)
+            manifests = member.manifests if member.path else [*member.manifests, overview.harness]
             for manifest in manifests:
                 self._add_uses(vertex, manifest.children.values(), scope, shapes)
             hosts = overview.runtimes.get(member.path, {}).get("egress", ())
@@ -150,6 +165,7 @@ class Diagram:
             )
 
     def _add_uses(self, user: str, uses: Iterable[Dependency], scope: str, shapes: Collection[str]) -> None:
+        """Draw the dependencies that have one of `shapes`, with arrows from the vertex whose id is `user`."""
         for use in uses:
             vertex = user
             if use.shape in shapes:
@@ -179,7 +195,8 @@ def format_dot(diagram: Diagram) -> str:
 
 
 def _write_dot_vertex(vertex: Vertex, diagram: Diagram) -> list[str]:
-    color, shape, _ = SHAPES[vertex.shape]
+    """Return the DOT lines for a node, or for a frame with all that is inside it."""
+    color = SHAPES[vertex.shape].color
     title, *notes = list(map(_escape_dot, vertex.lines)) or [" "]
     rows = "".join(f'<tr><td align="left">{text}</td></tr>' for text in (f"<b>{title}</b>", *notes))
     look = f'label=<<table border="0" cellspacing="0" cellpadding="1">{rows}</table>>'
@@ -187,11 +204,14 @@ def _write_dot_vertex(vertex: Vertex, diagram: Diagram) -> list[str]:
     if not vertex.children:
         width = 4 if vertex.id in diagram.marked else 1
         style = "filled,rounded" if vertex.shape == "member" else "filled"
-        return [f'{vertex.id} [{look}, shape={shape}, style="{style}", penwidth={width}]']
+        return [
+            f'{vertex.id} [{look}, shape={SHAPES[vertex.shape].dot_shape}, style="{style}", penwidth={width}]'
+        ]
     width = 2 if vertex.shape == "sandbox" else 1
     lines = [f'graph [{look}, style="filled,rounded", penwidth={width}, labeljust=l, margin=12]']
     for child in vertex.children:
         lines += _write_dot_vertex(child, diagram)
+    # Put all hosts in one column.
     if hosts := [child.id for child in vertex.children if child.shape == "host"]:
         lines.append(f"{{rank=same; {'; '.join(hosts)}}}")
     return [f"subgraph cluster_{vertex.id} {{", *(f"  {line}" for line in lines), "}"]
@@ -249,24 +269,24 @@ def format_mermaid(diagram: Diagram) -> str:
             lines.append(f"{vertex.id}title ~~~ {vertex.children[0].children[0].id}")
     # A frame that an arrow leaves loses its class, unless it gets it after the arrows.
     for shape, vertices in group_by(diagram.vertices.values(), lambda vertex: vertex.shape).items():
-        lines.append(f"classDef {shape} fill:{SHAPES[shape][0]}{_OPACITY},stroke:{SHAPES[shape][0]}")
+        lines.append(f"classDef {shape} fill:{SHAPES[shape].color}{_OPACITY},stroke:{SHAPES[shape].color}")
         lines.append(f"class {','.join(vertex.id for vertex in vertices)} {shape}")
     lines += (f"style {vertex} stroke-width:4px" for vertex in sorted(diagram.marked))
     return _MERMAID_HEADER + "\n  ".join(lines) + "\n"
 
 
 def _write_mermaid_vertex(vertex: Vertex) -> list[str]:
+    """Return the Mermaid lines for a node, or for a frame with all that is inside it."""
     title, *notes = list(map(_escape_mermaid, vertex.lines)) or [" "]
     label = '"' + "<br/>".join([f"<b>{title}</b>", *notes]) + '"'
     if not vertex.children:
-        return [vertex.id + SHAPES[vertex.shape][2] % label]
+        return [vertex.id + SHAPES[vertex.shape].mermaid_brackets % label]
     lines = ["direction LR"]
     for child in vertex.children:
         lines += _write_mermaid_vertex(child)
     # Mermaid leaves room for only a few words in a frame's title, so a longer one becomes a caption.
     if notes:
-        lines.append(f"{vertex.id}title[{label}]")
-        lines.append(f"style {vertex.id}title fill:none,stroke:none")
+        lines += [f"{vertex.id}title[{label}]", f"style {vertex.id}title fill:none,stroke:none"]
         label = '" "'
     return [f"subgraph {vertex.id}[{label}]", *(f"  {line}" for line in lines), "end"]
 

@@ -13,6 +13,7 @@ from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.diagnostics.text import Style
 from kagent_render.common.diagnostics.wording import format_list, plural
 from kagent_render.common.urls import parse_url
+from kagent_render.compiler.bundles.boundary import CompiledBoundary
 from kagent_render.compiler.bundles.credentials import credential_scope
 from kagent_render.compiler.model.bundle import Bundle
 from kagent_render.compiler.model.origins import parse_destination
@@ -24,11 +25,9 @@ from kagent_review.graph.overview import MemberOverview, Overview
 
 def drop_nested(overviews: Sequence[Overview]) -> list[Overview]:
     """Leave out the agents that another one shows as its sub-agents, and note them in that one instead."""
-    roots = {}
-    for overview in overviews:
-        # Only an agent's own frame can say that it does not compile.
-        if overview.compiled and not overview.problem:
-            roots[_identify(overview, overview.members[0])] = overview
+    # Only an agent's own frame can say that it does not compile, so such an agent always stays.
+    valid = [overview for overview in overviews if overview.compiled and not overview.problem]
+    roots = {_identify(overview, overview.members[0]): overview for overview in valid}
     nested = set()
     for overview in roots.values():
         for member in overview.members[1:]:
@@ -39,6 +38,7 @@ def drop_nested(overviews: Sequence[Overview]) -> list[Overview]:
 
 
 def _identify(overview: Overview, member: MemberOverview) -> tuple[str, str, str]:
+    """Return a key that is the same for a template on one Harness, whether it is a root or a sub-agent."""
     return overview.ref.namespace, overview.harness.name, member.manifests[0].label
 
 
@@ -49,7 +49,10 @@ def add_sandboxes(
     ref = overview.ref
     name = ref.template if isinstance(ref, PairRef) else ref.name
     notes = [f"Harness {ref.harness}" if isinstance(ref, PairRef) else "run by the kube-agents operator"]
-    notes += (overview.problem and f"✗ {overview.problem}", overview.scope and f"in {overview.scope}")
+    notes += [
+        f"✗ {overview.problem}" if overview.problem else "",
+        f"in {overview.scope}" if overview.scope else "",
+    ]
     if overview.served_alone:
         notes.append(f"also served alone: {format_list(overview.served_alone, 3)}")
     tree = diagram.add_box(None, "tree", f"{ref.namespace}/{name}", *notes)
@@ -76,8 +79,10 @@ def add_sandboxes(
 
 
 def _describe_member(member: MemberOverview) -> Iterator[str]:
+    """Yield the lines of an agent's or plugin's box, such as `critic`, `root agent` and `model gpt-5`."""
     facts, manifest = member.facts, member.manifests[0]
     yield manifest.name
+    # A PlatformAgent and its plugins have no isolation, because they run in an ordinary Pod.
     if "isolation" in facts:
         yield f"{facts['isolation']} sub-agent “{facts['name']}”" if member.path else "root agent"
     else:
@@ -93,6 +98,7 @@ def _add_hosts(diagram: Diagram, overview: Overview, tree: Vertex, sandboxes: di
     """Add each host once, with an arrow from each sandbox that may call it."""
     if overview.compiled is None:
         return
+    # For each origin, we collect the credentials that each sandbox sends, and the lines about its servers.
     callers: dict[str, dict[str, str]] = {}
     servers: dict[str, list[str]] = {}
     for boundary, _ in overview.compiled.boundaries:
@@ -102,18 +108,9 @@ def _add_hosts(diagram: Diagram, overview: Overview, tree: Vertex, sandboxes: di
         if {"bash", "shell"}.intersection(map(str.lower, boundary.adapter.builtin_tools)):
             sandboxes[bundle.path].children[0].lines.append("has a shell, which bypasses approvals")
         for origin in bundle.egress:
-            destination, credentials = parse_destination(origin), set()
-            for binding in boundary.bindings:
-                if destination and binding.hostname == credential_scope(destination):
-                    secret = binding.secret
-                    credentials.add(
-                        f"Secret {secret.name}/{secret.key}"
-                        if isinstance(secret, SecretKeyRef)
-                        else "the sandbox's token"
-                    )
             # The arrow `invoke` stands for the address of kagent-apply.
             if not (bundle.dedicated and origin == overview.invoke_origin):
-                callers.setdefault(origin, {})[bundle.path] = ", ".join(sorted(credentials)) or "no Secret"
+                callers.setdefault(origin, {})[bundle.path] = _describe_credentials(boundary, origin)
     for origin, sent in callers.items():
         url = parse_url(origin)
         lines = [url.short_origin.removeprefix("https://") if url else origin, *servers.get(origin, ())]
@@ -124,6 +121,21 @@ def _add_hosts(diagram: Diagram, overview: Overview, tree: Vertex, sandboxes: di
             diagram.links.append(
                 Arrow(sandboxes[path], host, "may call" if is_uniform else f"sends {words} to")
             )
+
+
+def _describe_credentials(boundary: CompiledBoundary, origin: str) -> str:
+    """Name the credentials that a sandbox sends to an origin, such as `Secret openai/key`."""
+    destination = parse_destination(origin)
+    secrets = [
+        binding.secret
+        for binding in boundary.bindings
+        if destination and binding.hostname == credential_scope(destination)
+    ]
+    names = {
+        f"Secret {secret.name}/{secret.key}" if isinstance(secret, SecretKeyRef) else "the sandbox's token"
+        for secret in secrets
+    }
+    return ", ".join(sorted(names)) or "no Secret"
 
 
 def _describe_servers(bundle: Bundle, overview: Overview) -> Iterator[tuple[str, str]]:

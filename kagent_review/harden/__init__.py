@@ -1,5 +1,9 @@
 """Edit a repository so that its agents can do less. See docs/guides/hardening.md.
 
-`recipes` proposes edits, `places` finds the file that the user owns for each, and `splice` changes its text.
-`trial` evaluates the result in memory and keeps only what works. `effects` says what agents lose.
+Start reading at `trial.py`, which tries a fix such as `read-only` in these steps:
+
+1. `recipes.py` proposes edits, and `places.py` finds the file in which to make each one.
+2. `version.py` evaluates the repository with those edits in memory. `splice.py` changes the text.
+3. `checks.py` rejects the edits that have no effect or do harm.
+4. `effects.py` says what the agents lose through the others.
 """

@@ -1,4 +1,10 @@
-"""List what agents and other subjects can do, so that two versions can be compared."""
+"""Work out what a fix takes away from agents, so that the user can weigh it before applying it.
+
+Making a tool server read-only removes an ability, such as changing the cluster, but it also breaks a tool
+such as `k8s_delete_resource`. For both abilities and tools, we list the namespaces in which each agent can
+use them, before and after the fix. If none is left, the agent has *lost* it. If some are left, it is
+*narrowed*.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +21,7 @@ from kagent_review.access.rbac import ANY, Permission, parse_permissions
 from kagent_review.access.servers import Server
 
 Reach = defaultdict[tuple[str, str], set[str]]
-"""For an ability or a tool, and an agent that has it, where it applies."""
+"""Maps an ability or a tool, and an agent that has it, to the namespaces in which the agent can use it."""
 
 
 def list_agents(accesses: Sequence[Access]) -> Iterator[tuple[str, Profile]]:
@@ -62,12 +68,14 @@ def list_working_tools(accesses: Sequence[Access]) -> Reach:
 
 
 def _find_namespaces(server: Server, tool: str) -> set[str]:
+    """Return the namespaces in which a server's roles let one of its tools work. `ANY` stands for all."""
     namespaces = set()
     for effect, program, account in server.find_effects(tool):
         if effect is None:
             continue
         # A tool that can show Secrets still shows other objects without them.
         needs = {need for need in effect.requests | effect.needs if need.verb not in ("get", "list")}
+        # For some tools, the catalog states the request that they need, and perhaps its namespace.
         home = ""
         for requirement in load_catalog()[program.name].requirements:
             if re.search(f"({requirement.tools})$", tool):
@@ -92,7 +100,10 @@ def compare_reach(before: Reach, after: Reach) -> tuple[dict[str, list[str]], di
 
 
 def list_permissions(access: Access, labels: Container[str]) -> defaultdict[tuple[str, str], set[Permission]]:
-    """Return what the bindings in the sources with these labels allow, by subject and namespace."""
+    """Return what the bindings in the sources with these labels allow, by subject and namespace.
+
+    A subject is written as in messages, such as `ServiceAccount shop/tools` or `Group admins`.
+    """
     permissions: defaultdict[tuple[str, str], set[Permission]] = defaultdict(set)
     for binding, source in access.environment.sources.items():
         if source.label not in labels:
