@@ -1,17 +1,22 @@
-"""Apply a conversion to manifests and Helm templates, in memory."""
+"""Apply a conversion to manifests and Helm templates, in memory.
+
+Nothing may be written until the whole migration is verified, and verifying it means building the edited
+files. `PendingEdits` therefore collects the new content of each file, and can show a project that content as
+if it were on disk. `convert_manifests` makes the first of those edits: it replaces each 0.x document with its
+1.0 objects, and keeps the comments and the other documents of the file.
+"""
 
 from __future__ import annotations
 
 import json
 import os
 import re
-from collections import defaultdict
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import ruamel.yaml.error
 import yaml
@@ -19,12 +24,16 @@ import yaml
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.yaml_reader import read_yaml
-from kagent_render.manifests.objects import get_field
-from kagent_render.migrate.conversion import Converted
+from kagent_render.common.values import group_by
+from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.migrate.conversion import ConvertedObject
 from kagent_render.migrate.objects import SourceObject
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.files.edits import EditedFiles, FileEdit
 from kagent_render.sources.files.rewrite import Replacement, add_styles, format_document, rewrite_documents
+
+YAML_DOCUMENT: Final = re.compile(r"(?ms)^(?!---).*?(?=^---|\Z)")
+"""Matches the text between `---` lines, in a file that need not be valid YAML, such as a Helm template."""
 
 
 class PendingEdits:
@@ -100,53 +109,56 @@ def _format_json(text: str, original: str) -> str:
     if len(values) > 1:
         items = [item for value in values for item in get_field(value, "items") or [value]]
         values = [{"apiVersion": "v1", "kind": "List", "items": items}]
+    # The first indented line shows both the line ending and one level of indentation.
     layout = re.search(r"(\r?\n)([ \t]+)", original)
     newline, indent = layout.groups() if layout else ("\n", "  ")
     return f"{json.dumps(values[0], indent=indent, ensure_ascii=False)}\n".replace("\n", newline)
 
 
-def convert_manifests(workspace: PendingEdits, converted: Mapping[SourceObject, Converted]) -> None:
+def convert_manifests(pending: PendingEdits, converted: Mapping[SourceObject, ConvertedObject]) -> None:
     """Replace each converted object in its file."""
-    files: defaultdict[Path, dict[SourceObject, Converted]] = defaultdict(dict)
-    for source, result in converted.items():
-        files[source.file][source] = result
-    for path, objects in files.items():
-        by_name = {_identify(source.written.value): result for source, result in objects.items()}
-        convert = partial(_convert_document, by_name)
-        unit = next(iter(objects)).builds[0].unit
-        if unit.is_chart:
+    for path, sources in group_by(converted, lambda source: source.file).items():
+        by_identity = {_identify(source.written.value): converted[source] for source in sources}
+        convert = partial(_convert_document, by_identity)
+        group = sources[0].builds[0].group
+        if group.is_chart:
             output = [
                 format_document(document.value)
-                for document in unit.documents
-                if unit.resolve(document.path) == path
+                for document in group.documents
+                if group.resolve(document.path) == path
             ]
             text = rewrite_documents("---\n".join(output), convert)
-            workspace.write(path, text.replace("{{", '{{ "{{" }}'))
+            # The file is still a template, and Helm must not expand a prompt's `{{ .ToolNames }}`.
+            pending.write(path, text.replace("{{", '{{ "{{" }}'))
         else:
-            workspace.rewrite(path, convert)
+            pending.rewrite(path, convert)
 
 
 def _identify(value: Any) -> tuple[str, ...]:
+    """Return the API version, kind, namespace and name of an unvalidated manifest."""
     fields = (("apiVersion",), ("kind",), ("metadata", "namespace"), ("metadata", "name"))
     return tuple(str(get_field(value, *field)) for field in fields)
 
 
-def _convert_document(objects: Mapping[tuple[str, ...], Converted], value: Any) -> Replacement | None:
+def _convert_document(objects: Mapping[tuple[str, ...], ConvertedObject], value: Any) -> Replacement | None:
+    """Convert a document that is one of `objects`, or a List that has some. Return None for any other."""
     if result := objects.get(_identify(value)):
         return Replacement(
             [*result.converter.convert(value), *add_styles(result.generated)], result.converter.move
         )
-    items = get_field(value, "items")
-    found = [_convert_document(objects, item) for item in items] if isinstance(items, list) else []
-    if not any(found):
+    items = get_list(value, "items")
+    replacements = [_convert_document(objects, item) for item in items]
+    if not any(replacements):
         return None
-    parts = [new or Replacement([old]) for old, new in zip(items, found, strict=True)]
+    parts = [new or Replacement([old]) for old, new in zip(items, replacements, strict=True)]
 
     def move(path: FieldPath) -> FieldPath | None:
+        """Follow a field such as `items[2].spec.description`, so that its comment moves with it."""
         if len(path) < 2 or path[0] != "items":
             return path
         moved = parts[int(path[1])].move(path[2:])
         return None if moved is None else (*path[:2], *moved)
 
-    first = {**value, "apiVersion": "v1", "kind": "List", "items": [part.documents[0] for part in parts]}
-    return Replacement([first, *(extra for part in parts for extra in part.documents[1:])], move)
+    # Each item keeps its index. Additional objects, such as a Harness, become documents after the List.
+    new_list = {**value, "apiVersion": "v1", "kind": "List", "items": [part.documents[0] for part in parts]}
+    return Replacement([new_list, *(extra for part in parts for extra in part.documents[1:])], move)

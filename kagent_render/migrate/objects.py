@@ -1,7 +1,14 @@
-"""Find the kagent objects to migrate, both in their source files and after overlays are applied.
+"""Find the kagent objects to migrate, both as they are written and as they are deployed.
 
-For example, take an Agent in a kustomize base that a staging and a production overlay include. Each overlay
-is a `ObjectGroup`. The Agent is one `SourceObject` with two `DeployedObject`s, one for each overlay.
+`migrate` edits files, but what it must preserve is what those files deploy. Take this repository:
+
+    base/agent.yaml             defines the Agent `medic`
+    staging/kustomization.yaml  includes the base, and adds the name prefix `staging-`
+    prod/kustomization.yaml     includes the base, and patches the Agent's model
+
+The output of each overlay is an `ObjectGroup`. The manifest in the base is one `SourceObject`, and it has two
+*builds*: the `DeployedObject`s `staging-medic` and `medic`. References use the deployed names, so the
+`Catalog` leads from such a name back to the manifest that we have to edit.
 """
 
 from __future__ import annotations
@@ -9,41 +16,51 @@ from __future__ import annotations
 import os
 import posixpath
 import re
-from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections import defaultdict
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from kagent_render.common.diagnostics.model import ObjectRef
+from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef
 from kagent_render.common.formats.document import Document
+from kagent_render.common.values import group_by, value_class
 from kagent_render.manifests.config import EntryPoint, RenderConfig
-from kagent_render.manifests.v0 import (
-    OLD_VERSION,
-)
+from kagent_render.manifests.v0 import OLD_VERSION
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.builds.built import source_document, with_default_namespace
-from kagent_render.sources.discovery import Services, Sources, discover_sources
+from kagent_render.sources.discovery import Services, discover_sources
 from kagent_render.sources.files.checkout import Checkout
 
 _FLUX_SYNTAX: Final = re.compile(r"\$\$+|\$(?=\{(?!\w*\.\.\.\w*\}))")
-"""Matches the dollar signs to escape for Flux. `${NAME...}` is an unresolved variable and is left alone."""
+"""Matches the dollar signs that Flux would interpret, as in `${HOME}` and `$$`.
+
+It leaves out `${NAME...}`, which is how a build marks a variable whose value is not in Git.
+"""
 
 
 @dataclass(eq=False)
 class ObjectGroup:
     """Objects that are deployed together: those of one entry point, or the plain files of one directory.
 
-    `key` identifies the same unit before and after the files are edited. It has the project's directory, the
-    name of the entry point or directory, and a number to tell equal names apart.
+    Attributes:
+        label: The name of the entry point or directory, for messages.
+        number: Tells apart the groups of a project that have the same label.
+        entry: The kustomization, chart, or Flux or Argo CD object that was built. None for plain files.
     """
 
-    key: tuple[Path, str, int]
+    label: str
+    number: int
     project: OpenedProject
     config: RenderConfig
     entry: EntryPoint | None
     documents: Sequence[Document]
+
+    @property
+    def key(self) -> Hashable:
+        """A value that identifies the same group before and after the files are edited."""
+        return self.project.directory, self.label, self.number
 
     def resolve(self, path: str) -> Path:
         """Return the absolute form of a path that is relative to the project."""
@@ -57,12 +74,9 @@ class ObjectGroup:
     @cached_property
     def inputs(self) -> frozenset[Path]:
         """The files that the objects are built from."""
-        paths = (
-            [*self.entry.inputs, self.entry.path]
-            if self.entry
-            else [document.path for document in self.documents]
-        )
-        return frozenset(map(self.resolve, paths))
+        if self.entry is None:
+            return frozenset(self.resolve(document.path) for document in self.documents)
+        return frozenset(self.resolve(path) for path in (*self.entry.inputs, self.entry.path))
 
     @property
     def is_chart(self) -> bool:
@@ -77,6 +91,7 @@ class ObjectGroup:
             return {key: self.escape(item) for key, item in value.items()}
         if isinstance(value, list):
             return [self.escape(item) for item in value]
+        # ruamel.yaml keeps the quoting style of a string in its type.
         return type(value)(_FLUX_SYNTAX.sub(r"\g<0>\g<0>", value)) if isinstance(value, str) else value
 
 
@@ -84,15 +99,23 @@ class ObjectGroup:
 class DeployedObject:
     """An object as one group deploys it. `prefix` and `suffix` are what kustomize added to its name."""
 
-    unit: ObjectGroup
+    group: ObjectGroup
     document: Document
     prefix: str
     suffix: str
 
     @property
-    def place(self) -> tuple[ObjectGroup, str | None, str, str]:
-        """A key that is equal for objects with the same group, namespace, name prefix and name suffix."""
-        return self.unit, self.document.ref.namespace, self.prefix, self.suffix
+    def project(self) -> OpenedProject:
+        """The project that deploys the object."""
+        return self.group.project
+
+    @property
+    def place(self) -> Hashable:
+        """A key that is equal for objects with the same group, namespace, name prefix and name suffix.
+
+        Agents in the same place are deployed together and renamed alike, so they can share a Harness.
+        """
+        return self.group, self.document.ref.namespace, self.prefix, self.suffix
 
     def rename(self, name: str) -> str:
         """Add this object's kustomize prefix and suffix to the `name` of another object in the same file."""
@@ -120,86 +143,98 @@ class SourceObject:
         return self.ref.api_version == OLD_VERSION and self.ref.kind in kinds
 
 
-def read_units(project: OpenedProject) -> tuple[Sources, list[ObjectGroup]]:
+class Definition(NamedTuple):
+    """An object that a reference may point at, as it is written and as it is deployed."""
+
+    source: SourceObject
+    deployed: Document
+
+
+@value_class
+class BuiltProject:
+    """The objects that a project deploys, and the problems that came up while reading and building them."""
+
+    project: OpenedProject
+    groups: list[ObjectGroup]
+    diagnostics: Sequence[Diagnostic]
+
+
+def build_groups(project: OpenedProject) -> BuiltProject:
     """Build a project with a valid configuration, and group its objects by how they are deployed."""
     config = project.config
     assert config is not None
     sources = discover_sources(project.reader, config, checkout=project.checkout)
-    units = []
-    labels: Counter[str] = Counter()
+    groups: list[ObjectGroup] = []
     for entry in sources.entrypoints:
-        labels[entry.label] += 1
+        number = 1 + sum(group.label == entry.label for group in groups)
         documents = [with_default_namespace(document, config.namespace) for document in entry.documents]
-        units.append(
-            ObjectGroup(
-                (project.directory, entry.label, labels[entry.label]), project, config, entry, documents
-            )
-        )
-    built = {document.path for unit in units for document in unit.documents}
-    plain: defaultdict[str, list[Document]] = defaultdict(list)
-    for document in sources.documents:
-        if document.path not in built:
-            plain[posixpath.dirname(document.path)].append(document)
-    units += [
-        ObjectGroup((project.directory, name, 0), project, config, None, found)
-        for name, found in plain.items()
-    ]
-    return sources, units
+        groups.append(ObjectGroup(entry.label, number, project, config, entry, documents))
+
+    built_files = {document.path for group in groups for document in group.documents}
+    plain = [document for document in sources.documents if document.path not in built_files]
+    for directory, documents in group_by(plain, lambda document: posixpath.dirname(document.path)).items():
+        groups.append(ObjectGroup(directory, 0, project, config, None, documents))
+    return BuiltProject(project, groups, sources.diagnostics)
 
 
 class Catalog:
-    """An index of the objects in `units`, by the kind, namespace and name with which they are deployed."""
+    """An index of the objects in `groups`, by the kind, namespace and name with which they are deployed.
 
-    def __init__(self, units: Sequence[ObjectGroup]) -> None:
-        self.units = units
-        self._deployed: defaultdict[object, list[tuple[SourceObject, Document]]] = defaultdict(list)
+    Attributes:
+        objects: Each manifest once, however many groups deploy it.
+        namespaces: The namespaces that any of the objects is deployed to.
+    """
+
+    def __init__(self, groups: Sequence[ObjectGroup]) -> None:
+        self.groups = groups
+        self._deployed: defaultdict[Hashable, list[Definition]] = defaultdict(list)
         self._services: dict[Path, Services] = {}
         objects: dict[tuple[Path, ObjectRef], SourceObject] = {}
-        for unit in units:
-            for document in unit.documents:
-                file, written, ref = unit.resolve(document.path), _as_written(unit, document), document.ref
-                found = objects.setdefault((file, written.ref), SourceObject(file, written))
+        for group in groups:
+            for document in group.documents:
+                file, written, ref = group.resolve(document.path), _as_written(group, document), document.ref
+                source = objects.setdefault((file, written.ref), SourceObject(file, written))
+                # If `medic` is deployed as `staging-medic-v2`, the rest is what kustomize added. "/" occurs
+                # in no name, so an unnamed object gets neither a prefix nor a suffix.
                 prefix, name, suffix = (ref.name or "").partition(written.ref.name or "/")
-                found.builds.append(DeployedObject(unit, document, prefix if name else "", suffix))
-                self._deployed[unit.project.directory, ref.kind, ref.namespace, ref.name].append(
-                    (found, document)
+                source.builds.append(DeployedObject(group, document, prefix if name else "", suffix))
+                self._deployed[group.project.directory, ref.kind, ref.namespace, ref.name].append(
+                    Definition(source, document)
                 )
         self.objects = list(objects.values())
-        self.namespaces = {document.ref.namespace for unit in units for document in unit.documents}
+        self.namespaces = {document.ref.namespace for group in groups for document in group.documents}
 
     def find(
         self, build: DeployedObject, kind: str, name: str, namespace: str | None = None
-    ) -> list[tuple[SourceObject, Document]]:
+    ) -> list[Definition]:
         """Return every definition of an object in `build`'s project, each with its deployed document.
 
         `namespace` defaults to the namespace of `build`.
         """
         return self._deployed.get(
-            (build.unit.project.directory, kind, namespace or build.document.ref.namespace, name), []
+            (build.project.directory, kind, namespace or build.document.ref.namespace, name), []
         )
+
+    def list_old(self, *kinds: str) -> list[SourceObject]:
+        """Return the `kagent.dev/v1alpha2` objects of the given kinds."""
+        return [source for source in self.objects if source.is_old(*kinds)]
 
     def find_service(self, build: DeployedObject, name: str, namespace: str | None) -> Document | None:
         """Return a Kubernetes Service from its source file, without overlays applied."""
-        project = build.unit.project
+        project = build.project
         if project.directory not in self._services:
-            entries = (unit.entry for unit in self.units if unit.project is project and unit.entry)
+            entries = (group.entry for group in self.groups if group.project is project and group.entry)
             self._services[project.directory] = Services(project.reader, project.checkout, entries)
         return self._services[project.directory].find_service(name, namespace)
 
 
-def _as_written(unit: ObjectGroup, document: Document) -> Document:
+def _as_written(group: ObjectGroup, document: Document) -> Document:
     """Return an object as its source file has it, without overlays or a default namespace, if possible."""
-    if unit.is_chart or not document.ref.group.endswith("kagent.dev"):
+    if group.is_chart or not document.ref.group.endswith("kagent.dev"):
         return document
     source = source_document(document) or document
     position = source.position(("kind",))
-    checkout = unit.checkout
-    written = checkout.documents(checkout.to_repository(document.path))
-    return next(
-        (
-            candidate
-            for candidate in written
-            if candidate.ref.name == source.ref.name and candidate.position(("kind",)) == position
-        ),
-        document,
-    )
+    for written in group.checkout.documents(group.checkout.to_repository(document.path)):
+        if written.ref.name == source.ref.name and written.position(("kind",)) == position:
+            return written
+    return document
