@@ -1,8 +1,9 @@
 """Let kagent 1.0 agents use the models and MCP servers of other namespaces, as kagent's controller does.
 
-Such a reference has the name `NAMESPACE/NAME`. The object is copied into the agent's namespace under that
-name, and so are the Secrets and ConfigMaps that it reads from its own. The rest of the compiler then needs to
-know only one namespace, and the lock shows where each object lives.
+Suppose that an agent in `shop` uses the ModelConfig `chat` in `platform`, which reads the Secret `openai`. By
+the time that it gets here, the agent's reference has the name `platform/chat`. We copy the ModelConfig into
+`shop` under that name, and make the copy read a Secret called `platform/openai`, which we copy too. The rest
+of the compiler then needs to know only one namespace, and the lock shows where each object lives.
 """
 
 from __future__ import annotations
@@ -32,22 +33,23 @@ def add_shared_objects(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic
         if not home:
             continue
         namespace = referrer.namespace
+        # An invalid object must count as invalid under its new name too, and not as missing.
         broken.update(
-            (kind, namespace, f"{home}/{name}") for kind, scope, name in index.broken if scope == home
+            (broken_kind, namespace, f"{home}/{broken_name}")
+            for broken_kind, scope, broken_name in index.broken
+            if scope == home
         )
         shared = models.get((home, name)) if kind == "ModelConfig" else servers.get((kind, home, name))
-        if shared is None:
+        if shared is None:  # `stand_ins.py` deals with missing objects.
             continue
         if not admits_other_namespaces(shared.spec):
-            message = (
-                f"{kind} `{qualified}` does not admit the namespace `{namespace}`, so kagent refuses this"
+            error = referrer.document.diagnostic(
+                Reason.CROSS_NAMESPACE_REFERENCE,
+                ("spec", *field),
+                f"{kind} `{qualified}` does not admit the namespace `{namespace}`, so kagent refuses this",
+                hint=f"set `spec.allowedNamespaces` in the {kind}",
             )
-            hint = f"set `spec.allowedNamespaces` in the {kind}"
-            errors.append(
-                referrer.document.diagnostic(
-                    Reason.CROSS_NAMESPACE_REFERENCE, ("spec", *field), message, hint=hint
-                )
-            )
+            errors.append(error)
         if isinstance(shared, ModelConfig):
             models[namespace, qualified] = _share_model(shared, namespace)
         else:
@@ -65,7 +67,8 @@ def add_shared_objects(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic
     return result, errors
 
 
-def _move(shared: Object, namespace: str) -> Object:
+def _copy_into(shared: Object, namespace: str) -> Object:
+    """Return a copy of an object for another namespace, with a name such as `platform/chat`."""
     return replace(
         shared, ref=replace(shared.ref, namespace=namespace, name=f"{shared.namespace}/{shared.name}")
     )
@@ -74,27 +77,32 @@ def _move(shared: Object, namespace: str) -> Object:
 def _share_all(
     objects: Mapping[tuple[str, str], Object], home: str, namespace: str
 ) -> dict[tuple[str, str], Object]:
+    """Copy all the Secrets or ConfigMaps of the namespace `home`, since a shared object may read any."""
     return {
-        (namespace, f"{home}/{name}"): _move(found, namespace)
+        (namespace, f"{home}/{name}"): _copy_into(found, namespace)
         for (scope, name), found in objects.items()
         if scope == home
     }
 
 
 def _share_model(model: ModelConfig, namespace: str) -> ModelConfig:
+    """Copy a ModelConfig, and keep its references pointing at the objects of its own namespace."""
     spec: Any = copy.deepcopy(model.spec)
     if spec.get("apiKeySecret"):
         spec["apiKeySecret"] = f"{model.namespace}/{spec['apiKeySecret']}"
     if endpoint := get_field(spec, "foundry", "endpointFrom"):
         endpoint["name"] = f"{model.namespace}/{endpoint['name']}"
-    return replace(_move(model, namespace), spec=spec)
+    return replace(_copy_into(model, namespace), spec=spec)
 
 
 def _share_server(server: McpServer, namespace: str) -> McpServer:
+    """Copy an MCP server, and keep its headers reading the Secrets and ConfigMaps of its own namespace."""
     headers = []
     for header in server.headers:
-        value = header.value
-        if not isinstance(value, str):
-            value = replace(value, name=f"{server.namespace}/{value.name}")
-        headers.append(replace(header, value=value))
-    return replace(_move(server, namespace), headers=tuple(headers), copy_of=server.identity)
+        if isinstance(header.value, str):
+            headers.append(header)
+        else:
+            headers.append(
+                replace(header, value=replace(header.value, name=f"{server.namespace}/{header.value.name}"))
+            )
+    return replace(_copy_into(server, namespace), headers=tuple(headers), copy_of=server.identity)

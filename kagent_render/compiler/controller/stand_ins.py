@@ -1,8 +1,12 @@
 """Let agents refer to objects that the project does not define. The lock records only their names.
 
-On the targets `kagent/v1` and `kagent/v0`, kagent's controller looks up references in the cluster. An object
-that the project lacks may still exist there, installed by a chart or another repository. The compiler
-replaces each such object with an empty placeholder, called a *stand-in*.
+kagent's controller looks up references in the cluster. An Agent may name the ModelConfig
+`default-model-config`, which kagent's Helm chart installs and which is therefore not in Git. That Agent
+works, so it must get a lock and a review.
+
+We add an empty object in place of each missing one, and call it a *stand-in*. The rest of the compiler then
+resolves the reference as usual. The user is told about each stand-in, because the name could also be a typing
+mistake.
 """
 
 from __future__ import annotations
@@ -10,7 +14,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
@@ -46,87 +50,132 @@ _KINDS: Final = {
 """The attribute of `ObjectIndex` that holds each kind, and the reason code for a missing object."""
 
 
+class OutgoingReference(NamedTuple):
+    """A field of `referrer` that names another object. `field` is relative to its `spec`."""
+
+    referrer: ManifestObject
+    field: FieldPath
+    kind: str
+    name: str
+
+
 def add_stand_ins(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
-    """Add a placeholder for each missing object. Return all objects, and a warning per missing reference."""
+    """Add a stand-in for each missing object. Return all objects, and a warning per missing reference."""
     tables: dict[str, dict[Any, Any]] = {table: dict(getattr(index, table)) for table, _ in _KINDS.values()}
     warnings = []
     for referrer, field, kind, name in find_references(index):
-        (attribute, reason), namespace = _KINDS[kind], referrer.namespace
-        scope = (kind, namespace) if attribute == "mcp_servers" else (namespace,)
+        attribute, reason = _KINDS[kind]
+        # The two kinds of MCP server share one table, so its keys begin with the kind.
+        scope = (kind, referrer.namespace) if attribute == "mcp_servers" else (referrer.namespace,)
         known = getattr(index, attribute)
-        if (*scope, name) in known or (kind, namespace, name) in index.broken:
+        # An object that is in Git but invalid has its own error, which a stand-in would hide.
+        if (*scope, name) in known or (kind, referrer.namespace, name) in index.broken:
             continue
         if (*scope, name) not in tables[attribute]:
-            tables[attribute][*scope, name] = _create(kind, name, referrer, index)
+            tables[attribute][*scope, name] = create_stand_in(kind, name, referrer.document, index)
         similar = suggest_sorted_name(name, sorted(key[-1] for key in known if key[:-1] == scope))
         error = report_missing(referrer.document, reason, ("spec", *field), kind, name, similar=similar)
         warnings.append(tolerate_missing(error, kind, name))
     return replace(index, **tables), warnings  # type: ignore[arg-type]
 
 
-def find_references(index: ObjectIndex) -> Iterator[tuple[ManifestObject, FieldPath, str, str]]:
-    """Yield each reference as (referring object, field below `spec`, target kind, target name)."""
+def find_references(index: ObjectIndex) -> Iterator[OutgoingReference]:
+    """Yield the references of all Agents, Harnesses and templates, whether or not their targets exist."""
     for agent in index.agents.values():
-        yield agent, ("harnessRef", "name"), "Harness", agent.harness
+        yield OutgoingReference(agent, ("harnessRef", "name"), "Harness", agent.harness)
         if isinstance(agent.template, str):
-            yield agent, ("template", "ref", "name"), "AgentTemplate", agent.template
+            yield OutgoingReference(agent, ("template", "ref", "name"), "AgentTemplate", agent.template)
         for position, name in enumerate(agent.egress_policies):
-            yield agent, ("egressPolicyRefs", position, "name"), "EgressPolicy", name
+            yield OutgoingReference(agent, ("egressPolicyRefs", position, "name"), "EgressPolicy", name)
     for harness in index.harnesses.values():
         for _, field, name in harness.model_references():
-            yield harness, field, "ModelConfig", name
+            yield OutgoingReference(harness, field, "ModelConfig", name)
     for template in list_templates(index):
-        for field, kind, name in _find_template_references(template):
-            yield template, field, kind, name
-
-
-def _find_template_references(template: AgentTemplate) -> Iterator[tuple[FieldPath, str, str]]:
-    if template.model_config:
-        yield ("modelConfig", "name"), "ModelConfig", template.model_config
-    if isinstance(template.system_prompt, ConfigMapKeyRef):
-        yield ("systemPromptFrom", "name"), "ConfigMap", template.system_prompt.name
-    for index, source in enumerate(template.prompt_sources or ()):
-        yield ("promptTemplate", "dataSources", index, "name"), "ConfigMap", source.config_map
-    for index, tool in enumerate(template.tools):
-        if isinstance(tool, AgentBinding):
-            yield ("tools", index, "agent", "templateRef", "name"), "AgentTemplate", tool.template
-        else:
-            yield ("tools", index, "mcp", "server", "name"), tool.server_kind, tool.server_name
-
-
-def _create(kind: str, name: str, referrer: ManifestObject, index: ObjectIndex) -> ManifestObject:
-    version = "v1" if kind == "ConfigMap" else KAGENT_V1
-    value = {"apiVersion": version, "kind": kind, "metadata": {"namespace": referrer.namespace, "name": name}}
-    document = Document(STAND_IN_PATH, value, referrer.document.locator)
-    empty: tuple[Any, Any, Document] = (document.ref, {}, document)
-    match kind:
-        case "Harness":  # kagent's chart names its Harnesses after their variants.
-            variant = next(
-                (variant for variant in (Variant.CLAUDE, Variant.CODEX) if name == f"{variant}-default"),
-                Variant.KAGENT,
+        if template.model_config:
+            yield OutgoingReference(template, ("modelConfig", "name"), "ModelConfig", template.model_config)
+        if isinstance(template.system_prompt, ConfigMapKeyRef):
+            yield OutgoingReference(
+                template, ("systemPromptFrom", "name"), "ConfigMap", template.system_prompt.name
             )
-            return Harness(*empty, variant, None, (), None, None, None)
+        for position, source in enumerate(template.prompt_sources or ()):
+            yield OutgoingReference(
+                template, ("promptTemplate", "dataSources", position, "name"), "ConfigMap", source.config_map
+            )
+        for position, tool in enumerate(template.tools):
+            if isinstance(tool, AgentBinding):
+                yield OutgoingReference(
+                    template,
+                    ("tools", position, "agent", "templateRef", "name"),
+                    "AgentTemplate",
+                    tool.template,
+                )
+            else:
+                yield OutgoingReference(
+                    template, ("tools", position, "mcp", "server", "name"), tool.server_kind, tool.server_name
+                )
+
+
+def create_stand_in(kind: str, name: str, referrer: Document, index: ObjectIndex) -> Any:
+    """Return an empty object of the given kind, in the namespace of the object that refers to it."""
+    version = "v1" if kind == "ConfigMap" else KAGENT_V1
+    value = {
+        "apiVersion": version,
+        "kind": kind,
+        "metadata": {"namespace": referrer.ref.namespace, "name": name},
+    }
+    document = Document(STAND_IN_PATH, value, referrer.locator)
+    common: dict[str, Any] = {"ref": document.ref, "spec": {}, "document": document}
+    match kind:
+        case "Harness":
+            # kagent's chart names its Harnesses after their engines.
+            variants = {"claude-default": Variant.CLAUDE, "codex-default": Variant.CODEX}
+            return Harness(
+                **common,
+                variant=variants.get(name, Variant.KAGENT),
+                image=None,
+                env=(),
+                worker_pool=None,
+                snapshot_location=None,
+                admission=None,
+            )
         case "AgentTemplate":
-            return AgentTemplate(*empty, {}, "", None, "", None, (), (), (), None)
+            return AgentTemplate(
+                **common,
+                labels={},
+                description="",
+                model_config=None,
+                system_prompt="",
+                prompt_sources=None,
+                tools=(),
+                skills=(),
+                plugins=(),
+                harnesses=None,
+            )
         case "ModelConfig":
-            return ModelConfig(*empty, "", "")
+            return ModelConfig(**common, provider="", model="")
         case "EgressPolicy":
-            return EgressPolicy(*empty, ())
+            return EgressPolicy(**common, destinations=())
         case "ConfigMap":
+            # A prompt fails if it reads a missing key, so the stand-in has every key that any prompt reads.
             data = {key: f"(key {key} of ConfigMap {name})" for key in _find_prompt_keys(index)}
-            return ConfigMap(*empty, data, frozenset())
+            return ConfigMap(**common, data=data, binary=frozenset())
         case _:
-            return create_unknown_server(document)
-
-
-def create_unknown_server(document: Document) -> McpServer:
-    """Return the stand-in for an MCP server, which has a name but no URL."""
-    return McpServer(document.ref, {}, document, "", McpProtocol.STREAMABLE_HTTP, (), None, None, None, None)
+            return McpServer(
+                **common,
+                url="",
+                protocol=McpProtocol.STREAMABLE_HTTP,
+                headers=(),
+                timeout=None,
+                sse_read_timeout=None,
+                terminate_on_close=None,
+                tls=None,
+            )
 
 
 def _find_prompt_keys(index: ObjectIndex) -> set[str]:
     """Return the ConfigMap keys that prompts read, either directly or through `include "source/key"`."""
     prompts = [template.system_prompt for template in list_templates(index)]
     texts = walk_strings([*prompts, *(config_map.data for config_map in index.config_maps.values())])
+    # This finds `safety` in `{{ include "builtin/safety" }}`. A key too many does no harm.
     included = (key for text in texts for key in re.findall(r'/([\w.-]+)["`]', text))
     return {*included, *(prompt.key for prompt in prompts if isinstance(prompt, ConfigMapKeyRef))}

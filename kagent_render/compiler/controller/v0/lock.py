@@ -1,6 +1,12 @@
-"""Build the lock of a kagent 0.x agent. It has the usual format, but no sandboxes and no digests.
+"""Build the lock of a kagent 0.x agent, so that one file shows every change that affects the agent.
 
-We have no schemas for these objects, so every field that is written is copied, even one at its default.
+The lock has the usual format, but no sandboxes and no digests, because kagent's controller builds the pods.
+Under `agents` it has the agent itself as `/`, and each agent that it calls under a path such as `/triage`.
+The models, servers and ConfigMaps that they use follow in sections of their own.
+
+We have no schemas for these objects, so every field that is written is copied, even one at its default. The
+prompt and the tools are the exceptions: the prompt is shown expanded, and each tool gets a line that says
+whether it needs approval.
 """
 
 from __future__ import annotations
@@ -9,6 +15,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.values import group_by
 from kagent_render.compiler.controller.v0.model import CallNode, Use, V0Agent, list_approvals
 from kagent_render.compiler.lock.fields import Fields, copy_fields, copy_metadata, copy_spec, format_key
 from kagent_render.compiler.lock.io import seal_lock
@@ -19,11 +26,11 @@ from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.decoding import check_variables
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.objects import get_field, get_list
-from kagent_render.manifests.toolpins import ToolPin
 
 _RESOLVED_TOOL_FIELDS: Final = frozenset(
     f"mcpServer.{name}" for name in ("kind", "name", "namespace", "toolNames", "requireApproval")
 )
+"""The fields of an entry in `tools` that are not copied, because the line for each tool shows them."""
 
 
 def build_lock(agent: V0Agent) -> Lock:
@@ -56,6 +63,7 @@ def _describe_header(document: Document, kind: str, version: str) -> Fields:
 
 
 def _describe_member(member: CallNode, version: str) -> Fields:
+    """Return the entry in `agents` for the root agent, or for an agent that it calls."""
     if member.document is None:
         return {"name": member.name, "note": "listed under another path, missing or invalid"}
     entry = {"name": member.name, **_describe_header(member.document, "Agent", version)}
@@ -77,17 +85,17 @@ def _describe_member(member: CallNode, version: str) -> Fields:
 
 
 def _describe_tools(member: CallNode) -> Iterator[Fields]:
-    approvals, servers = list_approvals(member), {use.field: use for use in member.uses if use.is_server}
+    """Describe each entry of an agent's `tools`, in the order in which they are written."""
+    approvals = list_approvals(member)
+    servers = {use.field: use for use in member.uses if use.is_server}
     for index, tool in enumerate(get_list(member.get(*v0.DECLARATIVE), "tools")):
         lines = copy_fields(tool)
         use = servers.get((*v0.DECLARATIVE, "tools", index, "mcpServer", "name"))
-        if use is None:
+        if use is None:  # The entry calls another agent.
             yield lines
             continue
-        server, guarded = (
-            object_key("servers", use.kind, use.name),
-            get_list(tool, "mcpServer", "requireApproval"),
-        )
+        server = object_key("servers", use.kind, use.name)
+        guarded = get_list(tool, "mcpServer", "requireApproval")
         entry = {}
         # A binding without `toolNames` gives all tools, and may still require approval for some.
         for name in get_list(tool, "mcpServer", "toolNames") or [None, *guarded]:
@@ -98,8 +106,7 @@ def _describe_tools(member: CallNode) -> Iterator[Fields]:
 def _describe_inputs(agent: V0Agent, version: str) -> dict[str, Fields]:
     """Describe the objects that the agents use. Each definition is copied, as any could be deployed."""
     sections: dict[str, Fields] = {section: {} for section in OBJECT_SECTIONS}
-    pins: dict[str, list[ToolPin]] = {}
-    described = [member.document for member in agent.members]
+    listed_as_agents = [member.document for member in agent.members]
     for member in agent.members:
         for use in member.uses:
             is_missing_agent = "agent" in use.tool and not use.definitions  # It has an entry in `agents`.
@@ -109,10 +116,8 @@ def _describe_inputs(agent: V0Agent, version: str) -> dict[str, Fields]:
             key, entries = object_key(section, use.kind, use.name), sections[section]
             if not use.definitions:
                 entries[key] = {"external": True, "note": MISSING_NOTE}
-            if use.pin:
-                pins.setdefault(key, []).append(use.pin)
             for number, document in enumerate(use.definitions, start=1):
-                if document in described:
+                if document in listed_as_agents:
                     continue
                 name = key if number == 1 else f"{key} (definition {number})"
                 if use.kind == "ConfigMap":
@@ -120,8 +125,12 @@ def _describe_inputs(agent: V0Agent, version: str) -> dict[str, Fields]:
                 else:
                     spec = copy_spec(as_mapping(document.value.get("spec")))
                     entries[name] = _describe_header(document, use.kind, version) | spec
-    for key, selections in pins.items():
-        sections["servers"].setdefault(key, {})["pinned"] = describe_pins(selections)
+    # Several tools may select from one pinned server, which has a single entry.
+    pinned = [use for member in agent.members for use in member.uses if use.pin]
+    for key, uses in group_by(pinned, lambda use: object_key("servers", use.kind, use.name)).items():
+        sections["servers"].setdefault(key, {})["pinned"] = describe_pins(
+            [use.pin for use in uses if use.pin]
+        )
     return {section: dict(sorted(entries.items())) for section, entries in sections.items()}
 
 
@@ -134,9 +143,10 @@ def _choose_section(use: Use) -> str:
 def _describe_config_map(member: CallNode, use: Use, document: Document, known: Mapping[str, Any]) -> Fields:
     """Add the keys that one reference reads to those that are `known` from other references."""
     lines = {key: value for key, value in known.items() if key != "external"}
-    is_prompt = v0.is_prompt_source(use.field) and document is use.definitions[0]
+    is_prompt = v0.is_prompt_source(use.field) and document is use.nearest
     for key, value in use.data(document).items():
         name, text = format_key(("data", key)), str(value)
+        # Text that is already in the prompt is not repeated, unless another reference needs it too.
         if is_prompt and ("systemMessageFrom" in use.field or text in member.prompt):
             lines.setdefault(name, IN_PROMPT)
         else:

@@ -1,4 +1,12 @@
-"""A kagent 0.x agent with its references resolved."""
+"""Describe a kagent 0.x agent after its references have been resolved.
+
+Suppose that the Agent `medic` has a ModelConfig and an MCP server, and calls the Agent `triage` as a tool.
+`medic` is then a `V0Agent` with two `CallNode`s: one for itself, and one for `triage`. Its own node has a
+`Use` for the model, the server and `triage`, and for each Secret or ConfigMap that it reads.
+
+These records keep the manifests as they are written, because we have no complete schema for kagent 0.x, and a
+field that we do not know must still reach the lock. The lock and the review both read them.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +25,6 @@ from kagent_render.compiler.resolve.approvals import (
     expand_pinned,
 )
 from kagent_render.manifests import v0
-from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import ArtifactSource
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.source_identity import parse_safe_identity
@@ -30,6 +37,7 @@ class Use:
 
     Attributes:
         referrer: The object that has the reference.
+        field: The path of the field in `referrer` that holds the name.
         name: The object's name, as `namespace/name` if it is not in the agent's namespace.
         definitions: Every distinct manifest of the object, starting with the closest to the agent's file. All
             are reviewed, because any could be the deployed one. Empty for a Secret or a missing object.
@@ -53,7 +61,7 @@ class Use:
     @property
     def tool(self) -> Mapping[str, Any]:
         """The entry of `tools` that names this MCP server or agent. Empty for any other object."""
-        is_tool = self.field[-2:] in (("mcpServer", "name"), ("agent", "name"))
+        is_tool = self.is_server or self.is_agent
         return as_mapping(get_field(self.referrer.value, *self.field[:-2]) if is_tool else None)
 
     @property
@@ -62,9 +70,14 @@ class Use:
         return self.field[-2:] == ("mcpServer", "name")
 
     @property
-    def is_deployed(self) -> bool:
-        """Whether the repository deploys the object, as opposed to keeping a copy in `.kagent/external/`."""
-        return not all(map(is_external, self.definitions))
+    def is_agent(self) -> bool:
+        """Whether the object is another agent, which is called as a tool."""
+        return self.field[-2:] == ("agent", "name")
+
+    @property
+    def nearest(self) -> Document | None:
+        """The definition that is most likely to be deployed with the agent, or None if there is none."""
+        return self.definitions[0] if self.definitions else None
 
     def data(self, config_map: Document) -> dict[str, Any]:
         """Return the keys and values that the agent reads from the given manifest of this ConfigMap."""
@@ -114,6 +127,9 @@ class V0Agent:
     These agents have no Harness, so `pair.harness` holds the object's kind in lower case, such as `agent`. If
     manifests define the same agent in different ways, each definition becomes a separate V0Agent. A suffix on
     `pair.harness` then says where the definition comes from.
+
+    `pair`, `diagnostics`, `blocked` and `compiled` match the fields of `PairOutcome`, so that callers can
+    treat both alike. A 0.x agent is never blocked by another object's errors.
     """
 
     pair: PairRef
@@ -136,18 +152,22 @@ class V0Agent:
 
 
 def list_approvals(member: CallNode) -> dict[tuple[str, str | None], str]:
-    """Return the same as `tool_approvals`, for a kagent 0.x agent."""
+    """Return whether each MCP tool of a kagent 0.x agent needs approval, as one of the `APPROVAL_*` values.
+
+    A key is a server and a tool, such as `("RemoteMCPServer cluster", "delete_pod")`. The tool is None for
+    all tools of the server. `tool_approvals` returns the same for other agents.
+    """
     bindings = [(use.label, use.tool["mcpServer"]) for use in member.uses if use.is_server]
     approvals = {}
     for label, binding in bindings:
         same_server = [other for other_label, other in bindings if other_label == label]
         # A binding without `toolNames` gives all tools, and may still require approval for some.
         for name in get_list(binding, "toolNames") or [None, *get_list(binding, "requireApproval")]:
-            giving = [other for other in same_server if name in (get_list(other, "toolNames") or [name])]
-            flags = {name in get_list(other, "requireApproval") for other in giving}
-            value = APPROVAL_REQUIRED if True in flags else APPROVAL_NOT_REQUIRED
+            with_tool = [other for other in same_server if name in (get_list(other, "toolNames") or [name])]
+            answers = {name in get_list(other, "requireApproval") for other in with_tool}
+            value = APPROVAL_REQUIRED if any(answers) else APPROVAL_NOT_REQUIRED
             # kagent does not promise that the stricter of two bindings wins.
-            approvals[label, name] = APPROVAL_AMBIGUOUS if len(flags) > 1 else value
+            approvals[label, name] = APPROVAL_AMBIGUOUS if len(answers) > 1 else value
     return expand_pinned(approvals, list_pinned(member), is_enforced=False)
 
 
@@ -161,13 +181,16 @@ def list_skill_sources(member: CallNode) -> Iterator[tuple[str, ArtifactSource |
     if member.document is None:
         return
     for field, name, skill in v0.list_skills(member.document):
-        source: dict[str, Any] = {"oci": skill}
-        if field[2] == "gitRefs":
+        if "gitRefs" in field:
+            # Remove the credentials from a URL such as `https://user:token@example.com/skills.git`.
             url = re.sub(r"(?<=://)[^/]*@", "", skill.get("url") or "")
-            git = {"url": url, "commit": skill.get("ref") or "main"}
-            source = {"git": git, **({"path": skill["path"]} if skill.get("path") else {})}
-        elif field[2] == "s3Refs":
+            source = {"git": {"url": url, "commit": skill.get("ref") or "main"}}
+            if skill.get("path"):
+                source["path"] = skill["path"]
+        elif "s3Refs" in field:
             bucket, _, key = (skill.get("uri") or "").removeprefix("s3://").partition("/")
             region = {"region": skill["region"]} if skill.get("region") else {}
             source = {"s3": {"bucket": bucket, "key": key, "versionId": "", **region}}
+        else:
+            source = {"oci": skill}
         yield name, parse_safe_identity(source)

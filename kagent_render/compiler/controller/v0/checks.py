@@ -1,0 +1,180 @@
+"""Find the mistakes in a kagent 0.x agent.
+
+The cluster gets these manifests whatever we report, and an agent with an error has no lock for anyone to
+review. So only `check_types` reports errors, for a manifest that we cannot read. Everything else is a
+warning:
+
+- `check_fields` looks for likely typing mistakes, such as `toolName` instead of `toolNames`.
+- `check_dependencies` reports what the lock cannot pin, such as an image tag or an object that is not in Git.
+- `find_refusals` reports common reasons for which kagent 0.10 refuses an Agent, whose old Pod then keeps
+  running. These rules were observed with kagent's CRD and reconciler. They are not all of its rules.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import unknown_field_hint
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.controller.v0.model import CallNode, Use
+from kagent_render.manifests import v0
+from kagent_render.manifests.decoding import (
+    check_readable,
+    check_unknown_metadata,
+    check_variables,
+)
+from kagent_render.manifests.external import report_missing, tolerate_missing
+from kagent_render.manifests.objects import (
+    admits_other_namespaces,
+    check_tool_list,
+    get_field,
+    get_list,
+)
+from kagent_render.manifests.redaction.credentials import contains_credential
+from kagent_render.manifests.v0_fields import SPEC_FIELDS, find_unknown_fields
+
+
+def check_types(agent: Document) -> Iterator[Diagnostic]:
+    """Yield errors that prevent reading a kagent 0.x agent, such as a field of the wrong type."""
+    yield from check_readable(agent)
+    for field, expected in v0.check_shape(agent.value.get("spec"), v0.AGENT_SHAPE, ("spec",)):
+        if expected:
+            message = f"`{v0.format_pattern(agent.source_field(field))}` must be {expected}"
+            hint = "correct the manifest; the Kubernetes API server would also reject it"
+            yield agent.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint, sensitive=True)
+
+
+def check_fields(agent: Document) -> Iterator[Diagnostic]:
+    """Warn about unknown fields and empty tool lists. The cluster's kagent may know more fields."""
+    yield from _as_warnings(check_unknown_metadata(agent))
+    known = SPEC_FIELDS.get((agent.ref.api_version, agent.ref.kind))
+    for field, valid in find_unknown_fields(agent.value.get("spec"), known, ("spec",)):
+        key = str(field[-1])
+        warning = warn(
+            agent, Reason.UNKNOWN_FIELD, field, f"unknown field `{key}`", unknown_field_hint(key, valid)
+        )
+        yield replace(warning, sensitive=contains_credential(key, get_field(agent.value, *field)))
+    for index, _ in enumerate(get_list(agent.value, *v0.DECLARATIVE, "tools")):
+        yield from check_tool_list(agent, (*v0.DECLARATIVE, "tools", index, "mcpServer", "toolNames"))
+
+
+def check_dependencies(agent: Document, uses: Sequence[Use]) -> Iterator[Diagnostic]:
+    """Warn about unpinned sources, tools that a pinned server lacks, and missing objects and variables."""
+    for field in _find_unpinned_sources(agent):
+        yield warn(
+            agent,
+            Reason.SOURCE_NOT_IMMUTABLE,
+            field,
+            "this image or Git source is not pinned, so its content can change without a review",
+            "use an image digest or a full Git commit",
+        )
+    for use in uses:
+        if use.pin:
+            field = (*use.field[:-1], "toolNames")
+            yield from _as_warnings(
+                use.pin.check_names(use.referrer, field, get_list(use.referrer.value, *field))
+            )
+    for use in uses:
+        if not use.definitions and use.kind != "Secret":  # Secrets are never looked up.
+            namespace, _, name = use.name.rpartition("/")
+            # A SandboxAgent is reported like an Agent, and an older kind such as ToolServer like a server.
+            reason = v0.NOT_FOUND.get(use.kind.removeprefix("Sandbox"), Reason.MCP_SERVER_NOT_FOUND)
+            missing = report_missing(
+                use.referrer, reason, use.field, use.kind, name, namespace=namespace or None
+            )
+            yield tolerate_missing(missing, use.kind, name)
+    yield from _as_warnings(check_variables(agent))
+
+
+def _find_unpinned_sources(agent: Document) -> Iterator[FieldPath]:
+    for field, _, skill in v0.list_skills(agent):
+        # An image is pinned by `@sha256:...`, and a Git source by a full SHA-1 or SHA-256 commit ID.
+        is_pinned = (
+            "@" in skill
+            if isinstance(skill, str)
+            else re.fullmatch(r"[0-9a-f]{40}|[0-9a-f]{64}", skill.get("ref") or "")
+        )
+        if not is_pinned:
+            yield field
+    field = ("spec", "byo", "deployment", "image")
+    if (image := get_field(agent.value, *field)) and "@" not in image:
+        yield field
+
+
+def find_refusals(members: Sequence[CallNode]) -> Iterator[Diagnostic]:
+    """Warn if kagent would refuse the first of `members`. The others are the agents that it calls."""
+    agent, declarative = members[0].document, members[0].get(*v0.DECLARATIVE)
+    if agent is None or agent.ref.api_version != v0.OLD_VERSION or not declarative:
+        return
+    # The CRD describes a default model, but the controller never applies it.
+    if not declarative.get("modelConfig"):
+        yield warn(
+            agent,
+            Reason.REFUSED_BY_KAGENT,
+            v0.DECLARATIVE,
+            "the agent has no `modelConfig`",
+            f"set `modelConfig: {v0.DEFAULT_MODEL}`, or name your own",
+        )
+    if bool(declarative.get("systemMessage")) == bool(declarative.get("systemMessageFrom")):
+        yield warn(
+            agent,
+            Reason.REFUSED_BY_KAGENT,
+            v0.DECLARATIVE,
+            "the agent needs exactly one prompt",
+            "set either `systemMessage` or `systemMessageFrom`",
+        )
+    for use in members[0].uses:
+        if use.referrer is agent:
+            yield from _check_reference(agent, use)
+    if any(agent in use.definitions for member in members for use in member.uses):
+        yield warn(
+            agent,
+            Reason.REFUSED_BY_KAGENT,
+            (*v0.DECLARATIVE, "tools"),
+            "the agent calls itself, directly or through others",
+            "break the cycle",
+        )
+
+
+def _check_reference(agent: Document, use: Use) -> Iterator[Diagnostic]:
+    for name in get_list(use.tool, "mcpServer", "requireApproval"):
+        if name not in get_list(use.tool, "mcpServer", "toolNames"):
+            yield warn(
+                agent,
+                Reason.REFUSED_BY_KAGENT,
+                (*use.field[:-1], "requireApproval"),
+                f"`requireApproval` names `{name}`, which is not in `toolNames`",
+                "list the tool in `toolNames` too",
+            )
+    if use.nearest is None:
+        return
+    if "systemMessageFrom" in use.field and not use.data(use.nearest):
+        yield warn(
+            agent,
+            Reason.REFUSED_BY_KAGENT,
+            use.field,
+            f"{use.kind} `{use.name}` lacks the prompt's key",
+            "correct `key`, or add it",
+        )
+    is_in_other_namespace = use.nearest.ref.namespace != agent.ref.namespace
+    if use.tool and is_in_other_namespace and not admits_other_namespaces(use.nearest.value.get("spec")):
+        yield warn(
+            agent,
+            Reason.REFUSED_BY_KAGENT,
+            use.field,
+            f"{use.kind} `{use.name}` does not admit the namespace `{agent.ref.namespace}`",
+            "refer to an Agent or RemoteMCPServer whose `allowedNamespaces` admits it",
+        )
+
+
+def warn(agent: Document, reason: Reason, field: FieldPath, message: str, hint: str) -> Diagnostic:
+    """Create a warning about one field of an agent."""
+    return agent.diagnostic(reason, field, message, hint=hint, severity=Severity.WARNING)
+
+
+def _as_warnings(problems: Iterable[Diagnostic]) -> list[Diagnostic]:
+    return [replace(problem, severity=Severity.WARNING) for problem in problems]
