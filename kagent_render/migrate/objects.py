@@ -178,19 +178,19 @@ def build_groups(project: OpenedProject) -> BuiltProject:
 
 
 class Catalog:
-    """An index of the objects in `groups`, by the kind, namespace and name with which they are deployed.
+    """An index of some projects' objects, by the kind, namespace and name with which they are deployed.
 
     Attributes:
         objects: Each manifest once, however many groups deploy it.
         namespaces: The namespaces that any of the objects is deployed to.
     """
 
-    def __init__(self, groups: Sequence[ObjectGroup]) -> None:
-        self.groups = groups
+    def __init__(self, built: Sequence[BuiltProject]) -> None:
+        self.groups = [group for project in built for group in project.groups]
         self._deployed: defaultdict[Hashable, list[Definition]] = defaultdict(list)
         self._services: dict[Path, Services] = {}
         objects: dict[tuple[Path, ObjectRef], SourceObject] = {}
-        for group in groups:
+        for group in self.groups:
             for document in group.documents:
                 file, written, ref = group.resolve(document.path), _as_written(group, document), document.ref
                 source = objects.setdefault((file, written.ref), SourceObject(file, written))
@@ -202,7 +202,7 @@ class Catalog:
                     Definition(source, document)
                 )
         self.objects = list(objects.values())
-        self.namespaces = {document.ref.namespace for group in groups for document in group.documents}
+        self.namespaces = {document.ref.namespace for group in self.groups for document in group.documents}
 
     def find(
         self, build: DeployedObject, kind: str, name: str, namespace: str | None = None

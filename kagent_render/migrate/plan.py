@@ -71,13 +71,13 @@ def plan_migration(
         expand_charts: Replace Helm templates that define 0.x objects with their converted output.
     """
     selected = [switch_target(project) for project in open_projects(options, nested=True)]
-    if invalid := [project for project in selected if project.config is None]:
-        return Migration([Problem(project, error) for project in invalid for error in project.diagnostics])
+    if config_errors := list(_check_configs(selected)):
+        return Migration(config_errors)
 
     # Step 1: find the 0.x agents. All projects are in one repository, so the first can read any of its files.
     built = _build_affected_projects(selected, options)
     projects = [result.project for result in built]
-    catalog = Catalog([group for result in built for group in result.groups])
+    catalog = Catalog(built)
     agents = [source for source in catalog.objects if is_foreign_agent(source.ref.group, source.ref.kind)]
     problems = list(_check_sources(built, agents))
     if not catalog.list_old("Agent"):
@@ -106,6 +106,13 @@ def plan_migration(
     for directory in {expected.build.project.directory for expected in attempt.conversion.expected}:
         attempt.pending.rewrite(directory / CONFIG_FILE, edit_target)
     return Migration(problems, attempt.pending.edits, list(converted), remaining)
+
+
+def _check_configs(projects: Iterable[OpenedProject]) -> Iterator[Problem]:
+    """Yield the errors of each project whose `kagent-render.yaml` is invalid."""
+    for project in projects:
+        if project.config is None:
+            yield from (Problem(project, error) for error in project.diagnostics)
 
 
 def _build_affected_projects(selected: Sequence[OpenedProject], options: RunOptions) -> list[BuiltProject]:

@@ -24,7 +24,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.globs import compile_filter
 from kagent_render.manifests.objects import get_field, walk_fields, walk_strings
 from kagent_render.manifests.v0 import OLD_VERSION
-from kagent_render.migrate.objects import Catalog, ObjectGroup
+from kagent_render.migrate.objects import Catalog, ObjectGroup, SourceObject
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.selectors import may_select
@@ -99,22 +99,20 @@ class UnbuiltUsers:
         # The text of a patch also shows changes that are passed on to another deployer.
         if any(OLD_VERSION in text or "/spec/declarative" in text for text in walk_strings(settings)):
             return True
-        # A patch names its objects in `target`, and a replacement in `select`.
-        selectors = [
-            get_field(settings, *field[:-1])
-            for field, _ in walk_fields(settings)
-            if field[-2] in ("target", "select")
-        ]
+        selectors = _list_selectors(settings)
         is_renamed = any(options.get("namePrefix") or options.get("nameSuffix") for options in top_level)
-        edited_inputs = plan.inputs & self._edited
-        for source in self._catalog.objects:
-            if source.ref.api_version == OLD_VERSION and self._locate(source.file) in edited_inputs:
-                deployed = [build.document for build in source.builds]
-                if is_renamed or any(
-                    may_select(selector, source.written, deployed) for selector in selectors
-                ):
-                    return True
+        for source in self._list_old_objects(plan.inputs & self._edited):
+            deployed = [build.document for build in source.builds]
+            if is_renamed or any(may_select(selector, source.written, deployed) for selector in selectors):
+                return True
         return False
+
+    def _list_old_objects(self, files: set[str]) -> list[SourceObject]:
+        return [
+            source
+            for source in self._catalog.objects
+            if source.ref.api_version == OLD_VERSION and self._locate(source.file) in files
+        ]
 
     def _report(self, user: Candidate) -> Diagnostic:
         path = self._project.directory / self._checkout.to_project(user.path)
@@ -135,6 +133,15 @@ class UnbuiltUsers:
             source=self._finder.position(user),
             sensitive=True,
         )
+
+
+def _list_selectors(settings: list[Any]) -> list[Any]:
+    """Return the `target` of each patch and the `select` of each replacement in some kustomizations."""
+    return [
+        get_field(settings, *field[:-1])
+        for field, _ in walk_fields(settings)
+        if field[-2] in ("target", "select")
+    ]
 
 
 def _excludes(group: ObjectGroup, path: Path) -> bool:
