@@ -1,4 +1,12 @@
-"""Trace the objects that kustomize and Helm print back to the files that they came from."""
+"""Trace the objects that kustomize and Helm print back to the files that they came from.
+
+Suppose that an Agent is written in `base/agent.yaml`, and that `prod/patch.yaml` sets its model to one that
+does not exist. The compiler sees only kustomize's output, but its error should point at the line in the
+patch. kustomize does not say which patch set a field, so `SourceTrace` searches for it: if the built value
+differs from the written one, it looks for the last patch that has that value at that path.
+
+This module also has what all builds share: their error type, and the parsing and merging of their output.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +17,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import BuildOrigin, Document
@@ -20,6 +28,7 @@ from kagent_render.sources.builds.selectors import may_select
 from kagent_render.sources.files.checkout import Checkout, read_shared, resolve_path
 
 _SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
+"""Matches the `---` line between two YAML documents."""
 
 
 class BuildError(RenderError):
@@ -29,10 +38,24 @@ class BuildError(RenderError):
         super().__init__(diagnostics[0].message, diagnostics[0].hint)
         self.diagnostics = diagnostics
 
+    @classmethod
+    def at(
+        cls, position: SourcePosition, message: str, hint: str, reason: Reason = Reason.BUILD_FAILED
+    ) -> BuildError:
+        """Create the exception for a single error at `position`."""
+        return cls(build_diagnostic(reason, position, message, hint))
+
 
 def build_diagnostic(reason: Reason, position: SourcePosition, message: str, hint: str) -> Diagnostic:
     """Create a build error. Its source line is not shown, because the line may hold a Secret's value."""
     return Diagnostic(reason, message, hint=hint, source=position, sensitive=True)
+
+
+def build_warning(
+    reason: Reason, position: SourcePosition, message: str, hint: str, field: str | None = None
+) -> Diagnostic:
+    """Create a warning about a build. As for an error, its source line is not shown."""
+    return replace(build_diagnostic(reason, position, message, hint), severity=Severity.WARNING, field=field)
 
 
 def split_stream(output: str) -> list[str]:
@@ -45,10 +68,10 @@ def parse_built(text: str, path: str) -> list[Document]:
     try:
         parsed = read_shared(text.encode())
     except YAMLInvalidError as error:
-        message = f"an object that is built from this file is not valid YAML: {error.message}"
-        hint = "check the values that are substituted into it"
-        raise BuildError(
-            build_diagnostic(Reason.BUILD_FAILED, SourcePosition(path, 1, 1), message, hint)
+        raise BuildError.at(
+            SourcePosition(path, 1, 1),
+            f"an object that is built from this file is not valid YAML: {error.message}",
+            "check the values that are substituted into it",
         ) from None
     return [item for document in parsed for item in unwrap_lists(path, document.value, document.locator)]
 
@@ -60,6 +83,9 @@ class SourceTrace(BuildOrigin):
     Attributes:
         built: The object as it is deployed.
         patches: The repository paths of the files that may contain patches, in the order of application.
+        entrypoint: The label of the build, for messages.
+        unresolved: Each field that has a Flux variable of unknown value, with the message to report.
+        hashed_secrets: The fields that name a generated Secret whose name depends on the content of files.
         line: The line to report for an object that is generated rather than written.
     """
 
@@ -79,6 +105,7 @@ class SourceTrace(BuildOrigin):
     def source(self) -> Document | None:
         """The object as it is written in its file, or None if it is generated."""
         written = self.checkout.documents(self.checkout.to_repository(self.built.path))
+        # Both `medic` and `medic-eu` could have become `prod-medic-eu`. The longer name is more likely.
         return max(
             (candidate for candidate in written if may_be_source(candidate, self.built)),
             key=lambda candidate: (
@@ -118,7 +145,10 @@ class SourceTrace(BuildOrigin):
                     self._may_apply(patch, target) for target in self._find_targets(path)
                 ):
                     yield patch.position(found)
-                for location, text in _inline_patches(patch.value):
+                # A kustomization or a deployer can also have patches inline, as the text of a `patch` field.
+                for location, text in walk_fields(patch.value):
+                    if location[-1:] != ("patch",):
+                        continue
                     target = get_field(patch.value, *location[:-1], "target")
                     for inline in _parse_patches(name, text.encode()):
                         found = self._find_in_patch(inline.value, field, value)
@@ -127,13 +157,13 @@ class SourceTrace(BuildOrigin):
 
     def _find_targets(self, path: str) -> list[object]:
         """Return the `target` (or None) of each kustomization entry that lists the patch file `path`."""
-        return [
-            get_field(document.value, *field[:-1], "target")
-            for file in self.patches
-            for document in self.checkout.documents(file)
-            for field, text in walk_fields(document.value)
-            if field[-1] == "path" and resolve_path(posixpath.dirname(file), text) == path
-        ] or [None]
+        targets = []
+        for file in self.patches:
+            for document in self.checkout.documents(file):
+                for field, text in walk_fields(document.value):
+                    if field[-1] == "path" and resolve_path(posixpath.dirname(file), text) == path:
+                        targets.append(get_field(document.value, *field[:-1], "target"))
+        return targets or [None]
 
     def _may_apply(self, patch: Document, target: object) -> bool:
         """Return whether a patch may apply to this object, going by `target` or the patch's metadata."""
@@ -146,6 +176,8 @@ class SourceTrace(BuildOrigin):
             matches = get_field(patch, "kind") == self.built.ref.kind and get_field(patch, *field) == value
             return field if matches else None
         for index, operation in enumerate(patch):
+            # An operation may set a parent of the field. For `spec.tools[2].name`, it can have the path
+            # `/spec/tools/-`, which appends to the list, and a value that contains `name`.
             steps = str(get_field(operation, "path")).split("/")[1:]
             rest = ("value", *field[len(steps) :])
             on_path = all(step in (str(key), "-") for step, key in zip(steps, field, strict=False))
@@ -159,10 +191,6 @@ def _parse_patches(path: str, data: bytes) -> list[Document]:
         return [Document(path, document.value, document.locator) for document in read_shared(data)]
     except YAMLInvalidError:
         return []
-
-
-def _inline_patches(value: object) -> Iterator[tuple[FieldPath, str]]:
-    return ((field, text) for field, text in walk_fields(value) if field[-1:] == ("patch",))
 
 
 def may_be_source(written: Document, built: Document) -> bool:
@@ -189,8 +217,11 @@ def with_default_namespace(document: Document, namespace: str | None) -> Documen
     if not namespace or get_field(document.value, "metadata", "namespace"):
         return document
     ref = document.ref
-    has_none = ref.group == "render.kagent.dev" or ref.kind == "Namespace" or ref.kind.startswith("Cluster")
-    return document if has_none else with_metadata(document, {"namespace": namespace})
+    # Our own kinds never reach a cluster, and a kind such as ClusterRole is not namespaced.
+    has_no_namespace = (
+        ref.group == "render.kagent.dev" or ref.kind == "Namespace" or ref.kind.startswith("Cluster")
+    )
+    return document if has_no_namespace else with_metadata(document, {"namespace": namespace})
 
 
 def merge_entrypoints(
@@ -206,10 +237,13 @@ def merge_entrypoints(
             others = definitions.setdefault(document.ref, [])
             if not any(owner is not entry and other.value == document.value for owner, other in others):
                 others.append((entry, document))
-    return [
-        document
-        if document.entrypoint or all(owner is entry for owner, _ in found)
-        else SourceTrace(checkout, document, entrypoint=entry.label).attach()
-        for found in definitions.values()
-        for entry, document in found
-    ]
+    merged = []
+    for copies in definitions.values():
+        for entry, document in copies:
+            # If entry points disagree, each copy must say where it comes from, for the error about
+            # duplicates.
+            needs_label = not document.entrypoint and any(owner is not entry for owner, _ in copies)
+            merged.append(
+                SourceTrace(checkout, document, entrypoint=entry.label).attach() if needs_label else document
+            )
+    return merged

@@ -18,25 +18,29 @@ import fnmatch
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
-from functools import cache, lru_cache
+from dataclasses import dataclass
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.common.values import fingerprint
 from kagent_render.manifests.objects import PRIMARY_KINDS, SUPPORTING_KINDS, get_field
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.sources.builds.built import build_diagnostic, with_default_namespace, with_metadata
+from kagent_render.sources.builds.built import (
+    build_diagnostic,
+    build_warning,
+    with_default_namespace,
+    with_metadata,
+)
 from kagent_render.sources.builds.kustomize import BuildPlan, Planner
 from kagent_render.sources.files.checkout import (
     CHART_FILE,
     KUSTOMIZATION_NAMES,
     Checkout,
     is_kustomization,
-    is_within,
     parent_paths,
     resolve_path,
 )
@@ -60,12 +64,6 @@ _ARGOCD_OPTIONS: Final = (
     *("replicas", "version", "forceCommonLabels", "forceCommonAnnotations", "labelWithoutSelector"),
     *("labelIncludeTemplates", "kubeVersion", "apiVersions"),
 )
-_FLUX_IGNORED_BY_DEFAULT: Final = """
-    .github/ .circleci/ .travis.yml .gitlab-ci.yml appveyor.yml .drone.yml cloudbuild.yaml
-    codeship-services.yml codeship-steps.yml .goreleaser.yml .sops.yaml .flux.yaml
-    *.jpg *.jpeg *.gif *.png *.wmv *.flv *.tar.gz *.zip
-"""
-"""See https://fluxcd.io/flux/components/source/gitrepositories/#default-exclusions."""
 _FLUX_APPLY_POLICY: Final = "kustomize.toolkit.fluxcd.io/ssa"
 # Matches `[NAME=]NEW_NAME[:TAG][@DIGEST]`, such as `agent=example.com/agent:1.2`. The groups are named after
 # the fields of an entry in a kustomization's `images`.
@@ -101,7 +99,7 @@ class Deployer:
     def origin(self) -> str:
         """An opaque string that identifies the repository and branch that the deployer reads, if known."""
         source = sorted(as_mapping(self.options.get("sourceRef")).items())
-        return repr([source, self.options.get("repoURL"), self.options.get("targetRevision")])
+        return fingerprint([source, self.options.get("repoURL"), self.options.get("targetRevision")])
 
     @property
     def edits(self) -> dict[str, Any]:
@@ -129,8 +127,7 @@ class Deployer:
                 built, get_field(self.document.value, "spec", "destination", "namespace")
             )
         for block in ("labels", "annotations"):
-            added = as_mapping(get_field(self.options, "commonMetadata", block))
-            if added:
+            if added := as_mapping(get_field(self.options, "commonMetadata", block)):
                 existing = as_mapping(get_field(built.value, "metadata", block))
                 built = with_metadata(built, {block: {**existing, **added}})
         return built
@@ -144,8 +141,7 @@ class Deployer:
 def apply_policy(document: Document) -> str:
     """Return the lower-case value of an object's Flux apply policy label or annotation, such as `ignore`."""
     for block in ("annotations", "labels"):
-        policy = get_field(document.value, "metadata", block, _FLUX_APPLY_POLICY)
-        if policy:
+        if policy := get_field(document.value, "metadata", block, _FLUX_APPLY_POLICY):
             return str(policy).lower()
     return ""
 
@@ -186,6 +182,13 @@ def list_source_fields(application: Document) -> list[FieldPath]:
     count = len(as_list(get_field(application.value, "spec", "sources")))
     fields: list[FieldPath] = [("spec", "sources", index) for index in range(count)]
     return fields or [("spec", "source"), ("spec", "sourceHydrator", "drySource")]
+
+
+def find_argocd_overrides(checkout: Checkout, application: Document, directory: str) -> list[str]:
+    """Return the paths of the files in `directory` with which Argo CD overrides an Application's source."""
+    names = (".argocd-source.yaml", f".argocd-source-{application.ref.name}.yaml")
+    paths = (resolve_path(directory, name) for name in names)
+    return [path for path in paths if path and checkout.exists(path)]
 
 
 def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[str], bool]) -> BuildPlan:
@@ -281,6 +284,7 @@ def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator
             names = list_resources(checkout, deployer, directory, entries)
         value["resources"] = [f"{prefix}/{name}" for name in names]
         value["components"] = [f"{prefix}/{name}" for name in as_list(value.get("components"))]
+        # This only tells apart the deployers in one file. `Kustomizations` uses it as a key.
         value["metadata"] = [document.ref.namespace, document.ref.name, deployer.field, directory]
         yield Document(document.path, value, document.locator)
 
@@ -326,17 +330,13 @@ def list_resources(checkout: Checkout, deployer: Deployer, directory: str, paths
     include, exclude = str(options.get("include") or "*"), str(options.get("exclude") or "")
     resources = []
     for name in names:
-        if not name.endswith(MANIFEST_SUFFIXES):
-            continue
         # Unlike Flux, Argo CD looks into subdirectories only if it is told to.
-        if "/" in name and not options.get("recurse"):
-            continue
-        if not _matches(name, include) or _matches(name, exclude):
+        is_scanned = name.endswith(MANIFEST_SUFFIXES) and ("/" not in name or options.get("recurse"))
+        if not is_scanned or not _matches(name, include) or _matches(name, exclude):
             continue
         # A file can opt out with this comment.
-        if b"+argocd:skip-file-rendering" in checkout.peek(posixpath.join(directory, name)):
-            continue
-        resources.append(name)
+        if b"+argocd:skip-file-rendering" not in checkout.peek(posixpath.join(directory, name)):
+            resources.append(name)
     return resources
 
 
@@ -388,17 +388,13 @@ def _check_overridden_files(
     checkout: Checkout, deployer: Deployer, plan: BuildPlan, is_ignored: Callable[[str], bool]
 ) -> Iterator[Diagnostic]:
     """Report files that override an Argo CD Application's settings, and needed files that Flux ignores."""
-    names = (".argocd-source.yaml", f".argocd-source-{deployer.document.ref.name}.yaml")
     if deployer.kind == "argocd":
-        for name in names:
-            path = resolve_path(posixpath.dirname(plan.path), name)
-            if path and checkout.exists(path):
-                plan.inputs.add(path)
-                message = f"`{checkout.to_project(path)}` affects the deployment, but the renderer ignores it"
-                yield deployer.report(("path",), message, "make the same change in a kustomization instead")
+        for path in find_argocd_overrides(checkout, deployer.document, posixpath.dirname(plan.path)):
+            plan.inputs.add(path)
+            message = f"`{checkout.to_project(path)}` affects the deployment, but the renderer ignores it"
+            yield deployer.report(("path",), message, "make the same change in a kustomization instead")
     hidden_files = [path for path in plan.inputs if is_ignored(path) and checkout.exists(path)]
-    hidden = min(hidden_files, default=None)
-    if hidden:
+    if hidden := min(hidden_files, default=None):
         message = (
             f"the build needs `{sanitize_text(checkout.to_project(hidden))}`, but Flux ignores that file"
         )
@@ -416,50 +412,4 @@ def check_scanned_files(checkout: Checkout, deployer: Deployer, plan: BuildPlan)
             message = f"Flux Kustomization `{deployer.document.ref.name}` will fail on this non-manifest file"
             position = SourcePosition(checkout.to_project(path), 1, 1)
             hint = "move the file, or add a `kustomization.yaml` that lists the manifests"
-            yield replace(
-                build_diagnostic(Reason.BUILD_FAILED, position, message, hint), severity=Severity.WARNING
-            )
-
-
-def load_ignore_rules(checkout: Checkout, paths: Sequence[str], ignore: str) -> Callable[[str], bool]:
-    """Return a function that tells whether Flux's ignore rules exclude a file from its builds.
-
-    `paths` lists the repository's files, and `ignore` is the GitRepository's `spec.ignore`.
-    """
-    # Order the rules by precedence: `spec.ignore` first, then each file before those in outer directories.
-    files = [path for path in paths if posixpath.basename(path) == ".sourceignore"]
-    texts = [("", ignore.encode())]
-    for path in sorted(files, key=len, reverse=True):
-        texts.append((posixpath.dirname(path), checkout.peek(path)))
-
-    rules = []
-    for directory, text in texts:
-        lines = [line.strip() for line in text.splitlines()]
-        patterns = tuple(line for line in lines if line and not line.startswith(b"#"))
-        if patterns:
-            rules.append((directory, patterns))
-    # The default exclusions apply only if the user has no rules at all.
-    if not rules:
-        rules.append(("", tuple(_FLUX_IGNORED_BY_DEFAULT.encode().split())))
-    return _compile_ignore_rules(tuple(rules))
-
-
-@lru_cache(maxsize=8)  # Matching is slow, and a review reads the same rules several times.
-def _compile_ignore_rules(rules: tuple[tuple[str, tuple[bytes, ...]], ...]) -> Callable[[str], bool]:
-    from dulwich.ignore import IgnoreFilter
-
-    filters = [(directory, cache(IgnoreFilter(patterns).is_ignored)) for directory, patterns in rules]
-
-    def is_ignored(path: str) -> bool:
-        # The first set of rules that matches the file, or else one of its directories, decides. A match is
-        # True if it excludes the path, and False if a `!` pattern includes it again.
-        for directory, match in filters:
-            parents = [f"{parent}/" for parent in parent_paths(path) if parent != directory]
-            for prefix in (path, *parents):
-                if prefix != "/" and is_within(prefix, directory):
-                    verdict = match(prefix[len(directory) :].lstrip("/"))
-                    if verdict is not None:
-                        return verdict
-        return False
-
-    return is_ignored
+            yield build_warning(Reason.BUILD_FAILED, position, message, hint)

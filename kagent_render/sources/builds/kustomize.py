@@ -1,22 +1,24 @@
-"""Collect the files that a kustomization needs, check that it is safe to build, and run kustomize.
+"""Collect the files that a kustomization needs, and check that it is safe to build.
 
-kustomize treats almost any path as a possible URL, and has no offline mode. Every reference is therefore
-checked here first. kustomize gets re-serialized copies of the checked files, so that it cannot parse them
-differently from this module. See https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/ for
-the fields.
+kustomize treats almost any path as a possible URL, and has no offline mode. A pull request could add
+`resources: [https://example.com/agent.yaml]`, or generate a ConfigMap from `../../.ssh/id_rsa`. So before
+kustomize runs, `Planner` follows every field that can name a file, and records the results in a `BuildPlan`.
+A URL, a path outside the repository, an external plugin and an unknown field are all errors.
+
+`kustomize_build.py` then gives kustomize only the files in the plan. Each kustomization is written out again
+from what we parsed, so that kustomize cannot parse it differently. See
+https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/ for the fields.
 """
 
 from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cached_property
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
@@ -24,19 +26,10 @@ from kagent_render.common.formats.json import CanonicalFormError
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_valid_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import ReadError
-from kagent_render.manifests.objects import get_field, is_input, walk_fields, walk_strings
-from kagent_render.sources.builds.built import BuildError, build_diagnostic, parse_built
+from kagent_render.manifests.objects import walk_strings
+from kagent_render.sources.builds.built import build_diagnostic
 from kagent_render.sources.builds.overlays import INCLUDE_FIELDS
-from kagent_render.sources.builds.programs import COPY, cache_build, run_builder
-from kagent_render.sources.builds.secrets import (
-    blank_file,
-    blank_secrets,
-    blank_value,
-    find_copies,
-    is_encrypted,
-)
 from kagent_render.sources.files.checkout import Checkout, is_kustomization, read_shared, resolve_path
-from kagent_render.sources.files.parsing import mentions_compiled_version, mentions_deployer
 
 # kustomize accepts field names in any case, so these are in lower case.
 _PLUGIN_FIELDS: Final = ("generators", "transformers", "validators")
@@ -48,10 +41,9 @@ _FIELDS_WITHOUT_PATHS: Final = (
     *("images", "imagetags", "replicas", "generatoroptions", "buildmetadata", "helmglobals"),
 )
 _BUILTIN_PLUGIN: Final = re.compile(r"\w+Transformer|ConfigMapGenerator|SecretGenerator")
+"""Matches the built-in plugins that we allow, such as `PatchTransformer`. That excludes the one for Helm."""
 _REMOTE: Final = re.compile(r"[^/]*:|github\.com|[\w-]+@[^/]*/", re.IGNORECASE)
-_ORIGIN: Final = re.compile(
-    r"^    config.kubernetes.io/origin: \|\n +(?:path|configuredIn): (.*)", re.MULTILINE
-)
+"""Matches the start of `https://example.com/a`, `github.com/acme/base` or `git@example.com/acme/base`."""
 _MAX_DEPTH: Final = 40
 
 
@@ -126,6 +118,7 @@ class Planner:
         is_skipped: Whether to leave a path out of every build, as for the rendered output.
         has_agents: Whether a build includes an agent. Such a build is never skipped, even if it has errors.
         is_lenient: Leave out each entry that cannot be built, so that the rest can still be reviewed.
+        active: The kustomizations that are being scanned, from the outermost inwards, to detect cycles.
     """
 
     checkout: Checkout
@@ -138,7 +131,7 @@ class Planner:
     def plan(self, path: str) -> BuildPlan:
         """Collect and check the files that are needed to build a kustomization."""
         if path not in self._plans:
-            self._plans[path] = self.plan_edited(path, dict)
+            self._plans[path] = self.plan_edited(path, edit=lambda fields: fields)
         return self._plans[path]
 
     def plan_edited(
@@ -146,38 +139,40 @@ class Planner:
     ) -> BuildPlan:
         """Collect a kustomization's files after `edit` has changed it, as Flux and Argo CD do.
 
-        `edit` receives the fields with lower-case names. `editor` is the Flux or Argo CD object that makes
-        the change.
+        `edit` receives the fields with lower-case spellings. `editor` is the Flux or Argo CD object that
+        makes the change.
         """
         plan = BuildPlan(path, inputs={path})
         written = self._read(plan) if self.checkout.exists(path) else None
         value = dict(written.value) if written else {}
         if plan.errors:
-            # Guess what an invalid kustomization includes, to decide whether it affects any agent.
+            # Guess what an read_errors kustomization includes, to decide whether it affects any agent.
             value = {"resources": re.findall(r"[\w./-]+", self.checkout.peek(path).decode(errors="replace"))}
-        names = {name.casefold(): name for name in value}
+        spellings = {name.casefold(): name for name in value}
 
         def locate(location: FieldPath) -> SourcePosition:
-            if written and location[0] in names:
-                return written.position((names[str(location[0])], *location[1:]))
+            """Return where a field is written. One that the file lacks was added by `editor`."""
+            if written and location[0] in spellings:
+                return written.position((spellings[str(location[0])], *location[1:]))
             return (
                 editor.position(("spec",)) if editor else SourcePosition(self.checkout.to_project(path), 1, 1)
             )
 
-        invalid, scanner = list(plan.errors), _Scanner(self, plan, locate)
-        if len(names) < len(value):
+        read_errors, scanner = list(plan.errors), _Scanner(self, plan, locate)
+        if len(spellings) < len(value):
             scanner.fail(("",), "a field appears twice with different capitalization", "remove one of them")
         self.active.append(path)
         try:
-            scanner.scan(edit({key: value[name] for key, name in names.items()}))
+            scanner.scan(edit({key: value[name] for key, name in spellings.items()}))
         finally:
             self.active.pop()
-        if invalid:
+        if read_errors:
             # Discard the errors about guessed paths.
-            plan.errors, plan.missing_paths = invalid, {invalid[0]: path}
+            plan.errors, plan.missing_paths = read_errors, {read_errors[0]: path}
         return plan
 
     def _read(self, plan: BuildPlan) -> Document | None:
+        """Parse a kustomization. Return None if it is empty, or if an error was added to `plan`."""
         name, line, column = self.checkout.to_project(plan.path), 1, 1
         try:
             parsed = [document for document in read_shared(self.checkout.read(plan.path)) if document.value]
@@ -196,7 +191,10 @@ class Planner:
 
 
 class _Scanner:
-    """Follows the references of one kustomization, and records what it finds in a `BuildPlan`."""
+    """Follows the references of one kustomization, and records what it finds in a `BuildPlan`.
+
+    In all methods, `at` is the field of the kustomization at which an error is reported.
+    """
 
     def __init__(
         self, planner: Planner, plan: BuildPlan, locate: Callable[[FieldPath], SourcePosition]
@@ -208,6 +206,7 @@ class _Scanner:
         self._directory = posixpath.dirname(plan.path)
 
     def scan(self, value: Mapping[str, Any]) -> None:
+        """Check each field, and record the entries that passed as the copy that kustomize will get."""
         kept: dict[str, Any] = {}
         for key, content in value.items():
             if not content:
@@ -219,6 +218,7 @@ class _Scanner:
                 ]
             elif key in INCLUDE_FIELDS:
                 self.fail((key,), f"`{key}` must be a list", "start each entry with `- `")
+                # Follow the path anyway, to learn whether the error affects an agent.
                 self._scan_entry(key, (key,), content)
             elif self._scan_entry(key, (key,), content):
                 kept[key] = content
@@ -228,12 +228,15 @@ class _Scanner:
         self._plan.rewritten[self._plan.path] = [kept]
 
     def fail(self, at: FieldPath, message: str, hint: str, reason: Reason = Reason.BUILD_FAILED) -> None:
+        """Record a mistake in the kustomization."""
         self._plan.errors.append(build_diagnostic(reason, self._locate(at), message, hint))
 
     def _reject(self, at: FieldPath, message: str, hint: str) -> None:
+        """Record that the kustomization uses a feature which we refuse to build."""
         self.fail(at, message, hint, Reason.BUILD_UNSUPPORTED)
 
     def _scan_or_drop(self, key: str, index: int, entry: Any) -> bool:
+        """Check an entry like `_scan_entry`, but let a lenient planner go on without one that fails."""
         if not self._planner.is_lenient or key not in (*INCLUDE_FIELDS, *_PLUGIN_FIELDS, "helmcharts"):
             return self._scan_entry(key, (key, index), entry)
         part = BuildPlan(self._plan.path)
@@ -252,14 +255,14 @@ class _Scanner:
         if key in INCLUDE_FIELDS:
             return self._include(at, self._resolve(at, entry), is_component=key == "components")
         if key in _PLUGIN_FIELDS:
-            return self._scan_plugins(at, entry)
-        if key in _PATH_LIST_FIELDS:
+            self._scan_plugins(at, entry)
+        elif key in _PATH_LIST_FIELDS:
             self._add_file(at, entry)
         elif key == "patchesstrategicmerge" or (key == "patches" and isinstance(entry, str)):
             self._scan_options(at, {"paths": entry})
         elif key in _ENTRY_FIELDS:
             self._scan_options(at, entry, secret=key == "secretgenerator")
-            self._plan.generated.update(walk_strings(_select(entry, "name")))
+            self._plan.generated.update(walk_strings(select_values(entry, "name")))
         elif key in ("replacements", "vars"):
             self._scan_replacement(at, entry)
         elif key.startswith("helmchart"):
@@ -277,6 +280,7 @@ class _Scanner:
         return True
 
     def _resolve(self, at: FieldPath, name: object) -> str | None:
+        """Return the repository path that an entry names, or record an error and return None."""
         if not isinstance(name, str):
             self.fail(at, "this entry must be a path", "use a path relative to the kustomization")
         elif _REMOTE.match(name):
@@ -304,6 +308,7 @@ class _Scanner:
         self.fail(at, message, "remove this entry; add the file to Git only if it holds no secrets")
 
     def _include(self, at: FieldPath, path: str | None, *, is_component: bool) -> bool:
+        """Add a resource file or another kustomization, and return whether to keep its entry."""
         if path is None or self._planner.is_skipped(path):
             return False
         if self._checkout.exists(path):
@@ -324,6 +329,8 @@ class _Scanner:
             if target is not None and self._checkout.follow_link(target) is None:
                 self._include(at, target, is_component=is_component)
             return False
+        # Another application's remote base should not keep the agents from being built. A Component is never
+        # left out, because it can patch the agents without including them.
         may_omit = included.errors and not is_component and not self._planner.is_lenient
         if may_omit and not self._planner.has_agents(included):
             self._plan.include(
@@ -343,6 +350,7 @@ class _Scanner:
         return True
 
     def _plan_directory(self, at: FieldPath, directory: str) -> BuildPlan | None:
+        """Return the plan of the kustomization in a directory, or record an error and return None."""
         path = self._checkout.find_kustomization(directory)
         if path is None:
             self._report_missing(at, directory)
@@ -355,18 +363,20 @@ class _Scanner:
         return None
 
     def _add_file(self, at: FieldPath, name: object, *, optional: bool = False) -> list[str]:
+        """Add a data file, such as a patch, and return a list with its path unless that is not allowed.
+
+        If an `optional` file is not in Git, kustomize gets an empty one.
+        """
         if (path := self._resolve(at, name)) is None:
             return []
         self._plan.inputs.add(path)
         self._require_plain_name(at, path)
-        is_missing = not self._checkout.exists(path)
-        if is_missing or self._checkout.is_private(path):
-            if optional:
-                self._plan.rewritten[path] = []
-            elif is_missing:
-                self._report_missing(at, path)
-            else:
-                self._report_private(at, path)
+        if optional and (not self._checkout.exists(path) or self._checkout.is_private(path)):
+            self._plan.rewritten[path] = []
+        elif not self._checkout.exists(path):
+            self._report_missing(at, path)
+        elif self._checkout.is_private(path):
+            self._report_private(at, path)
         return [path]
 
     def _require_plain_name(self, at: FieldPath, path: str) -> None:
@@ -376,41 +386,43 @@ class _Scanner:
 
     def _scan_options(self, at: FieldPath, options: object, *, secret: bool = False) -> None:
         """Add the files that a patch, a generator or a built-in plugin reads."""
-        paths = [path for path in _select(options, "paths") if not _parse_inline(path)]
-        for name in (*_select(options, "path"), *paths):
+        paths = [path for path in select_values(options, "paths") if not _parse_inline(path)]
+        for name in (*select_values(options, "path"), *paths):
             self._plan.patches += self._add_file(at, name)
-        files = [str(source).split("=", 1)[-1] for source in _select(options, "files")]
-        for name in (*files, *_select(options, "env"), *_select(options, "envs")):
+        # A generator's file may be given with its key, as in `prompt=prompts/medic.md`.
+        files = [str(source).split("=", 1)[-1] for source in select_values(options, "files")]
+        for name in (*files, *select_values(options, "env"), *select_values(options, "envs")):
             # The files of a generated Secret are often kept out of Git, and the renderer never uses them.
             paths = self._add_file(at, name, optional=secret)
             if secret:
                 self._plan.secret_files |= dict.fromkeys(paths, name not in files)
-                names = _select(options, "name") + _select(options, "metadata", "name")
+                names = select_values(options, "name") + select_values(options, "metadata", "name")
                 self._plan.file_secrets.update(walk_strings(names))
-        for name in _select(options, "targetfilepath"):
+        for name in select_values(options, "targetfilepath"):
             self._add_file(at, name)
-        for replacement in _select(options, "replacements"):
+        for replacement in select_values(options, "replacements"):
             self._scan_replacement(at, replacement)
 
     def _scan_replacement(self, at: FieldPath, entry: object) -> None:
-        for path in (path for name in _select(entry, "path") for path in self._add_file(at, name)):
+        """Add the file of an entry such as `- path: replacement.yaml`. An inline entry needs none."""
+        for path in (path for name in select_values(entry, "path") for path in self._add_file(at, name)):
             self._plan.rewritten[path] = _parse(self._checkout.peek(path))
 
-    def _scan_plugins(self, at: FieldPath, entry: object) -> bool:
-        configs = _parse_inline(entry) or self._load_plugins(at, entry)
-        for config in configs:
-            kind = " ".join(map(str, _select(config, "kind")))
-            if _select(config, "apiversion") == ["builtin"] and _BUILTIN_PLUGIN.fullmatch(kind):
+    def _scan_plugins(self, at: FieldPath, entry: object) -> None:
+        """Check an entry of `generators`, `transformers` or `validators`, which could run a program."""
+        for config in _parse_inline(entry) or self._load_plugins(at, entry):
+            kind = " ".join(map(str, select_values(config, "kind")))
+            if select_values(config, "apiversion") == ["builtin"] and _BUILTIN_PLUGIN.fullmatch(kind):
                 self._scan_options(at, config, secret=kind == "SecretGenerator")
-                self._plan.generated.update(walk_strings(_select(config, "metadata", "name")))
+                self._plan.generated.update(walk_strings(select_values(config, "metadata", "name")))
             else:
                 hint = "use kustomize's own fields, or move the plugin to a kustomization without agents"
                 self._reject(
                     at, f"kagent-render refuses to run the kustomize plugin `{sanitize_text(kind)}`", hint
                 )
-        return True
 
     def _load_plugins(self, at: FieldPath, name: object) -> list[Any]:
+        """Return the plugin configurations in a file, or in the resources of a directory."""
         if (path := self._resolve(at, name)) is None:
             return []
         files = {path}
@@ -418,8 +430,9 @@ class _Scanner:
             if (included := self._plan_directory(at, path)) is None:
                 return []
             fields = {
-                key for values in included.rewritten.values() for value in values for key in _keys(value)
+                key for values in included.rewritten.values() for value in values for key in as_mapping(value)
             }
+            # A patch could change a configuration after we have checked it.
             if fields - set(_INERT_FIELDS):
                 message = "kagent-render cannot load plugin configurations that a kustomization modifies"
                 self._reject(at, message, "list the configuration files directly")
@@ -434,15 +447,16 @@ class _Scanner:
         return [config for file in sorted(files) for config in self._plan.rewritten[file]]
 
 
-def _keys(value: object) -> list[str]:
-    return list(value) if isinstance(value, dict) else []
+def select_values(value: Any, *keys: str) -> list[Any]:
+    """Return the non-empty values at a path of lower-case keys, ignoring case and flattening lists.
 
-
-def _select(value: Any, *keys: str) -> list[Any]:
-    """Return the non-empty values at a path of lower-case keys, ignoring case and flattening lists."""
+    For example, the key `files` gives `["a", "b"]` for `{"Files": ["a", "b"]}`.
+    """
     found = [value]
     for key in keys:
-        children = (mapping[name] for mapping in found for name in _keys(mapping) if name.casefold() == key)
+        children = (
+            mapping[name] for mapping in found for name in as_mapping(mapping) if name.casefold() == key
+        )
         found = [item for child in children for item in as_list(child) or [child] if item]
     return found
 
@@ -457,6 +471,7 @@ def _parse_inline(entry: object) -> list[Any]:
     kustomize reads any text that it cannot parse as a path, so text that would be an unsafe path also gives
     [].
     """
+    # Inline YAML starts with `{`, a comment, `---`, or a key such as `apiVersion: ` or `$patch: `.
     if not isinstance(entry, str) or not re.match(r"\s*(?:[{#]|---\s|[\w$]+:\s)", entry) or "/../" in entry:
         return []
     return [value for value in _parse(entry.encode()) if isinstance(value, dict | list)]
@@ -468,167 +483,3 @@ def _normalize_inline(entry: object) -> object:
         return "".join(f"---\n{dump_yaml(value)}" for value in _parse_inline(entry)) or entry
     except CanonicalFormError:
         return {}  # This is reported as an invalid entry.
-
-
-class KustomizeBuild:
-    """Runs kustomize on the files that `plan` lists. `position` is where errors are reported.
-
-    Raises:
-        BuildError: `plan` has errors, or kustomize is missing or fails.
-    """
-
-    def __init__(self, checkout: Checkout, plan: BuildPlan, position: SourcePosition) -> None:
-        if plan.errors:
-            raise BuildError(*plan.errors)
-        self._checkout = checkout
-        self._plan = plan
-        self._position = position
-        # Like Flux, allow files outside the kustomization's directory. All paths have been checked.
-        self._arguments = [f"{COPY}/{posixpath.dirname(plan.path)}", "--load-restrictor=LoadRestrictionsNone"]
-        self._files = self._read_files(plan.rewritten)
-
-    @cached_property
-    def texts(self) -> list[str]:
-        """The YAML of each built object, or "" for an unneeded object that contains a Secret's value."""
-        return self._cache(self._files, self._run_checked)
-
-    @cached_property
-    def origins(self) -> list[str]:
-        """The source file of each object in `texts`, or "" if it is unknown. This takes a separate build."""
-        plan = self._plan
-        files = self._read_files(
-            {
-                **plan.rewritten,
-                plan.path: [{**plan.rewritten[plan.path][0], "buildmetadata": ["originAnnotations"]}],
-            }
-        )
-        with suppress(BuildError):
-            names = self._cache(
-                files,
-                lambda: [match[1] if match else "" for match in map(_ORIGIN.search, self._run(files))],
-                "origins",
-            )
-            paths = [resolve_path(posixpath.dirname(plan.path), name) or "" for name in names]
-            if len(paths) == len(self.texts):
-                return [path if path in plan.inputs else "" for path in paths]
-        return [""] * len(self.texts)
-
-    def _read_files(self, rewritten: Mapping[str, list[Any]]) -> dict[str, bytes]:
-        paths = filter(self._checkout.exists, self._plan.inputs)
-        try:
-            files = {path: _read_input(self._checkout, self._plan, path) for path in paths}
-            return files | {
-                path: "---\n".join(map(dump_yaml, values)).encode() for path, values in rewritten.items()
-            }
-        except (ReadError, CanonicalFormError) as error:
-            hint = "correct the kustomization or the file that it names"
-            raise BuildError(
-                build_diagnostic(Reason.BUILD_FAILED, self._position, str(error), hint)
-            ) from None
-
-    def _cache(self, files: Mapping[str, bytes], build: Callable[[], list[str]], *tags: str) -> list[str]:
-        return cache_build(
-            self._checkout.builds, "kustomize", [*self._arguments, *tags], files, self._position, build
-        )
-
-    def _run(self, files: Mapping[str, bytes]) -> list[str]:
-        return run_builder("kustomize", self._arguments, files, self._position, self._explain)
-
-    def _run_checked(self) -> list[str]:
-        """Run kustomize, and fail if it copied a Secret's value into an object that the renderer compiles."""
-        texts, plan = self._run(self._files), self._plan
-        rewritten = {path: list(map(blank_value, values)) for path, values in plan.rewritten.items()}
-        files = self._read_files(rewritten) if rewritten != plan.rewritten else dict(self._files)
-        # SOPS marks each value, so it takes no second build to see that none was copied.
-        has_copied_ciphertext = any("ENC[" in text and "\nsops:" not in text for text in texts)
-        for path, data in files.items():
-            if path in plan.secret_files:
-                files[path] = blank_file(data, is_env=plan.secret_files[path])
-            elif (
-                b"Secret" in data
-                and (path in plan.resources or path in plan.patches)
-                and path not in rewritten
-                and (has_copied_ciphertext or not is_encrypted(data))
-            ):
-                files[path] = blank_secrets(data.decode(errors="surrogateescape")).encode(
-                    errors="surrogateescape"
-                )
-        if files == self._files:
-            return texts
-        for index in list(find_copies(texts, self._run(files))):
-            for document in parse_built(texts[index], self._position.path):
-                if document.ref.kind != "Secret" and (
-                    is_input(document) or mentions_deployer(document.ref.api_version.encode())
-                ):
-                    message = (
-                        f"this build copies the value of a Secret into a {sanitize_text(document.ref.kind)}"
-                    )
-                    hint = "refer to the Secret by name, or take the value from a ConfigMap"
-                    raise BuildError(
-                        build_diagnostic(Reason.BUILD_UNSUPPORTED, self._position, message, hint)
-                    )
-            texts[index] = ""
-        return texts
-
-    def _explain(self, errors: str) -> tuple[str, SourcePosition]:
-        message = re.split(r"^[Ee]rror: ", errors, maxsplit=1, flags=re.MULTILINE)[-1]
-        message = re.split(r"recursed accumulation of path '[^']*': ", message)[-1]
-        if duplicate := re.search(r'mapping key "(\w+)" already defined', message):
-            return f"an object has the key `{duplicate[1]}` twice", self._position
-        if duplicate := re.search(r"already registered id: (\w+)[^/\s]*/([\w-]+)", message):
-            return f"{duplicate[1]} `{duplicate[2]}` is defined twice", self._position
-        if any(re.search(rb"\bSecret\b|[sS]ecret[gG]enerator", data) for data in self._files.values()):
-            # kustomize quotes the content of objects and patches after one of these characters.
-            message = re.split(r"""[\[{`"\n]""", message)[0].rstrip(" .:")
-        return message, self._position
-
-
-def check_images(
-    checkout: Checkout, plan: BuildPlan, built: Sequence[Document], texts: Sequence[str]
-) -> Iterator[Diagnostic]:
-    """Warn if a kustomization's `images` entry names a kagent object's image but has no effect."""
-    entries = [
-        (path, image)
-        for path, values in plan.rewritten.items()
-        for each in values
-        for image in _select(each, "images")
-    ]
-    if not entries:
-        return
-    images = [
-        (document, at, text)
-        for document in built
-        for at, text in walk_fields(document.value.get("spec"), ("spec",))
-        if at[-1] == "image"
-    ]
-    for path, entry in entries:
-        name, tag, digest = (get_field(entry, key) for key in ("name", "newTag", "digest"))
-        result = re.escape(str(get_field(entry, "newName") or name))
-        result += f"(:\\S*)?@{re.escape(str(digest))}" if digest else f":{re.escape(str(tag))}" if tag else ""
-        for document, at, text in images:
-            if re.match(rf"{re.escape(str(name))}([:@]|$)", text) and not any(
-                re.search(f"image: {result}", text) for text in texts
-            ):
-                message = f"`images` has no effect on the image of {document.ref.kind} `{document.ref.name}`"
-                field_spec = f"{{kind: {document.ref.kind}, path: {'/'.join(map(str, at))}}}"
-                hint = f"put `images: [{field_spec}]` in a file, and list that file in `configurations`"
-                written = next(
-                    (kustomization.position(("images",)) for kustomization in checkout.documents(path)),
-                    document.position(at),
-                )
-                yield replace(
-                    build_diagnostic(Reason.FIELD_IGNORED, written, message, hint), severity=Severity.WARNING
-                )
-
-
-def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:
-    """Read an input file for kustomize. An invalid or encrypted resource without agents reads as empty."""
-    # The private file of a generated Secret is replaced with an empty one.
-    data = b"" if plan.rewritten.get(path) == [] else checkout.read_input(path)
-    if path not in plan.resources or mentions_compiled_version(data):
-        return data
-    # kustomize accepts any scalar as a kind or name, and a patch can turn such an object into an agent.
-    for document in checkout.documents(path):
-        if "kind" in document.value and "name" in as_mapping(document.value.get("metadata")):
-            return data
-    return b""

@@ -1,4 +1,13 @@
-"""Run kustomize and Helm on a temporary copy of their input files."""
+"""Run kustomize and Helm on a temporary copy of their input files.
+
+The inputs may come from an untrusted pull request, and the result must be the same on every machine. So
+`run_builder` starts the program in a new directory that has only the files that the caller chose. It gets no
+cluster and no credentials from the environment, its downloads are blocked, and its time is limited, as are
+its memory and output on Linux.
+
+The same files then give the same objects, so `cache_build` can store a result under a digest of the program,
+its arguments and those files. A review, which builds two commits, thus repeats only the builds that changed.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +51,7 @@ _INSTALL_HINTS: Final = {
 }
 
 _unstored: Final[WeakKeyDictionary[BuildCache, dict[object, list[str] | BuildError]]] = WeakKeyDictionary()
-"""Failures, and output that may hold a key. These stay in memory, for the other version of a review."""
+"""Failures, and output that may hold a key. These stay in memory, for the second commit of a review."""
 
 
 def cache_build(
@@ -58,19 +67,21 @@ def cache_build(
     `build` is not called if the same program has already built the same files with the same arguments.
     """
     path = _find_command(program, position)[0]
+    # The program's size and modification time stand for its version.
     status = Path(path).stat()
     digests = sorted((name, hashlib.sha256(data).hexdigest()) for name, data in files.items())
     inputs = [__version__, path, status.st_size, status.st_mtime_ns, arguments, digests]
     key = hashlib.sha256(json.dumps(inputs).encode()).hexdigest()
     if cache and (stored := cache.get(key)):
         return list(json.loads(stored))
-    results = _unstored.setdefault(cache, {}) if cache else {}
-    if (key, position) not in results:
+    in_memory = _unstored.setdefault(cache, {}) if cache else {}
+    # A stored error has a position, so it can be reused only for the same one.
+    if (key, position) not in in_memory:
         try:
-            results[key, position] = list(map(blank_secrets, build()))
+            in_memory[key, position] = list(map(blank_secrets, build()))
         except BuildError as error:
-            results[key, position] = error
-    if isinstance(texts := results[key, position], BuildError):
+            in_memory[key, position] = error
+    if isinstance(texts := in_memory[key, position], BuildError):
         raise texts
     if cache and not any(map(find_key, texts)):
         cache.put(key, json.dumps(texts).encode())
@@ -113,6 +124,7 @@ def run_builder(
             if status == 0:
                 output.seek(0)
                 return split_stream(output.read().decode(errors="replace"))
+        # Remove the temporary directory from the paths, so that they name the user's files.
         problem, position = explain(errors.replace(f"{directory}/", "").replace(f"{COPY}/", ""))
         problem = " ".join(problem.split())[:_MAX_MESSAGE_LENGTH] or f"exit status {status}"
     except subprocess.TimeoutExpired:
@@ -122,10 +134,11 @@ def run_builder(
     except ValueError:
         problem = "a name contains a character that is not allowed, such as NUL"
     hint = f"run `{' '.join(_COMMANDS[program][0])}` yourself to see the full error"
-    raise BuildError(build_diagnostic(Reason.BUILD_FAILED, position, f"{program} failed: {problem}", hint))
+    raise BuildError.at(position, f"{program} failed: {problem}", hint)
 
 
 def _find_command(program: str, position: SourcePosition) -> list[str]:
+    """Return the absolute path and subcommand of a program. kubectl can stand in for kustomize."""
     for name, subcommand in _COMMANDS[program]:
         if path := shutil.which(name):
             return [str(Path(path).absolute()), subcommand]
@@ -134,6 +147,7 @@ def _find_command(program: str, position: SourcePosition) -> list[str]:
 
 
 def _run(command: Sequence[str], directory: Path, output: IO[bytes]) -> tuple[int, str]:
+    """Run a command with its stdout in `output`, and return its exit status and its stderr."""
     process = subprocess.Popen(  # noqa: S603
         command,
         cwd=directory,

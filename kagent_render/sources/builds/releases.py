@@ -1,7 +1,14 @@
 """Read which chart Flux, Argo CD, a kustomization or `kagent install` installs, and its values.
 
+Each tool has its own way to say "install this chart with these values". A Flux HelmRelease names a source
+object and has `valuesFrom`, an Argo CD Application has `helm.valueFiles`, and a kustomization has
+`helmCharts`. One function for each translates it into a `Release`, with the values in that tool's order of
+precedence, and `helm.py` builds that. If a tool would do something that we cannot imitate, the release gets a
+`problem`, and its build fails instead of giving the wrong objects.
+
 Nothing is built or downloaded here. All paths are relative to the repository. See
-https://fluxcd.io/flux/components/helm/helmreleases/ and https://argo-cd.readthedocs.io/en/stable/user-guide/helm/.
+https://fluxcd.io/flux/components/helm/helmreleases/ and
+https://argo-cd.readthedocs.io/en/stable/user-guide/helm/.
 """
 
 from __future__ import annotations
@@ -21,14 +28,13 @@ from kagent_render.common.values import value_class
 from kagent_render.manifests.config import EntryPoint, EntryPointConfig, RenderConfig
 from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.sources.builds.deployers import list_source_fields
+from kagent_render.sources.builds.deployers import find_argocd_overrides, list_source_fields
 from kagent_render.sources.files.checkout import CHART_FILE, Checkout, is_kustomization, resolve_path
 from kagent_render.sources.files.parsing import mentions_agent
 
 FindObjects = Callable[[str, str | None, str], Sequence[Document]]
 """Returns the copies of the object with a kind, namespace and name, starting with the most likely one."""
 
-_KAGENT_CHART: Final = re.compile(r"(.*/)?kagent(-tools|-enterprise)?/?")
 _INSTALLER_SECTIONS: Final = {"connection", "output", "logging", "install", "database"}
 """The fields of `CLIConfig` in kagent 1.0's `config.proto`. The file has no kind."""
 _ARGOCD_OPTIONS: Final = (
@@ -53,6 +59,7 @@ class RemoteChart:
     @property
     def is_pinned(self) -> bool:
         """Whether `version` is one exact version or a digest, so that a cached copy stays valid."""
+        # This matches `1.2.3`, `v1.2.3-rc.1` and `1.2.3@sha256:...`, but not `1.2.x` or `>=1.2.3`.
         return bool(re.fullmatch(r"v?\d+\.\d+\.\d+([-+_][\w.+-]+)?|(.*@)?sha256:\w+", self.version))
 
 
@@ -123,7 +130,7 @@ class Release:
 
 def is_kagent_chart(name: str) -> bool:
     """Return whether a chart's name, path or URL is that of kagent, kagent-tools or kagent-enterprise."""
-    return bool(_KAGENT_CHART.fullmatch(name))
+    return posixpath.basename(name.removesuffix("/")) in ("kagent", "kagent-tools", "kagent-enterprise")
 
 
 def read_releases(checkout: Checkout, document: Document, find: FindObjects) -> list[Release]:
@@ -144,12 +151,15 @@ def find_installers(checkout: Checkout, paths: Iterable[str]) -> Iterator[Docume
     """Yield the configurations of `kagent install` among some files."""
     for path in paths:
         data = checkout.peek(path) if path.endswith(MANIFEST_SUFFIXES) else b""
+        # The file has no kind, and other tools have an `install:` section too. So it also needs a path such
+        # as `kagent.yaml`, or a setting that only kagent has.
         may_be_kagents = "kagent" in path or re.search(rb"kagent|defaultModelProvider|substrate\W*:", data)
         if may_be_kagents and b"install" in data and len(checkout.documents(path)) == 1:
             yield from filter(_is_installer, checkout.documents(path))
 
 
 def _is_installer(document: Document) -> bool:
+    """Return whether a document has an `install` section, and only fields that `kagent install` knows."""
     sections = document.value.get("install", False), get_field(document.value, "install", "kagent")
     # The values of another chart may have a switch such as `install.kagent: true`.
     return document.value.keys() <= _INSTALLER_SECTIONS and all(
@@ -158,17 +168,21 @@ def _is_installer(document: Document) -> bool:
 
 
 def _read_installer(checkout: Checkout, document: Document) -> Release:
-    """See https://kagent.dev/docs/kagent/1.x/setup/installation/. The command's flags are unknown."""
+    """Return the release that `kagent install` makes from a configuration file, if it gets no flags.
+
+    See https://kagent.dev/docs/kagent/1.x/setup/installation/.
+    """
     options = dict(as_mapping(get_field(document.value, "install", "kagent")))
     directory = posixpath.dirname(checkout.to_repository(document.path))
     repository = str(options.pop("repository", "") or "oci://ghcr.io/kagent-dev/kagent/helm")
-    remote = _remote(
+    remote = _create_remote_chart(
         repository if "://" in repository else "", "kagent", str(options.pop("version", "") or "")
     )
-    chart = _local_directory(checkout, posixpath.join(directory, repository, "kagent")) or remote
-    namespace = _text(document.value, "connection", "namespace") or "kagent"
+    chart = _find_local_chart(checkout, posixpath.join(directory, repository, "kagent")) or remote
+    namespace = _get_text(document.value, "connection", "namespace") or "kagent"
     release = Release(chart, "kagent", namespace, document.position(("install",)), origin=repository)
-    if provider := _text(document.value, "install", "defaultModelProvider"):
+    if provider := _get_text(document.value, "install", "defaultModelProvider"):
+        # The installer's `OpenAI` is `openAI` in the chart's values.
         release.add_values({"providers": {"default": provider[0].lower() + provider[1:]}})
     for key in ("valuesFiles", "values_files"):
         if isinstance(options.get(key, ""), list | None):
@@ -176,7 +190,8 @@ def _read_installer(checkout: Checkout, document: Document) -> Release:
                 release.add_values_file(checkout, directory, file)
     release.add_values(options.pop("inlineValues", None))
     if options:
-        release.add_values(options)  # So that an edit of them changes the gap.
+        # The remaining options are unknown. They count as values, so that a review notices an edit of them.
+        release.add_values(options)
         release.problem = f"`install.kagent.{sanitize_text(min(options))}` is invalid or not supported"
     return release
 
@@ -186,7 +201,9 @@ def read_listed(
 ) -> Release:
     """Return the release that a `helm` entry of the project's `spec.entrypoints` describes."""
     directory = resolve_path(checkout.project_path, entry.path) or ""
-    chart = _remote(entry.repository, entry.path, entry.version) if entry.repository else directory
+    chart = (
+        _create_remote_chart(entry.repository, entry.path, entry.version) if entry.repository else directory
+    )
     release = Release(chart, entry.release, entry.namespace or config.namespace, position)
     for name in entry.values:
         is_in_project = checkout.exists(resolve_path(checkout.project_path, name) or "")
@@ -196,17 +213,18 @@ def read_listed(
     return release
 
 
-def _text(value: object, *path: str) -> str:
+def _get_text(value: object, *path: str) -> str:
     return str(get_field(value, *path) or "")
 
 
-def _remote(repository: str, name: str, version: str | None) -> RemoteChart:
+def _create_remote_chart(repository: str, name: str, version: str | None) -> RemoteChart:
     # Argo CD writes OCI repositories without a scheme.
     url = repository if "://" in repository or not repository else f"oci://{repository}"
     return RemoteChart(url.rstrip("/"), name, version or "")
 
 
-def _local_directory(checkout: Checkout, path: str) -> str | None:
+def _find_local_chart(checkout: Checkout, path: str) -> str | None:
+    """Return the normalized form of a repository path if it is the directory of a chart, or else None."""
     directory = resolve_path("", path.lstrip("/"))
     if directory is None or not checkout.exists(posixpath.join(directory, CHART_FILE)):
         return None
@@ -214,35 +232,45 @@ def _local_directory(checkout: Checkout, path: str) -> str | None:
 
 
 def _read_flux(checkout: Checkout, document: Document, find: FindObjects) -> Release:
+    """Return the release of a Flux HelmRelease."""
     spec, own = document.value.get("spec"), document.ref
-    target = _text(spec, "targetNamespace")
-    name = _text(spec, "releaseName") or (f"{target}-{own.name}" if target else own.name)
+    target = _get_text(spec, "targetNamespace")
+    name = _get_text(spec, "releaseName") or (f"{target}-{own.name}" if target else own.name)
     release = Release("", name, target or own.namespace, document.position(("spec",)))
 
     def read_source(reference: object) -> Any:
-        kind, name = _text(reference, "kind"), _text(reference, "name")
-        copies = find(kind, _text(reference, "namespace") or own.namespace, name)
+        """Return the spec of the Flux source that a reference names, and record it in `objects`."""
+        kind, name = _get_text(reference, "kind"), _get_text(reference, "name")
+        copies = find(kind, _get_text(reference, "namespace") or own.namespace, name)
         release.objects += copies
         return copies[0].value.get("spec") if copies else None
 
+    # The chart is described in `spec.chart`, or `spec.chartRef` names a HelmChart or an OCIRepository.
     chart, reference = get_field(spec, "chart", "spec"), get_field(spec, "chartRef")
-    if _text(reference, "kind") == "HelmChart":
+    if _get_text(reference, "kind") == "HelmChart":
         chart = read_source(reference)
     reference = get_field(chart, "sourceRef") or reference
-    source, chart_name = read_source(reference), _text(chart, "chart") or _text(reference, "name")
-    if source and _text(reference, "kind") == "OCIRepository":
-        repository, _, chart_name = _text(source, "url").rstrip("/").rpartition("/")
+    source, chart_name = read_source(reference), _get_text(chart, "chart") or _get_text(reference, "name")
+    if source and _get_text(reference, "kind") == "OCIRepository":
+        repository, _, chart_name = _get_text(source, "url").rstrip("/").rpartition("/")
         version = (
-            _text(source, "ref", "digest") or _text(source, "ref", "semver") or _text(source, "ref", "tag")
+            _get_text(source, "ref", "digest")
+            or _get_text(source, "ref", "semver")
+            or _get_text(source, "ref", "tag")
         )
-        release.chart = _remote(repository, chart_name, version or "latest")
-    elif _text(reference, "kind") == "HelmRepository":
-        release.chart = _remote(_text(source, "url"), chart_name, _text(chart, "version"))
+        release.chart = _create_remote_chart(repository, chart_name, version or "latest")
+    elif _get_text(reference, "kind") == "HelmRepository":
+        release.chart = _create_remote_chart(
+            _get_text(source, "url"), chart_name, _get_text(chart, "version")
+        )
     else:
-        directory = _local_directory(checkout, chart_name) if chart else None
+        # With a GitRepository, the chart's name is a path. If it is not here, we have no address for it.
+        directory = _find_local_chart(checkout, chart_name) if chart else None
         release.chart = RemoteChart("", chart_name) if directory is None else directory
-    is_git = _text(reference, "kind") == "GitRepository"
-    release.origin = [_text(source, "url"), get_field(source, "ref")] if is_git else _text(source, "url")
+    is_git = _get_text(reference, "kind") == "GitRepository"
+    release.origin = (
+        [_get_text(source, "url"), get_field(source, "ref")] if is_git else _get_text(source, "url")
+    )
 
     for file in get_list(chart, "valuesFiles"):
         release.replaces_defaults = True
@@ -250,7 +278,9 @@ def _read_flux(checkout: Checkout, document: Document, find: FindObjects) -> Rel
         if isinstance(release.chart, RemoteChart):
             release.problem = "values files inside a remote chart are not supported"
     for entry in get_list(spec, "valuesFrom"):
-        _add_values_from(release, entry, find(_text(entry, "kind"), own.namespace, _text(entry, "name")))
+        _add_values_from(
+            release, entry, find(_get_text(entry, "kind"), own.namespace, _get_text(entry, "name"))
+        )
     release.add_values(get_field(spec, "values"))
     release.post_renderers = [
         as_mapping(get_field(step, "kustomize")) for step in get_list(spec, "postRenderers")
@@ -260,9 +290,9 @@ def _read_flux(checkout: Checkout, document: Document, find: FindObjects) -> Rel
 
 def _add_values_from(release: Release, entry: object, copies: Sequence[Document]) -> None:
     """Add the values of one entry of a HelmRelease's `valuesFrom`. `copies` are the objects that it names."""
-    key, target = _text(entry, "valuesKey") or "values.yaml", _text(entry, "targetPath")
-    text = _text(copies[0].value, "data", key) if copies else ""
-    if _text(entry, "kind") == "ConfigMap" and copies and not text.startswith("ENC["):
+    key, target = _get_text(entry, "valuesKey") or "values.yaml", _get_text(entry, "targetPath")
+    text = _get_text(copies[0].value, "data", key) if copies else ""
+    if _get_text(entry, "kind") == "ConfigMap" and copies and not text.startswith("ENC["):
         release.objects += copies
     else:
         # Secrets are never read. A placeholder lets a chart that requires an API key be built.
@@ -275,55 +305,62 @@ def _add_values_from(release: Release, entry: object, copies: Sequence[Document]
 
 
 def _read_argocd(checkout: Checkout, document: Document, source_field: FieldPath) -> Release | None:
+    """Return the release of one source of an Argo CD Application, or None if that is not a chart."""
     source = get_field(document.value, *source_field)
-    url, version, helm = _text(source, "repoURL"), _text(source, "targetRevision"), get_field(source, "helm")
-    directory = _local_directory(checkout, _text(source, "path")) if _text(source, "path") else None
+    url, version, helm = (
+        _get_text(source, "repoURL"),
+        _get_text(source, "targetRevision"),
+        get_field(source, "helm"),
+    )
+    directory = _find_local_chart(checkout, _get_text(source, "path")) if _get_text(source, "path") else None
     chart: RemoteChart | str
     if url.startswith("oci://"):  # With a scheme, the URL normally includes the chart's name.
-        name = _text(source, "chart") or posixpath.basename(url)
-        chart = _remote(url.removesuffix(f"/{name}"), name, version)
-    elif _text(source, "chart"):
-        chart = _remote(url, _text(source, "chart"), version)
+        name = _get_text(source, "chart") or posixpath.basename(url)
+        chart = _create_remote_chart(url.removesuffix(f"/{name}"), name, version)
+    elif _get_text(source, "chart"):
+        chart = _create_remote_chart(url, _get_text(source, "chart"), version)
     elif directory is not None:
         chart = directory
     else:
         return None
-    namespace = _text(helm, "namespace") or _text(document.value, "spec", "destination", "namespace")
-    name = _text(helm, "releaseName") or document.ref.name or ""
+    namespace = _get_text(helm, "namespace") or _get_text(document.value, "spec", "destination", "namespace")
+    name = _get_text(helm, "releaseName") or document.ref.name or ""
     release = Release(chart, name, namespace or None, document.position(source_field))
     release.order = list_source_fields(document).index(source_field)
     release.origin = origins = [f"{url} {version}" if isinstance(chart, str) else url]
+    # A source with `ref: values` supplies files such as `$values/prod.yaml`.
     for other in get_list(document.value, "spec", "sources"):
-        if _text(other, "ref"):
-            origins.append(f"{_text(other, 'repoURL')} {_text(other, 'targetRevision')}")
+        if _get_text(other, "ref"):
+            origins.append(f"{_get_text(other, 'repoURL')} {_get_text(other, 'targetRevision')}")
 
     _add_argocd_values(checkout, release, helm)
-    unsupported = list(_find_unsupported_argocd_options(checkout, document, source, chart))
-    if unsupported:
+    if unsupported := _list_unsupported(checkout, document, source, chart):
         release.problem = f"`{sanitize_text(unsupported[0])}` of an Application is not supported"
     return release
 
 
-def _find_unsupported_argocd_options(
+def _list_unsupported(
     checkout: Checkout, application: Document, source: object, chart: RemoteChart | str
-) -> Iterator[str]:
-    """Yield the settings and files that make Argo CD build a chart differently than we would."""
-    for option, value in as_mapping(get_field(source, "helm")).items():
-        if value and option not in _ARGOCD_OPTIONS:
-            yield option
+) -> list[str]:
+    """Return the settings and files that make Argo CD build a chart differently than we would."""
+    names = [
+        option
+        for option, value in as_mapping(get_field(source, "helm")).items()
+        if value and option not in _ARGOCD_OPTIONS
+    ]
     if get_field(source, "plugin") is not None:
-        yield "plugin"
-    for file in (".argocd-source.yaml", f".argocd-source-{application.ref.name}.yaml"):
-        if isinstance(chart, str) and checkout.exists(resolve_path(chart, file) or ""):
-            yield file
+        names.append("plugin")
+    if isinstance(chart, str):
+        names += map(posixpath.basename, find_argocd_overrides(checkout, application, chart))
+    return names
 
 
 def _add_argocd_values(checkout: Checkout, release: Release, helm: object) -> None:
+    """Add the values in a source's `helm` field: first files, then inline values, then parameters."""
     chart, optional = release.chart, get_field(helm, "ignoreMissingValueFiles")
     for file in map(str, get_list(helm, "valueFiles")):
-        if file.startswith(
-            ("/", "$")
-        ):  # `$NAME/` is the top of another source, which we take to be this one.
+        # `$NAME/` is the top of another source, which we take to be this repository.
+        if file.startswith(("/", "$")):
             release.add_values_file(checkout, "", file.partition("/")[2], optional=optional)
         elif isinstance(chart, str):
             release.add_values_file(checkout, chart, file, optional=optional)
@@ -332,40 +369,46 @@ def _add_argocd_values(checkout: Checkout, release: Release, helm: object) -> No
     release.add_values(get_field(helm, "valuesObject") or get_field(helm, "values"))
     for parameter in get_list(helm, "parameters"):
         flag = "--set-string" if get_field(parameter, "forceString") else "--set"
-        value = _text(parameter, "value")
+        value = _get_text(parameter, "value")
         if not value.startswith("{"):  # Argo CD escapes commas, except in a list.
             value = re.sub(r"(?<!\\),", r"\\,", value)
-        release.flags.append(f"{flag}={_text(parameter, 'name')}={value}")
+        release.flags.append(f"{flag}={_get_text(parameter, 'name')}={value}")
     release.flags += _capability_flags(helm)
 
 
 def _read_kustomize(checkout: Checkout, kustomization: Document, index: int) -> Release:
+    """Return the release of one entry in a kustomization's `helmCharts`."""
     entry = get_field(kustomization.value, "helmCharts", index)
     directory = posixpath.dirname(checkout.to_repository(kustomization.path))
-    home = _text(kustomization.value, "helmGlobals", "chartHome") or "charts"
-    name, repository, version = _text(entry, "name"), _text(entry, "repo"), _text(entry, "version")
+    home = _get_text(kustomization.value, "helmGlobals", "chartHome") or "charts"
+    name, repository, version = (
+        _get_text(entry, "name"),
+        _get_text(entry, "repo"),
+        _get_text(entry, "version"),
+    )
     # kustomize downloads a chart only if it finds no local copy.
     copy = f"{name}-{version}/{name}" if repository and version else name
-    chart = _local_directory(checkout, posixpath.join(directory, home, copy)) or _remote(
+    chart = _find_local_chart(checkout, posixpath.join(directory, home, copy)) or _create_remote_chart(
         repository, name, version
     )
-    namespace = _text(entry, "namespace") or _text(kustomization.value, "namespace") or None
+    namespace = _get_text(entry, "namespace") or _get_text(kustomization.value, "namespace") or None
     position = kustomization.position(("helmCharts", index))
-    release = Release(chart, _text(entry, "releaseName") or "release-name", namespace, position)
-    if file := _text(entry, "valuesFile"):
+    release = Release(chart, _get_text(entry, "releaseName") or "release-name", namespace, position)
+    if file := _get_text(entry, "valuesFile"):
         release.add_values_file(checkout, directory, file)
     release.add_values(get_field(entry, "valuesInline"))
     for file in get_list(entry, "additionalValuesFiles"):
         release.add_values_file(checkout, directory, file)
     release.flags += _capability_flags(entry)
-    if _text(entry, "valuesMerge") not in ("", "override") or _text(entry, "nameTemplate"):
+    if _get_text(entry, "valuesMerge") not in ("", "override") or _get_text(entry, "nameTemplate"):
         release.problem = "`valuesMerge` and `nameTemplate` are not supported"
     return release
 
 
 def _capability_flags(options: object) -> list[str]:
+    """Return the flags that set what a template finds in `.Capabilities`."""
     flags = [f"--api-versions={version}" for version in get_list(options, "apiVersions")]
-    if version := _text(options, "kubeVersion"):
+    if version := _get_text(options, "kubeVersion"):
         flags.append(f"--kube-version={version}")
     return flags
 
@@ -375,13 +418,14 @@ def check_releases(
 ) -> Iterator[Diagnostic]:
     """Warn about releases in `paths` whose agents get no lock, because no entry point has the same values."""
     for document in (document for path in paths for document in checkout.documents(path)):
-        for release in read_releases(checkout, document, lambda *_: ()):
+        for release in read_releases(checkout, document, find=lambda *_: ()):
             chart = release.chart
-            if not isinstance(chart, str) or any(
-                _is_built_by(release, entry, checkout) for entry in entrypoints
+            is_locked = any(_is_built_by(release, entry, checkout) for entry in entrypoints)
+            if (
+                isinstance(chart, str)
+                and not is_locked
+                and any(mentions_agent(checkout.peek(path)) for path in checkout.files(chart))
             ):
-                continue
-            if any(mentions_agent(checkout.peek(path)) for path in checkout.files(chart)):
                 yield document.diagnostic(
                     Reason.BUILD_UNSUPPORTED,
                     ("kind",),

@@ -1,7 +1,12 @@
 """Keep Secret values out of a build's result, even if kustomize copied them into other objects.
 
-The build is run a second time with dummy values in every Secret. Any object that differs between the two
-results depends on a Secret's value.
+A kustomization's `replacements` or `vars` can copy `data.token` of a Secret into any field of an agent, and
+nothing in the output says where that text came from. So the build is run a second time, with the dummy value
+`AAAA` in every Secret. We call that *blanking*. Any object that differs between the two results depends on a
+Secret's value.
+
+The `blank_*` functions cover the places where such a value can be written: a manifest, an inline patch, and
+the literals and files of a `secretGenerator`. `find_copies` compares the two results.
 """
 
 from __future__ import annotations
@@ -15,14 +20,15 @@ import yaml
 
 from kagent_render.common.formats.document import as_list, as_mapping
 from kagent_render.common.formats.yaml_reader import contains_secret, keep_account_annotation
+from kagent_render.common.values import fingerprint
 from kagent_render.sources.builds.built import split_stream
 
 NAME_HASH: Final = re.compile(r"-[24-9bcdfghkmt]{10}\b")
-"""Matches the hash suffix that kustomize appends to the name of a generated Secret or ConfigMap."""
+"""Matches the hash that kustomize appends to a generated Secret or ConfigMap, as in `db-7g2c9k5m4t`."""
 
 _BLANK: Final = "AAAA"  # valid as base64 and as text
 _SECRET_KIND: Final = re.compile(r"""kind["']?\s*:\s*["']?Secret(?:Generator)?\b""")
-_ASSIGNED_VALUE: Final = re.compile(r"=.*")
+"""Matches `kind: Secret` or `"kind": "SecretGenerator"`. Text without either need not be parsed."""
 
 
 def blank_secrets(text: str) -> str:
@@ -30,7 +36,7 @@ def blank_secrets(text: str) -> str:
     return "---\n".join(map(_blank_document, split_stream(text))) if _SECRET_KIND.search(text) else text
 
 
-@lru_cache(maxsize=256)  # The check and the cache both need it.
+@lru_cache(maxsize=256)  # `find_copies` and `cache_build` blank the same documents.
 def _blank_document(text: str) -> str:
     if not _SECRET_KIND.search(text):
         return text
@@ -46,7 +52,11 @@ def _blank_document(text: str) -> str:
 
 
 def blank_value(value: Any, *, is_generator: bool = False) -> Any:
-    """Replace the values of the Secrets in an object or kustomization, including its inline patches."""
+    """Replace the values of the Secrets in an object or kustomization, including its inline patches.
+
+    `is_generator` says that `value` is an entry of `secretGenerator`, with `literals` such as
+    `token=hunter2`.
+    """
     if not isinstance(value, dict):
         return blank_secrets(value) if isinstance(value, str) else value
     result, kind = dict(value), value.get("kind")
@@ -67,13 +77,16 @@ def blank_value(value: Any, *, is_generator: bool = False) -> Any:
 
 def blank_file(data: bytes, *, is_env: bool) -> bytes:
     """Replace the content of a `secretGenerator`'s file, keeping the keys if it is an env file."""
-    return (_ASSIGNED_VALUE.sub(f"={_BLANK}", data.decode(errors="replace")) if is_env else _BLANK).encode()
+    # An env file has lines such as `TOKEN=hunter2`.
+    return re.sub(r"=.*", f"={_BLANK}", data.decode(errors="replace")).encode() if is_env else _BLANK.encode()
 
 
 def is_encrypted(data: bytes) -> bool:
     """Return whether a file consists of Secrets in which SOPS has encrypted every value."""
+    if b"ENC[" not in data:  # SOPS writes a value as `ENC[AES256_GCM,data:...]`.
+        return False
     try:
-        secrets = list(map(as_mapping, yaml.load_all(data, yaml.CSafeLoader))) if b"ENC[" in data else [{}]
+        secrets = list(map(as_mapping, yaml.load_all(data, yaml.CSafeLoader)))
     except (yaml.YAMLError, ValueError, RecursionError):
         return False
     for secret in secrets:
@@ -86,12 +99,13 @@ def is_encrypted(data: bytes) -> bool:
 def without_comments(text: str) -> str:
     """Return a comparison key for a YAML document that covers all its values but ignores comments."""
     try:
-        return repr(list(yaml.parse(text, yaml.CSafeLoader)))
+        return fingerprint(list(yaml.parse(text, yaml.CSafeLoader)))
     except yaml.YAMLError:
         return text
 
 
 def find_copies(real: list[str], blanked: list[str]) -> Iterator[int]:
     """Yield the index of each object in `real` that changes when built with dummy Secrets (`blanked`)."""
+    # The hash in a generated Secret's name changes with its values, but a reference to it is not a copy.
     known = {NAME_HASH.sub("", blank_secrets(text)) for text in blanked}
     return (index for index, text in enumerate(real) if NAME_HASH.sub("", blank_secrets(text)) not in known)

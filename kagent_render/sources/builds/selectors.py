@@ -1,7 +1,11 @@
 """Decide which objects the `target` of a kustomize patch selects.
 
-kustomize does not report which patches it applied to an object. See
-https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/patches/ for the fields of a target.
+    target: {kind: Agent, name: "medic|triage", labelSelector: "tier in (gold, silver)"}
+
+We need to know this to point a diagnostic at the right patch, and to convert patches in `migrate`, but
+kustomize does not report which patches it applied to an object. So we evaluate the target ourselves. Its
+fields are regular expressions, except for the two selectors, and all of them must match. See
+https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/patches/.
 """
 
 from __future__ import annotations
@@ -14,8 +18,11 @@ from kagent_render.common.formats.document import Document
 from kagent_render.manifests.objects import get_field
 
 _REQUIREMENT: Final = re.compile(r"(!?) *([\w./-]+)(?: *(!=|==?| in\b| notin\b)([\w.,() -]*))?")
+"""Splits a requirement such as `!canary` or `env in (a, b)` into its negation, key, operator and values."""
 _MAX_AFFIX: Final = 30
+"""How many lengths of a name's prefix and of its suffix are tried. Each combination is a name to test."""
 _MAX_OPERATORS: Final = 3
+"""The most repetitions and groups that a pattern may have for us to evaluate it. `.*-a-.*` has two."""
 
 
 def may_select(target: object, written: Document, builds: Sequence[Document]) -> bool:
@@ -37,15 +44,23 @@ def may_select(target: object, written: Document, builds: Sequence[Document]) ->
     }
     if not all(_may_match(str(get_field(target, key) or ".*"), texts) for key, texts in values.items()):
         return False
-    return all(
-        any(_may_satisfy(requirement, get_field(document.value, "metadata", block)) for document in documents)
-        for key, block in (("labelSelector", "labels"), ("annotationSelector", "annotations"))
-        for requirement in re.findall(r"(?:\([^()]*\)|[^,])+", str(get_field(target, key) or ""))
-    )
+    for key, block in (("labelSelector", "labels"), ("annotationSelector", "annotations")):
+        # Split at the commas outside parentheses, so that `tier=web,env in (a, b)` has two requirements.
+        for requirement in re.findall(r"(?:\([^()]*\)|[^,])+", str(get_field(target, key) or "")):
+            if not any(
+                _may_satisfy(requirement, get_field(document.value, "metadata", block))
+                for document in documents
+            ):
+                return False
+    return True
 
 
 def _list_names(written: str, built: str) -> set[str]:
-    """Return the names that an object may have while nested overlays add their prefixes and suffixes."""
+    """Return the names that an object may have while nested overlays add their prefixes and suffixes.
+
+    If `medic` is built as `eu-prod-medic`, a patch in between may see `prod-medic`. We do not know where one
+    prefix ends and the next begins, so we cut at every character.
+    """
     prefix, name, suffix = built.partition(written or "/")
     if not name:
         return {built}
@@ -55,7 +70,7 @@ def _list_names(written: str, built: str) -> set[str]:
 
 def _may_match(pattern: str, texts: Collection[str]) -> bool:
     # Assume a match if Python cannot safely evaluate the pattern. Unlike Go, it has no POSIX character
-    # classes and can take exponential time on complex patterns.
+    # classes such as `[[:alpha:]]`, and can take exponential time on a repeated group such as `(a+)+`.
     alternatives = [pattern] if "(" in pattern else pattern.split("|")
     is_complex = any(
         len(re.findall(r"[*+?{(]", alternative)) > _MAX_OPERATORS for alternative in alternatives

@@ -1,11 +1,12 @@
 """Substitute the variables of a Flux Kustomization's `postBuild`.
 
-Flux substitutes in the YAML text of each built object, so a value can become a number or a list. See
+With `substitute: {MODEL: large}`, a field such as `modelConfig: ${MODEL:=small}` is deployed as `large`. Flux
+substitutes in the YAML text of each built object, so a value can become a number or a list. See
 https://fluxcd.io/flux/components/kustomize/kustomizations/#post-build-variable-substitution.
 
-An expression whose value is unknown is replaced with a *marker*: a placeholder word that encodes the
-variable's name and the error message. A marker can be passed on to another Kustomization as a variable. Its
-error is reported only if it ends up in an object that an agent uses.
+We cannot know every value, as when it comes from a Secret. Such an expression is replaced with a *marker*: a
+placeholder word that encodes the variable's name and the error message. A marker can be passed on to another
+Kustomization as a variable. Its error is reported only if it ends up in an object that an agent uses.
 """
 
 from __future__ import annotations
@@ -20,18 +21,21 @@ from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.json import text_digest
-from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.objects import get_field, walk_keys_and_strings
 
 MARKER_PREFIX: Final = "kagent-unresolved-"
 
+# A marker has the error message in hexadecimal, the variable's name, and a digest of any operator.
 _MARKER: Final = re.compile(rf"{MARKER_PREFIX}((?:[0-9a-f]{{2}})+)x(\w*)-([0-9a-f]*)x")
 _OPT_OUT: Final = "kustomize.toolkit.fluxcd.io/substitute"
-# An escaped dollar sign, or an expression that may have further expressions in its argument.
+# Matches `$$`, which is an escaped dollar sign, or an expression such as `${A}` or `${A:=${B}}`.
 _EXPRESSION: Final = re.compile(r"\$\$|\$\{((?:\$\{[^}]*+\}|[^}])*+)(\}?)")
-_DEFAULT: Final = re.compile(r"(?::=|:-|=)(.*)", re.DOTALL)
-_SUBSTRING: Final = re.compile(r":(\d{1,9})(?::(\d{1,9}))?")
-_REPLACE: Final = re.compile(r"(//?)([^/\\$#%][^/\\$]*)/([^/\\$]*)")
-_TRIM: Final = re.compile(r"(##?|%%?)([^\\$]*)")
+# The next patterns match the operator that follows the name in an expression.
+_DEFAULT: Final = re.compile(r"(?::=|:-|=)(.*)", re.DOTALL)  # ${A:=small}
+_SUBSTRING: Final = re.compile(r":(?P<start>\d{1,9})(?::(?P<length>\d{1,9}))?")  # ${A:0:7}
+_REPLACE: Final = re.compile(r"/(?P<all>/?)(?P<old>[^/\\$#%][^/\\$]*)/(?P<new>[^/\\$]*)")  # ${A//./-}
+_TRIM: Final = re.compile(r"(?P<operator>##?|%%?)(?P<glob>[^\\$]*)")  # ${A#v} or ${A%%.*}
+# Unlike bash, Flux leaves the value as it is for `${A:+x}` and `${A: -2}`.
 _WITHOUT_EFFECT: Final = re.compile(r":\+.*|: -\d+", re.DOTALL)
 _NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _CASE_CHANGES: Final[Mapping[str, Callable[[str], str]]] = {
@@ -48,7 +52,7 @@ class Variables:
     """The variables of one Flux Kustomization.
 
     Attributes:
-        values: The value of each variable, or an error placeholder if it comes from a Secret.
+        values: The value of each variable, or a marker if it comes from a Secret.
         unknown: The ConfigMaps and Secrets in `substituteFrom` that are not in the repository.
         overridable: Maps a variable to a later `substituteFrom` entry in `unknown`, which could override it.
         optional: The optional entries of `substituteFrom` that are not in the repository.
@@ -85,11 +89,14 @@ class Variables:
         return _EXPRESSION.sub(self._evaluate, text)
 
     def _evaluate(self, match: re.Match[str]) -> str:
+        """Return the value of one match of `_EXPRESSION`, or a marker if we cannot know it."""
         if match[0] == "$$":
             return "$"
-        parts = re.fullmatch(r"(#?)(\w+)(.*)", match[1], re.DOTALL)
-        if parts is None or not match[2]:
-            return _mark("this `${...}` expression is not supported") + ("" if match[2] else match[1])
+        body, closing_brace = match.groups()
+        parts = re.fullmatch(r"(#?)(\w+)(.*)", body, re.DOTALL)  # `${#A}` is the length of `A`.
+        if parts is None or not closing_brace:
+            # Without a closing brace, the match took the rest of the document, which must be kept.
+            return _mark("this `${...}` expression is not supported") + ("" if closing_brace else body)
         length, name, operator = parts.groups()
         value, default = self.values.get(name), _DEFAULT.fullmatch(operator)
         if value is None and self.unknown:
@@ -98,17 +105,20 @@ class Variables:
             )
             return _mark(problem, name, operator)
         if default and not length:
+            # A default can have expressions of its own, but Flux does not unescape `$$` in it.
             return value or _EXPRESSION.sub(
                 lambda nested: nested[0] if nested[0] == "$$" else self._evaluate(nested), default[1]
             )
         if value is None:
-            self.undefined.add(problem := f"the variable `{name}` is not defined")
+            problem = f"the variable `{name}` is not defined"
+            self.undefined.add(problem)
             return _mark(problem, name)
         # An operator can turn an unknown value into any other, so it must show in the result.
         if problems := list(read_markers(value)):
             return value + (_mark(problems[0], name, length + operator) if length or operator else "")
         if length and not operator:
             return str(len(value.encode()))
+        # A length cannot be combined with an operator. No operator starts with `?`, so that gives a marker.
         return _apply_operator(name, value, f"?{operator}" if length else operator)
 
 
@@ -116,19 +126,25 @@ def _apply_operator(name: str, value: str, operator: str) -> str:
     if operator in _CASE_CHANGES:
         return _CASE_CHANGES[operator](value)
     if (match := _SUBSTRING.fullmatch(operator)) and value.isascii():
-        return value[int(match[1]) :][: int(match[2] or len(value))]
+        return value[int(match["start"]) :][: int(match["length"] or len(value))]
     if match := _REPLACE.fullmatch(operator):
-        return value.replace(match[2], match[3], 1 if match[1] == "/" else -1)
+        return value.replace(match["old"], match["new"], -1 if match["all"] else 1)
     if _WITHOUT_EFFECT.fullmatch(operator):
         return value
     if match := _TRIM.fullmatch(operator):
-        sizes = range(len(value) + 1)[:: -1 if len(match[1]) == 2 else 1]
-        parts = (
-            (value[:n], value[n:]) if "#" in match[1] else (value[len(value) - n :], value[: len(value) - n])
-            for n in sizes
-        )
-        return next((rest for cut, rest in parts if fnmatch.fnmatchcase(cut, match[2])), value)
+        return _trim(value, match["operator"], match["glob"])
     return _mark(f"the operator after the variable `{name}` is not supported", name, operator)
+
+
+def _trim(value: str, operator: str, glob: str) -> str:
+    """Remove the shortest prefix (`#`) or suffix (`%`) that matches. `##` and `%%` remove the longest."""
+    cuts = range(len(value) + 1)
+    if operator.startswith("#"):
+        remainders = [value[cut:] for cut in cuts if fnmatch.fnmatchcase(value[:cut], glob)]
+    else:
+        remainders = [value[:cut] for cut in cuts if fnmatch.fnmatchcase(value[cut:], glob)]
+    choose = min if operator in ("##", "%%") else max
+    return choose(remainders, key=len, default=value)
 
 
 def load_variables(post_build: Mapping[str, Any], find: Callable[[str, str], Document | None]) -> Variables:
@@ -144,7 +160,7 @@ def load_variables(post_build: Mapping[str, Any], find: Callable[[str, str], Doc
             continue
         data = {**as_mapping(source.value.get("data")), **as_mapping(source.value.get("stringData"))}
         for key, value in data.items():
-            if kind == "Secret" or str(value).startswith("ENC["):
+            if kind == "Secret" or str(value).startswith("ENC["):  # SOPS can also encrypt a ConfigMap.
                 variables.define(key, _mark(f"the variable `{key}` has a secret value in {label}", key))
             else:
                 variables.define(key, value)
@@ -156,12 +172,15 @@ def load_variables(post_build: Mapping[str, Any], find: Callable[[str, str], Doc
 
 
 def list_variables(text: str) -> set[str]:
-    """Return the names of the variables that a text refers to."""
+    """Return the names of the variables in a text, such as `A` for `${A:=x}`, but not for `$${A}`."""
     return set(re.findall(r"\$\$|\$\{#?(\w+)", text)) - {""}
 
 
 def mark_emptied(before: Any, after: Any) -> Any:
-    """Return `after`, with an error placeholder in each string field that substitution turned into null."""
+    """Return `after`, with a marker in each string field that substitution turned into null.
+
+    If `MODEL` is empty, `model: ${MODEL}` becomes `model:`, which YAML reads as null.
+    """
     if isinstance(after, dict):
         return {key: mark_emptied(get_field(before, key), value) for key, value in after.items()}
     if isinstance(after, list):
@@ -197,6 +216,7 @@ def take_unresolved(value: Any, found: list[tuple[FieldPath, str]], path: FieldP
     return value
 
 
-def read_markers(text: str) -> Iterator[str]:
-    """Yield the error message of each unresolved-variable marker in a text."""
-    return (bytes.fromhex(digits).decode(errors="replace") for digits, *_ in _MARKER.findall(text))
+def read_markers(value: object) -> Iterator[str]:
+    """Yield the error message of each marker in a text, or in the keys and strings of parsed YAML."""
+    for text in walk_keys_and_strings(value):
+        yield from (bytes.fromhex(message).decode(errors="replace") for message, *_ in _MARKER.findall(text))

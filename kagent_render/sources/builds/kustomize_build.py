@@ -1,0 +1,211 @@
+"""Run kustomize on the files of a `BuildPlan`, without letting the value of a Secret into the result.
+
+`kustomize.py` has already checked which files the build may read. What remains is a danger in the output: a
+`replacements` entry can copy a Secret's value into an agent's prompt, from where it would reach the lock. So
+if the inputs have Secrets, we build a second time with dummy values, and compare the results. kustomize also
+quotes objects in its errors, which are therefore cut short.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import cached_property
+from typing import Any, Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.formats.json import CanonicalFormError
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.fs import ReadError
+from kagent_render.manifests.objects import get_field, is_input, walk_fields
+from kagent_render.sources.builds.built import BuildError, build_warning, parse_built
+from kagent_render.sources.builds.kustomize import BuildPlan, select_values
+from kagent_render.sources.builds.programs import COPY, cache_build, run_builder
+from kagent_render.sources.builds.secrets import (
+    blank_file,
+    blank_secrets,
+    blank_value,
+    find_copies,
+    is_encrypted,
+)
+from kagent_render.sources.files.checkout import Checkout, resolve_path
+from kagent_render.sources.files.parsing import mentions_compiled_version, mentions_deployer
+
+_ORIGIN: Final = re.compile(
+    r"^    config.kubernetes.io/origin: \|\n +(?:path|configuredIn): (.*)", re.MULTILINE
+)
+"""Matches the annotation that `originAnnotations` adds, whose value starts like `path: ../base/a.yaml`."""
+
+
+class KustomizeBuild:
+    """Runs kustomize on the files that `plan` lists. `position` is where errors are reported.
+
+    Raises:
+        BuildError: `plan` has errors, or kustomize is missing or fails.
+    """
+
+    def __init__(self, checkout: Checkout, plan: BuildPlan, position: SourcePosition) -> None:
+        if plan.errors:
+            raise BuildError(*plan.errors)
+        self._checkout = checkout
+        self._plan = plan
+        self._position = position
+        # Like Flux, allow files outside the kustomization's directory. All paths have been checked.
+        self._arguments = [f"{COPY}/{posixpath.dirname(plan.path)}", "--load-restrictor=LoadRestrictionsNone"]
+        self._files = self._read_files(plan.rewritten)
+
+    @cached_property
+    def texts(self) -> list[str]:
+        """The YAML of each built object, or "" for an unneeded object that contains a Secret's value."""
+        return self._cache(self._files, self._run_checked)
+
+    @cached_property
+    def origins(self) -> list[str]:
+        """The source file of each object in `texts`, or "" if it is unknown. This takes a separate build."""
+        plan = self._plan
+        annotated = {**plan.rewritten[plan.path][0], "buildmetadata": ["originAnnotations"]}
+        files = self._read_files({**plan.rewritten, plan.path: [annotated]})
+        with suppress(BuildError):
+            names = self._cache(
+                files,
+                lambda: [match[1] if match else "" for match in map(_ORIGIN.search, self._run(files))],
+                "origins",
+            )
+            paths = [resolve_path(posixpath.dirname(plan.path), name) or "" for name in names]
+            if len(paths) == len(self.texts):
+                return [path if path in plan.inputs else "" for path in paths]
+        return [""] * len(self.texts)
+
+    def _read_files(self, rewritten: Mapping[str, list[Any]]) -> dict[str, bytes]:
+        """Return the content of the plan's files by path, with `rewritten` in place of the originals."""
+        paths = filter(self._checkout.exists, self._plan.inputs)
+        try:
+            files = {path: _read_input(self._checkout, self._plan, path) for path in paths}
+            return files | {
+                path: "---\n".join(map(dump_yaml, values)).encode() for path, values in rewritten.items()
+            }
+        except (ReadError, CanonicalFormError) as error:
+            hint = "correct the kustomization or the file that it names"
+            raise BuildError.at(self._position, str(error), hint) from None
+
+    def _cache(self, files: Mapping[str, bytes], build: Callable[[], list[str]], *tags: str) -> list[str]:
+        return cache_build(
+            self._checkout.builds, "kustomize", [*self._arguments, *tags], files, self._position, build
+        )
+
+    def _run(self, files: Mapping[str, bytes]) -> list[str]:
+        return run_builder("kustomize", self._arguments, files, self._position, self._explain)
+
+    def _run_checked(self) -> list[str]:
+        """Run kustomize, and fail if it copied a Secret's value into an object that the renderer compiles."""
+        texts = self._run(self._files)
+        blanked_files = self._blank_files(texts)
+        if blanked_files == self._files:
+            return texts
+        for index in list(find_copies(texts, self._run(blanked_files))):
+            for document in parse_built(texts[index], self._position.path):
+                is_needed = is_input(document) or mentions_deployer(document.ref.api_version.encode())
+                if is_needed and document.ref.kind != "Secret":
+                    raise BuildError.at(
+                        self._position,
+                        f"this build copies the value of a Secret into a {sanitize_text(document.ref.kind)}",
+                        "refer to the Secret by name, or take the value from a ConfigMap",
+                        Reason.BUILD_UNSUPPORTED,
+                    )
+            texts[index] = ""
+        return texts
+
+    def _blank_files(self, output: Sequence[str]) -> dict[str, bytes]:
+        """Return the input files with dummy values in their Secrets. `output` is that of the real build."""
+        plan = self._plan
+        rewritten = {path: list(map(blank_value, values)) for path, values in plan.rewritten.items()}
+        files = self._read_files(rewritten) if rewritten != plan.rewritten else dict(self._files)
+        # SOPS writes each value as `ENC[...]`, so it takes no second build to see that none was copied.
+        has_copied_ciphertext = any("ENC[" in text and "\nsops:" not in text for text in output)
+        manifests = {*plan.resources, *plan.patches} - rewritten.keys()
+        for path, data in files.items():
+            if path in plan.secret_files:
+                files[path] = blank_file(data, is_env=plan.secret_files[path])
+            elif (
+                path in manifests and b"Secret" in data and (has_copied_ciphertext or not is_encrypted(data))
+            ):
+                files[path] = blank_secrets(data.decode(errors="surrogateescape")).encode(
+                    errors="surrogateescape"
+                )
+        return files
+
+    def _explain(self, errors: str) -> tuple[str, SourcePosition]:
+        """Return a message that is safe to show for kustomize's error output, and where to report it."""
+        # Skip the warnings before `Error: `, and the prefix that each nested kustomization adds.
+        message = re.split(r"^[Ee]rror: ", errors, maxsplit=1, flags=re.MULTILINE)[-1]
+        message = re.split(r"recursed accumulation of path '[^']*': ", message)[-1]
+        if duplicate := re.search(r'mapping key "(\w+)" already defined', message):
+            return f"an object has the key `{duplicate[1]}` twice", self._position
+        # The ID looks like `Agent.v1alpha2.kagent.dev/medic.ops`.
+        if duplicate := re.search(r"already registered id: (\w+)[^/\s]*/([\w-]+)", message):
+            return f"{duplicate[1]} `{duplicate[2]}` is defined twice", self._position
+        if any(re.search(rb"\bSecret\b|[sS]ecret[gG]enerator", data) for data in self._files.values()):
+            # kustomize quotes the content of objects and patches after one of these characters.
+            message = re.split(r"""[\[{`"\n]""", message)[0].rstrip(" .:")
+        return message, self._position
+
+
+def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:
+    """Read an input file for kustomize. An invalid or encrypted resource without agents reads as empty."""
+    # The private file of a generated Secret is replaced with an empty one.
+    data = b"" if plan.rewritten.get(path) == [] else checkout.read_input(path)
+    if path not in plan.resources or mentions_compiled_version(data):
+        return data
+    # kustomize accepts any scalar as a kind or name, and a patch can turn such an object into an agent.
+    for document in checkout.documents(path):
+        if "kind" in document.value and "name" in as_mapping(document.value.get("metadata")):
+            return data
+    return b""
+
+
+def check_images(
+    checkout: Checkout, plan: BuildPlan, built: Sequence[Document], texts: Sequence[str]
+) -> Iterator[Diagnostic]:
+    """Warn if a kustomization's `images` entry names a kagent object's image but has no effect.
+
+    kustomize looks for images only in lists of containers, so it silently skips a Harness's
+    `spec.workload.image`. `built` has the kagent objects, and `texts` the YAML of all built objects.
+    """
+    for path, values in plan.rewritten.items():
+        for entry in (entry for value in values for entry in select_values(value, "images")):
+            unchanged = list(_find_image_fields(built, str(get_field(entry, "name"))))
+            if not unchanged or _has_effect(entry, texts):
+                continue
+            # If the entry comes from a Flux or Argo CD object, there may be no kustomization file.
+            kustomizations = checkout.documents(path)
+            for document, at in unchanged:
+                field_spec = f"{{kind: {document.ref.kind}, path: {'/'.join(map(str, at))}}}"
+                yield build_warning(
+                    Reason.FIELD_IGNORED,
+                    kustomizations[0].position(("images",)) if kustomizations else document.position(at),
+                    f"`images` has no effect on the image of {document.ref.kind} `{document.ref.name}`",
+                    f"put `images: [{field_spec}]` in a file, and list that file in `configurations`",
+                )
+
+
+def _find_image_fields(documents: Sequence[Document], name: str) -> Iterator[tuple[Document, FieldPath]]:
+    """Yield each `image` field whose value is `name`, with any tag or digest."""
+    for document in documents:
+        for at, image in walk_fields(document.value.get("spec"), ("spec",)):
+            if at[-1] == "image" and (image == name or image.startswith((f"{name}:", f"{name}@"))):
+                yield document, at
+
+
+def _has_effect(entry: object, texts: Sequence[str]) -> bool:
+    """Return whether the output has an entry's result, such as `image: a:v2` for `{name: a, newTag: v2}`."""
+    pattern = re.escape(str(get_field(entry, "newName") or get_field(entry, "name")))
+    if digest := get_field(entry, "digest"):
+        pattern += rf"(:\S*)?@{re.escape(str(digest))}"
+    elif tag := get_field(entry, "newTag"):
+        pattern += f":{re.escape(str(tag))}"
+    return any(re.search(f"image: {pattern}", text) for text in texts)

@@ -1,0 +1,272 @@
+"""Obtain the objects that one kustomization builds, each with the file that it came from.
+
+Running kustomize is slow, and many kustomizations only list files. For those, we read the files ourselves.
+For any other, such as one with `patches` or with Flux variables, the steps are:
+
+1. Run kustomize, which prints the YAML of each object.
+2. Substitute the Flux variables in that text, and parse the objects that we need.
+3. Find the file of each object by its kind and name, so that diagnostics can point at it.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import lru_cache
+
+from kagent_render.common.diagnostics.model import Diagnostic, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.yaml_reader import read_valid_yaml
+from kagent_render.common.values import fingerprint
+from kagent_render.manifests.objects import (
+    get_field,
+    get_list,
+    is_collected,
+    is_primary,
+    walk_fields,
+)
+from kagent_render.sources.builds.built import (
+    SourceTrace,
+    build_warning,
+    parse_built,
+)
+from kagent_render.sources.builds.entrypoints import Candidate, Finder
+from kagent_render.sources.builds.kustomize import BuildPlan
+from kagent_render.sources.builds.kustomize_build import KustomizeBuild, check_images
+from kagent_render.sources.builds.secrets import NAME_HASH
+from kagent_render.sources.builds.substitution import (
+    Variables,
+    list_variables,
+    mark_emptied,
+    read_markers,
+)
+from kagent_render.sources.files.parsing import (
+    may_contain_input,
+    may_contain_variable,
+    mentions_deployer,
+)
+
+
+class OutputReader:
+    """Reads the output of kustomizations, building each at most once. Warnings go into `diagnostics`."""
+
+    def __init__(self, finder: Finder, diagnostics: list[Diagnostic]) -> None:
+        self._finder = finder
+        self._checkout = finder.checkout
+        self._diagnostics = diagnostics
+        self._builds: dict[str, KustomizeBuild] = {}
+
+    def read(
+        self, candidate: Candidate, variables: Variables | None = None, label: str = ""
+    ) -> list[Document]:
+        """Return the needed objects of a build, and the Flux and Argo CD objects that it deploys.
+
+        `label` names the build in the diagnostics about those objects.
+
+        Raises:
+            BuildError: kustomize fails, or a variable makes an object invalid YAML.
+        """
+        plan = candidate.plan
+        written = [document for path in sorted(plan.resources) for document in self._read_file(path)]
+        if plan.transforms or (variables and self.may_have_variables(plan)):
+            return self._build(candidate, written, variables, label)
+        if candidate.kind == "argocd" and plan.scanned:  # Argo CD applies plain files without kustomize.
+            return written
+        # If a key appears twice, as after a missing `---`, we would read the last value, whereas kustomize
+        # fails.
+        if self._finder.for_inventory and any(map(self._may_have_duplicate_key, plan.resources)):
+            return self._build(candidate, written, variables, label)
+        return [document for document in written if not _is_local_config(document)]
+
+    def is_needed(self, document: Document) -> bool:
+        """Return whether the caller wants objects of this kind. The review's inventory wants all kinds."""
+        return self._finder.for_inventory or is_collected(document)
+
+    def may_have_variables(self, plan: BuildPlan) -> bool:
+        """Return whether a build's output may have a `${variable}`, from a resource or from a patch."""
+        return plan.transforms or any(
+            may_contain_variable(self._checkout.peek(path)) for path in plan.resources
+        )
+
+    def _read_file(self, path: str) -> list[Document]:
+        """Return the needed objects and the deployers in a file, as they are written."""
+        if self._finder.for_inventory:
+            return self._checkout.documents(path)
+        deployers = dict.fromkeys(
+            candidate.deployer.document for candidate in self._finder.candidates(path) if candidate.deployer
+        )
+        return [*self._finder.parse(path).documents, *deployers]
+
+    def _may_have_duplicate_key(self, path: str) -> bool:
+        data, documents = self._checkout.peek(path), self._checkout.documents(path)
+        # Parsing again is slow, so of other applications' files we only count the objects.
+        if any(map(is_primary, documents)):
+            return not _is_strict_yaml(data)
+        return 0 < len(documents) < data.count(b"\nkind: ")
+
+    def _build(
+        self, candidate: Candidate, written: Sequence[Document], variables: Variables | None, label: str
+    ) -> list[Document]:
+        """Run kustomize, and trace each object that it builds back to the file in which it is `written`."""
+        plan, position = candidate.plan, self._finder.position(candidate)
+        # Flux Kustomizations that differ only in their variables share one run of kustomize.
+        if (key := fingerprint(plan.rewritten)) not in self._builds:
+            self._builds[key] = KustomizeBuild(self._checkout, plan, position)
+        build = self._builds[key]
+        if self._finder.for_inventory and any(build.texts) and not all(build.texts):
+            message = "an object is left out, because the build copies the value of a Secret into it"
+            self._diagnostics.append(
+                build_warning(
+                    Reason.BUILD_UNSUPPORTED, position, message, "refer to the Secret by name", "kind"
+                )
+            )
+
+        documents, sources = [], self._index_sources(plan, written)
+        for index, text in enumerate(build.texts):
+            for built in self._parse(text, candidate, variables):
+                # The file has a name such as `${TEAM}-medic`, so we need the name before substitution.
+                ref = next(iter(parse_built(text, "")), built).ref if variables and "$" in text else built.ref
+                name = NAME_HASH.sub("", ref.name or "")
+                paths = sources[ref.kind, ref.namespace, name] or sources[ref.kind, "*", name]
+                if not paths and self._finder.for_inventory:
+                    paths = _list_files_of_kind(written, ref.kind)
+                # Asking kustomize for the file takes another build, so that is the last resort.
+                path = (
+                    paths[0]
+                    if len(paths) == 1
+                    else self._checkout.to_project(build.origins[index] or candidate.path)
+                )
+                documents.append(
+                    SourceTrace(self._checkout, replace(built, path=path), plan.patches, label).attach()
+                )
+                if variables and is_primary(built):
+                    self._diagnostics += _check_overrides(variables, text, path)
+        self._diagnostics += check_images(
+            self._checkout, plan, list(filter(is_primary, documents)), build.texts
+        )
+        return _mark_hashed_secrets(plan, documents)
+
+    def _index_sources(
+        self, plan: BuildPlan, written: Sequence[Document]
+    ) -> defaultdict[tuple[str, str | None, str | None], list[str]]:
+        """Map (kind, namespace or `*`, name) to the files that define or generate that object."""
+        sources: defaultdict[tuple[str, str | None, str | None], list[str]] = defaultdict(list)
+        for document in written:
+            for namespace in (document.ref.namespace, "*"):
+                sources[document.ref.kind, namespace, document.ref.name].append(document.path)
+        for path, values in plan.rewritten.items():
+            for kind in ("ConfigMap", "Secret"):
+                for generator in get_list(values, 0, f"{kind.lower()}generator"):
+                    sources[kind, "*", str(get_field(generator, "name"))].append(
+                        self._checkout.to_project(path)
+                    )
+        return sources
+
+    def _parse(self, text: str, candidate: Candidate, variables: Variables | None) -> list[Document]:
+        """Substitute Flux variables in a built object, and parse it if the renderer needs its kind."""
+        path, data = self._checkout.to_project(candidate.path), text.encode()
+        before = parse_built(text, path) if variables and "$" in text else []
+        if variables and any(map(variables.applies_to, before)):
+            documents = [
+                replace(after, value=mark_emptied(before[0].value, after.value))
+                for after in parse_built(variables.substitute(text), path)
+            ]
+            self._diagnostics += _check_substituted(documents, variables, self._finder.position(candidate))
+        elif self._finder.for_inventory or may_contain_input(data) or mentions_deployer(data):
+            documents = parse_built(text, path)
+        else:
+            return []
+        return [
+            document
+            for document in documents
+            if self.is_needed(document) or mentions_deployer(document.ref.api_version.encode())
+        ]
+
+
+def _check_substituted(
+    documents: Sequence[Document], variables: Variables, position: SourcePosition
+) -> Iterator[Diagnostic]:
+    """Warn about unresolved Flux variables that could make Flux fail or obscure an object's kind."""
+    for document in documents:
+        for problem in read_markers([document.ref.api_version, document.ref.kind, *document.value]):
+            yield build_warning(
+                Reason.VARIABLE_UNRESOLVED,
+                position,
+                f"cannot tell whether an object in this build is an agent, because {problem}",
+                "do not use variables in an object's `apiVersion`, `kind` or top-level keys",
+                field="kind",
+            )
+        # kagent's objects get their own errors when they are validated. But an undefined variable in any
+        # other object, such as a shell script's `${HOME}`, also keeps the agents from being applied.
+        if not is_primary(document):
+            title = sanitize_text(f"{document.ref.kind} {document.ref.name}")
+            for problem in sorted(variables.undefined.intersection(read_markers(document.value))):
+                yield build_warning(
+                    Reason.BUILD_FAILED,
+                    position,
+                    f"in `{title}`, {problem}, so Flux 1.9 will apply nothing from this Kustomization",
+                    "define the variable, or escape `${` as `$${`",
+                )
+
+
+def _check_overrides(variables: Variables, text: str, path: str) -> Iterator[Diagnostic]:
+    """Warn if a ConfigMap or Secret outside the repository may override an object's Flux variables."""
+    for name in sorted(list_variables(text)):
+        # We use the default in `${MODEL:=small}`, but an optional source that we cannot see may set it.
+        fallback = None if name in variables.values else next(iter(variables.optional), None)
+        if source := variables.overridable.get(name, fallback):
+            yield build_warning(
+                Reason.VARIABLE_UNRESOLVED,
+                SourcePosition(path, 1, 1),
+                f"{source} is not in the repository, and may override the variable `{name}`",
+                "save its manifest in `.kagent/external/`; for a Secret, only the key names are needed",
+            )
+
+
+def _list_files_of_kind(written: Sequence[Document], kind: str) -> list[str]:
+    """Return the files from which a renamed object may come. A generator can make ConfigMaps and Secrets."""
+    if kind in ("ConfigMap", "Secret"):
+        return []
+    return sorted({document.path for document in written if document.ref.kind == kind})
+
+
+@lru_cache(maxsize=4096)
+def _is_strict_yaml(data: bytes) -> bool:
+    return bool(read_valid_yaml(data, strict=True))
+
+
+def _is_local_config(document: Document) -> bool:
+    """Return whether kustomize leaves an object out of its output."""
+    return get_field(document.value, "metadata", "annotations", "config.kubernetes.io/local-config") not in (
+        None,
+        "false",
+    )
+
+
+def _mark_hashed_secrets(plan: BuildPlan, documents: list[Document]) -> list[Document]:
+    """Record the fields that name a generated Secret whose name depends on the content of files.
+
+    Such files are often ignored by Git or encrypted, so the name would differ between a working tree, a
+    commit and the cluster. The fields are reported as errors when the object is validated.
+    """
+    names = []
+    for document in documents:
+        name = document.ref.name or ""
+        if document.ref.kind == "Secret" and NAME_HASH.search(name):
+            # In `prod-db-admin-7g2c9k5m4t`, the generator is more likely `db-admin` than `db`.
+            generators = [
+                generator for generator in sorted(plan.generated) if generator in NAME_HASH.sub("", name)
+            ]
+            if max(generators, key=len, default=None) in plan.file_secrets:
+                names.append(name)
+
+    def mark(document: Document) -> Document:
+        fields = [at for at, text in walk_fields(document.value) if any(name in text for name in names)]
+        if fields and is_primary(document) and isinstance(document.locator, SourceTrace):
+            return replace(document.locator, hashed_secrets=fields).attach()
+        return document
+
+    return list(map(mark, documents)) if names else documents
