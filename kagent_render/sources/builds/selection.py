@@ -1,4 +1,13 @@
-"""Decide which entry points a project builds. See `docs/reference/inputs.md` for the rules."""
+"""Decide which entry points a project builds. See `docs/reference/inputs.md` for the rules.
+
+If `kagent-render.yaml` has `spec.entrypoints`, such as `- kustomize: overlays/prod`, we build exactly those.
+Otherwise we build the outermost kustomizations and Flux or Argo CD objects that lead to kagent objects.
+
+A build *claims* the files that it uses, and the caller reads the remaining files as plain manifests. That has
+a danger. If someone renames a base and forgets its overlay, nothing claims the agents any more, and they
+would be locked without the overlay's patches. So after building, we look for missing paths that probably held
+agents, and for agents in a kustomization that was not built.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +23,18 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.config import EntryPoint, EntryPointConfig, RenderConfig
 from kagent_render.manifests.globs import compile_filter
-from kagent_render.manifests.objects import PRIMARY_KINDS, find_config_map_names, is_primary
+from kagent_render.manifests.objects import (
+    PRIMARY_KINDS,
+    find_config_map_names,
+    get_list,
+    is_primary,
+    walk_fields,
+    walk_keys_and_strings,
+    walk_strings,
+)
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.builds.builder import Builder, as_skipped
-from kagent_render.sources.builds.built import BuildError, build_diagnostic
+from kagent_render.sources.builds.built import BuildError
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.helm import ChartBuild
 from kagent_render.sources.builds.kustomize import BuildPlan
@@ -26,8 +43,8 @@ from kagent_render.sources.files.checkout import Checkout, is_within, parent_pat
 from kagent_render.sources.files.parsing import ParsedFile, mentions_primary_group
 
 _NOUNS: Final = {"kustomize": "kustomization", "flux": "Flux Kustomization", "argocd": "Argo CD Application"}
-_PRIMARY_KIND: Final = re.compile(rf"\bkind\W+(?:{'|'.join(sorted({kind for _, kind in PRIMARY_KINDS}))})\b")
-_API_GROUP: Final = re.compile(r"\b(?:group|apiVersion)\W+(?!kustomize\.)[\w-]+\.")
+_TYPE_FIELD: Final = re.compile(r"\b(kind|group|apiVersion)\W+(?=([\w.-]+))")
+"""Matches a field that says what a patch is for, such as `kind: Harness` or `"group": "kagent.dev"`."""
 
 
 def build_project(
@@ -49,10 +66,9 @@ def build_project(
         checkout, config, {checkout.to_repository(path): parsed for path, parsed in files.items()}
     )
     claimed = project.run([checkout.to_repository(path) for path in kustomizations])
-    builder = project.builder
     return (
-        builder.entrypoints,
-        builder.diagnostics,
+        project.builder.entrypoints,
+        project.builder.diagnostics,
         set(map(checkout.to_project, claimed)),
         project.missing_paths,
     )
@@ -90,7 +106,10 @@ class _ProjectBuild:
                 builder.diagnostics += error.diagnostics
         builder.diagnostics += check_releases(self._checkout, deployer_files, builder.entrypoints)
         unbuilt = {
-            path for candidate in relevant for path in candidate.plan.resources if not self._is_built(path)
+            path
+            for candidate in relevant
+            for path in candidate.plan.resources
+            if path not in self.builder.consumed
         }
         builder.diagnostics += self._report_unbuilt(unbuilt)
         claimed = unbuilt | builder.consumed
@@ -104,20 +123,21 @@ class _ProjectBuild:
         finder, builder = self._finder, self.builder
         peers = finder.outermost(found) if deployer_files else []
         for candidate in finder.outermost(relevant):
-            if candidate.deployer or not self._is_built(candidate.path):
-                known = len(builder.diagnostics)
+            if candidate.deployer:
+                first_new = len(builder.diagnostics)
                 builder.add(candidate, peers)
-                if candidate.deployer:
-                    builder.diagnostics[known:] = self._name_exclusion(
-                        builder.diagnostics[known:], candidate.path
-                    )
+                builder.diagnostics[first_new:] = self._suggest_exclusion(
+                    builder.diagnostics[first_new:], candidate.path
+                )
+            elif candidate.path not in builder.consumed:  # An earlier build may have included it.
+                builder.add(candidate, peers)
         builder.diagnostics += self._report_unrelated(
             candidate for candidate in found if candidate not in relevant
         )
         used = [*(candidate.path for candidate in relevant), *filter(finder.has_primary, self._files)]
         builder.diagnostics += finder.check_application_sets(deployer_files, used)
 
-    def _name_exclusion(self, problems: Iterable[Diagnostic], path: str) -> Iterator[Diagnostic]:
+    def _suggest_exclusion(self, problems: Iterable[Diagnostic], path: str) -> Iterator[Diagnostic]:
         """Say how to skip a Flux or Argo CD object that we found by ourselves. It may be a test's fixture."""
         file = self._checkout.to_project(path)
         advice = f'if nothing deploys `{file}`, exclude it by adding `"!{file}"` to `spec.sources`'
@@ -130,16 +150,18 @@ class _ProjectBuild:
         diagnostics = self.builder.diagnostics
         unclaimed = [path for path in self._files.keys() - claimed if self._finder.has_primary(path)]
         for candidate, error, path in self._finder.find_missing_paths(candidates):
+            # The hint is left out of the comparison, because `_suggest_exclusion` may have extended it.
             is_reported = any(replace(problem, hint=error.hint) == error for problem in diagnostics)
             if is_reported or (error.source and self._filter.excludes(error.source.path)):
                 continue
+            # The same problem may already be there as a warning or a note, and should appear only once.
             skipped = [as_skipped(error, severity) for severity in (Severity.WARNING, Severity.INFO)]
             if self._has_lost_agents(candidate, path, unclaimed):
                 diagnostics[:] = [*(problem for problem in diagnostics if problem not in skipped), error]
                 continue
             self.missing_paths.append(error)
             if not any(variant in diagnostics for variant in skipped):
-                diagnostics.append(skipped[-1])
+                diagnostics.append(as_skipped(error, Severity.INFO))
 
     def _has_lost_agents(self, candidate: Candidate, missing: str, unclaimed: Iterable[str]) -> bool:
         """Return whether an overlay seems to have lost its agents because the path `missing` does not exist.
@@ -149,22 +171,19 @@ class _ProjectBuild:
         plan, deployer = candidate.plan, candidate.deployer
         if not (plan.transforms or deployer):
             return False
-        is_file = missing.endswith(MANIFEST_SUFFIXES)
-        if any(
-            posixpath.dirname(path) == (posixpath.dirname(missing) if is_file else missing)
-            for path in unclaimed
-        ):
+        # Agents that nothing builds lie where the path points, as after `agent.yaml` became `agents.yaml`.
+        directory = posixpath.dirname(missing) if missing.endswith(MANIFEST_SUFFIXES) else missing
+        if any(posixpath.dirname(path) == directory for path in unclaimed):
             return True
-        # A deployer's file may also hold other deployers, so only its own settings are searched.
+        if self._finder.leads_to_agents(plan):
+            return False
+        # The overlay has no agents, and yet it patches one, or generates a ConfigMap that one reads. A
+        # deployer's file may also hold other deployers, so only its own settings are searched.
         files = (path for path in plan.patches if not deployer or path != candidate.path)
-        patches = [self._checkout.peek(path).decode(errors="replace") for path in files]
-        patches.append(repr(deployer.edits) if deployer else "")
-        return not any(
-            self._finder.has_agents(reached.plan) for reached in self._finder.descend(candidate)
-        ) and (any(map(_patches_kagent_object, patches)) or bool(plan.generated & self._config_maps))
-
-    def _is_built(self, path: str) -> bool:
-        return path in self.builder.consumed
+        patches: list[object] = [self._checkout.peek(path).decode(errors="replace") for path in files]
+        if deployer:
+            patches += [deployer.edits, *get_list(deployer.edits, "patches")]
+        return any(map(_patches_kagent_object, patches)) or bool(plan.generated & self._config_maps)
 
     def _is_skipped(self, path: str) -> bool:
         """Return whether to leave a path out of builds.
@@ -184,12 +203,14 @@ class _ProjectBuild:
         )
 
     def _is_relevant(self, plan: BuildPlan) -> bool:
+        """Return whether a kustomization has a kagent object of the project, or a ConfigMap for one."""
         return any(self._is_selected(path) and self._finder.has_primary(path) for path in plan.resources) or (
             self._finder.defines(plan, self._config_maps)
         )
 
     @cached_property
     def _config_maps(self) -> set[str]:
+        """The names of the ConfigMaps that the project's kagent objects may read, as for a prompt."""
         return find_config_map_names(
             document for parsed in self._files.values() for document in parsed.documents
         )
@@ -202,11 +223,12 @@ class _ProjectBuild:
         return self._filter.matches(f"{name}.yaml") and not self._filter.excludes(name)
 
     def _add_listed(self, entry: EntryPointConfig, position: SourcePosition) -> None:
+        """Build one entry of `spec.entrypoints`. Raise `BuildError` if there is nothing at its path."""
         path = resolve_path(self._checkout.project_path, entry.path)
         hint = "use a path in the same Git repository, relative to `kagent-render.yaml`"
         if path is None:
             message = f"`{entry.path}` is outside the repository"
-            raise BuildError(build_diagnostic(Reason.BUILD_UNSUPPORTED, position, message, hint))
+            raise BuildError.at(position, message, hint, Reason.BUILD_UNSUPPORTED)
         if entry.kind == "helm":
             release = read_listed(self._checkout, self._config, entry, position)
             label = self._checkout.to_project(path) + (
@@ -217,15 +239,12 @@ class _ProjectBuild:
             return
         file = self._checkout.find_kustomization(path) or path
         candidates = self._finder.candidates(file) if self._checkout.exists(file) else []
-        candidates = [
-            candidate
-            for candidate in candidates
-            if entry.kind == (candidate.deployer.kind if candidate.deployer else "kustomize")
-        ]
+        candidates = [candidate for candidate in candidates if entry.kind == candidate.kind]
         if not candidates:
             message = f"there is no {_NOUNS[entry.kind]} at `{entry.path}`"
-            raise BuildError(build_diagnostic(Reason.BUILD_FAILED, position, message, hint))
+            raise BuildError.at(position, message, hint)
         self._listed += candidates
+        # One file can define many deployers. Unless none of them leads to agents, build only those that do.
         for candidate in list(filter(self.builder.leads_to_input, candidates)) or candidates:
             plan = candidate.plan
             if candidate.deployer and not (plan.resources or plan.errors or plan.omitted):
@@ -236,13 +255,20 @@ class _ProjectBuild:
         """Report broken kustomizations that the project does not use. Warn only if they may hide agents."""
         is_empty = not self.builder.entrypoints and not any(map(self._finder.has_primary, self._files))
         for candidate in candidates:
-            if candidate.plan.errors and not candidate.deployer and not self._is_built(candidate.path):
-                suspect = is_empty or any(
+            if (
+                candidate.plan.errors
+                and not candidate.deployer
+                and candidate.path not in self.builder.consumed
+            ):
+                may_hide_agents = is_empty or any(
                     mentions_primary_group(self._checkout.peek(path)) for path in candidate.plan.patches
                 )
-                yield as_skipped(candidate.plan.errors[0], Severity.WARNING if suspect else Severity.INFO)
+                yield as_skipped(
+                    candidate.plan.errors[0], Severity.WARNING if may_hide_agents else Severity.INFO
+                )
 
     def _report_unbuilt(self, paths: set[str]) -> Iterator[Diagnostic]:
+        """Warn about the kagent objects that belong to a kustomization which no entry point includes."""
         for path in sorted(paths & self._files.keys()):
             for document in filter(is_primary, self._files[path].documents):
                 yield document.diagnostic(
@@ -254,7 +280,20 @@ class _ProjectBuild:
                 )
 
 
-def _patches_kagent_object(patch: str) -> bool:
-    """Return whether a patch appears to target a kagent kind, and not another project's `Agent`."""
-    is_foreign = _API_GROUP.search(patch) and not mentions_primary_group(patch.encode())
-    return bool(_PRIMARY_KIND.search(patch)) and not is_foreign
+def _patches_kagent_object(patch: object) -> bool:
+    """Return whether a patch appears to target a kagent kind, and not another project's kind of that name.
+
+    `patch` is the text of a file, which need not be valid YAML, or a deployer's settings with inline patches.
+    """
+    fields = [(path[-1], text) for path, text in walk_fields(patch) if path]
+    for text in walk_strings(patch):
+        fields += _TYPE_FIELD.findall(text)
+    # A target's kind can be a pattern, such as `Agent|Harness`.
+    kinds = {kind for key, value in fields if key == "kind" for kind in re.findall(r"\w+", value)}
+    # `example.com/v1` names another project, but `apps/v1` and a kustomization's own version do not.
+    names_other_group = any(
+        key in ("group", "apiVersion") and re.match(r"(?!kustomize\.)[\w-]+\.", value)
+        for key, value in fields
+    )
+    names_our_group = any(mentions_primary_group(text.encode()) for text in walk_keys_and_strings(patch))
+    return any(kind in kinds for _, kind in PRIMARY_KINDS) and (names_our_group or not names_other_group)

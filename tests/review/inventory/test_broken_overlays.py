@@ -6,6 +6,7 @@ import shutil
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.review.inventory.repository import (
     AGENTS,
@@ -107,6 +108,15 @@ def test_base_is_not_compiled_without_its_overlay(
 def test_path_of_a_deployer_is_renamed(repo: Repository, deployer: dict[str, Any]) -> None:
     web = {"web.yaml": application("web"), "web/a.yaml": "kind: Service\n"}
     repo.write({"deployer.yaml": deployer, **web})
+    assert_blocked(repo, RENAME_DIRECTORY, "deployer.yaml")
+
+
+def test_base_is_not_compiled_without_the_inline_patch_of_its_deployer(repo: Repository) -> None:
+    (model,) = (found for found in yaml.safe_load_all(AGENTS) if found and found["kind"] == "ModelConfig")
+    # Without a `target`, only a line in the middle of the patch's text says which kind it is for.
+    inline = {"patch": yaml.safe_dump({**model, "spec": {"model": "large"}})}
+    source = {"kind": "GitRepository", "name": "flux-system"}
+    repo.write({"deployer.yaml": flux(patches=[inline], sourceRef=source)})
     assert_blocked(repo, RENAME_DIRECTORY, "deployer.yaml")
 
 
