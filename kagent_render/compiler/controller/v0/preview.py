@@ -123,7 +123,11 @@ class _Builder:
 
     def _add_model(self, root: CallNode) -> str:
         """Copy an agent's model into its namespace, and return the name of the copy."""
-        use = next(use for use in root.uses if use.kind == "ModelConfig" and len(use.field) <= 3)
+        # Memory and compaction have models too. The reference to the default model is at `declarative`
+        # itself.
+        use = next(
+            use for use in root.uses if use.field in ((*v0.DECLARATIVE, "modelConfig"), v0.DECLARATIVE)
+        )
         name = use.name.rpartition("/")[2]
         spec = use.nearest.value.get("spec") if use.nearest else CHART_MODEL
         if isinstance(model := _decode(use, "ModelConfig", name, spec), ModelConfig):
