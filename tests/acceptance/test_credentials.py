@@ -251,3 +251,38 @@ def test_secret_of_a_harness_stays_in_its_header(project: Project) -> None:
     project.render()
     project.edit("mine", "spec.headersFrom.0.name", "X-Organization")
     assert project.refuse()["reason"] == "CredentialDestination"
+
+
+def test_model_key_does_not_go_to_another_provider_in_its_sandbox(project: Project) -> None:
+    refer(project, "OPENAI_API_KEY")
+    project.add(PROPOSAL_API, "ModelConfig", "second", spec={"provider": "Anthropic", "model": "m"})
+    project.edit(RESEARCHER, "spec.modelConfig.name", "second")
+    project.render()
+    assert reaches(project)["https://api.openai.com:443"]["authorization"]["secret"] == "platform/token"
+    assert not reaches(project)["https://api.anthropic.com:443"]
+
+
+def test_key_that_a_prompt_template_assembles_reaches_no_lock(project: Project) -> None:
+    project.edit(
+        REVIEWER, "spec.systemPrompt", 'Use {{ "ghp_" }}{{ "q7Rw2Zx9LmB4tYc8Hn" }}3VkD6sJf1GpA5eUo0i.'
+    )
+    project.edit(REVIEWER, "spec.promptTemplate", {})
+    done = run("render", "--offline", cwd=project.root)
+    assert (done.status, "CredentialLiteral" in done.err) == (1, True)
+    assert not list(project.root.rglob("revision.lock.yaml"))
+
+
+def test_other_diagnostic_does_not_quote_a_line_with_a_suspicious_value(project: Project) -> None:
+    (project.root / "server.yaml").write_text(
+        f"apiVersion: {PROPOSAL_API}\nkind: RemoteMCPServer\nmetadata: {{name: x, namespace: agent-team}}\n"
+        "spec: {description: x, url: 'http://localhost', headersFrom: [{name: X-Password, value: tulip7}]}\n"
+    )
+    project.edit(
+        REVIEWER,
+        "spec.tools",
+        [{"mcp": {"server": {"kind": "RemoteMCPServer", "name": "x"}, "tools": ["a"]}}],
+    )
+    printed = run("render", "--offline", cwd=project.root).err
+    assert "CredentialLiteral" in printed
+    assert "EgressUnsupported" in printed
+    assert "tulip7" not in printed

@@ -42,7 +42,7 @@ _HELPER: Final = """!f() { printf 'username=%s\\npassword=%s\\n' "$KAGENT_USER" 
 
 def is_http_url(url: str) -> bool:
     """Return whether `url` is an HTTP or HTTPS URL with a plain ASCII host and no credentials."""
-    return parse_origin(url) is not None and url.isprintable()
+    return parse_origin(url) is not None
 
 
 def read_user_settings() -> Settings:

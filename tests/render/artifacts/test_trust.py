@@ -19,6 +19,7 @@ from kagent_render.common.trust import TRUST_VARIABLE
 from kagent_render.manifests.config import OciConfig, S3Config
 from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.sources.git.access import GitConnection
 from tests.servers import ScriptedServer, serving
 
 HOST = "foreign.example.net"
@@ -151,6 +152,39 @@ def test_password_in_rewrite_rule_stays_with_its_host(
 def test_trusted_s3_endpoints(env: Environment, configured: str, endpoint: str, trusted: bool) -> None:
     env.setenv("AWS_ENDPOINT_URL", configured)
     assert S3Fetcher(S3Config(endpoint))._is_trusted(SKILL) == trusted
+    assert not S3Fetcher(S3Config(endpoint), anonymous=True)._is_trusted(SKILL)
+
+
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("http.extraheader", "Authorization: Bearer tulip"),
+        (f"http.https://{HOST}.extraheader", "Authorization: Bearer tulip"),
+        (f"http.https://{HOST}.sslkey", "/keys/tulip.pem"),
+        (f"url.ssh://tulip@{HOST}/.insteadof", f"https://{HOST}/"),
+    ],
+)
+def test_anonymous_git_gets_no_setting_that_authenticates(env: Environment, key: str, value: str) -> None:
+    env.setenv(TRUST_VARIABLE, f"https://{HOST}")
+    for anonymous in (False, True):
+        connection = GitConnection(f"https://{HOST}/skills", [(key, value)], anonymous=anonymous)
+        settings = [text for name, text in connection.environment([]).items() if name.startswith("GIT_")]
+        assert any("tulip" in text for text in settings) is not anonymous
+
+
+def test_only_a_trusted_git_server_gets_the_client_certificate(env: Environment) -> None:
+    env.setenv("GIT_SSL_KEY", "/keys/client.pem")
+    url = f"https://{HOST}/skills"
+    assert "GIT_SSL_KEY" not in GitConnection(url, []).environment([])
+    env.setenv(TRUST_VARIABLE, f"https://{HOST}")
+    assert "GIT_SSL_KEY" in GitConnection(url, []).environment([])
+    assert "GIT_SSL_KEY" not in GitConnection(url, [], anonymous=True).environment([])
+
+
+@pytest.mark.parametrize("key", ["http.followredirects", "core.hookspath", "credential.helper"])
+def test_trusted_git_server_gets_only_the_listed_settings(env: Environment, key: str) -> None:
+    env.setenv(TRUST_VARIABLE, f"https://{HOST}")
+    assert key not in GitConnection(f"https://{HOST}/skills", [(key, "true")]).environment([]).values()
 
 
 @pytest.mark.parametrize("profile", ["default", "service", "ignored", "shared"])

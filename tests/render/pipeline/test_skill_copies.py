@@ -249,3 +249,13 @@ def test_runtime_that_passed_conformance_gets_copies(
     edit(shop.root / "kagent-render.yaml", "spec:\n", "spec:\n  capabilities: [record.yaml]\n")
     shop.render()
     assert (shop.root / COPY).exists() == has_copy
+
+
+@pytest.mark.parametrize("forgery", ["other content", "extra file"])
+def test_copy_is_checked_even_if_the_digest_of_its_artifact_was_forged_too(forgery: str) -> None:
+    good, evil = (Package({"SKILL.md": PackageFile(text)}) for text in (b"Good.", b"Evil."))
+    copy = SkillFiles(evil, Package({})) if forgery == "other content" else SkillFiles(good, evil)
+    skill = LockedSkill("a", "", tree_digest(good), "a.yaml")
+    lock: Any = SimpleNamespace(pins=(), artifacts=[LockedArtifact({}, tree_digest(copy.skill), (skill,))])
+    with pytest.raises(InvalidRevisionError, match="does not match the lock"):
+        verify_skills(lock, lambda _: encode_skill("a", skill.digest, copy))
