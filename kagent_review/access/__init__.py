@@ -11,8 +11,10 @@
 To understand a verdict, read three modules: `rules` lists the grants of a commit, `grants` says when one
 grant covers another, and `comparison` subtracts the grants of the base from those of the head.
 
-The other modules supply the facts. `environments` tells clusters apart, and `profiles` reads an agent's
-manifests. `servers`, `catalog`, `claims`, `rbac` and `powers` work out what a tool can do. `pods` reads
-workloads, and `entrances` finds the ways to reach an agent, such as an Ingress. `findings` and `report` put
-the results into words. For the user's view, see docs/reference/abilities.md and docs/reference/risk.md.
+The other modules supply the facts. `environments` tells clusters apart, and `profiler` reads an agent's
+manifests into the records of `profiles`. `servers`, `catalog`, `claims`, `rbac` and `powers` work out what a
+tool can do. `pods` reads workloads, and `installation` the settings of kagent's controller. `entrances` finds
+the ways to reach an agent, such as an Ingress, and `restrictions` and `checks` find what protects them.
+`findings` and `report` put the results into words. For the user's view, see docs/reference/abilities.md and
+docs/reference/risk.md.
 """

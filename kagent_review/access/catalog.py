@@ -1,4 +1,13 @@
-"""Recognize the MCP servers in `catalog.toml`, and list the tools that their options leave enabled."""
+"""Recognize the MCP servers in `catalog.toml`, and list the tools that their options leave enabled.
+
+A manifest names an agent's tools, but does not say what they do. For widely used servers, `catalog.toml`
+does: it records, for example, that `k8s_delete_resource` of kagent-tools deletes Kubernetes objects, and that
+`--read-only` removes this tool.
+
+An `Entry` is one server as that file describes it. The `recognize` functions find the entry for a container,
+a public host or a Service. `configure` then applies the options that the manifests set, which gives a
+`Program`. Where we cannot read an option, we assume the value that allows the most.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +30,7 @@ from kagent_review.access.rbac import Permissions, parse_permissions
 
 KAGENT_TOOLS: Final = "kagent-tools"
 _TRUE: Final = ("true", "t", "1")
+"""The values, in lower case, that Go's `strconv.ParseBool` takes for true."""
 _UNKNOWN_CONFIGURATION: Final = {"list-output": "yaml", "mask-secrets": "false", "toolsets": "${unread}"}
 """The most permissive options, which stand in for a configuration file that is not in the repository."""
 
@@ -65,7 +75,11 @@ class RequiredRequest(BaseModel, extra="forbid"):
 
 
 class Entry(BaseModel, extra="forbid"):
-    """A program. An option is a `flag`, a `$VARIABLE` or, at its `host`, a `header` or a `/path` segment."""
+    """One MCP server in the catalog.
+
+    Its options are spelled `read-only` for a flag and `$NAME` for an environment variable. If the server is
+    called at its `host`, the name of a header and a segment of the URL, such as `/readonly`, are options too.
+    """
 
     image: str
     """A regular expression for the end of its image's name, or for its npm or PyPI package."""
@@ -136,30 +150,40 @@ def configure(name: str, options: Mapping[str, str]) -> Program:
     """Apply options, such as `{"read-only": "true"}`, to a program of the catalog."""
     entry = load_catalog()[name]
     flags = {option for option, value in options.items() if value.lower() in _TRUE} - {"read-only"}
+    # Servers spell this option in different ways, and some have other options that make exceptions to it.
     read_only = next((options[option] for option in entry.read_only_options if option in options), "")
     if read_only.lower() in _TRUE and options.keys().isdisjoint(entry.write_options):
         flags.add("read-only")
+    # The value is a list such as `core,helm`, in which the names may be quoted.
     toolsets = set(re.findall(r"[^,\s\"']+", options.get(entry.toolsets_option, "")))
     # An unfamiliar name may be a variable, which could enable any toolset.
     is_unfamiliar = not toolsets <= entry.toolsets.keys()
     tools: dict[str, ToolEffect | None] = {}
     for toolset, groups in entry.toolsets.items():
         for group in groups:
-            requests, needs = parse_permissions(*group.requests), parse_permissions(*group.needs)
-            effect = ToolEffect(
-                requests, group.escalates, group.abilities, needs, group.qualifier, group.reaches
-            )
-            is_safe = any(options.get(option, safe) == safe for option, safe in group.harmless_with.items())
-            if is_safe or flags.intersection(group.limited_by):
-                effect = ToolEffect()
             is_selected = not toolsets or is_unfamiliar or toolset in toolsets
             is_enabled = is_selected and flags.isdisjoint(group.disabled_by)
-            tools |= dict.fromkeys(group.tools, effect if is_enabled else None)
+            tools |= dict.fromkeys(group.tools, _read_effect(group, options, flags) if is_enabled else None)
     has_other_login = any(options.get(option, "") not in ("", "false") for option in entry.login_options)
     scope = "".join(
         f" {key}={options[key]}" for key in sorted(options) if re.fullmatch(entry.scope_options, key)
     )
     return Program(name, tools, is_unfamiliar, has_other_login, entry.accepts_tokens, scope)
+
+
+def _read_effect(group: ToolGroup, options: Mapping[str, str], flags: set[str]) -> ToolEffect:
+    """Return what some enabled tools do. `flags` are the names of the options that are turned on."""
+    has_safe_value = any(options.get(option, safe) == safe for option, safe in group.harmless_with.items())
+    if has_safe_value or flags.intersection(group.limited_by):
+        return ToolEffect()
+    return ToolEffect(
+        requests=parse_permissions(*group.requests),
+        escalates=group.escalates,
+        abilities=group.abilities,
+        needs=parse_permissions(*group.needs),
+        qualifier=group.qualifier,
+        reaches=group.reaches,
+    )
 
 
 def recognize_host(host: str, options: Mapping[str, str]) -> Program | None:
@@ -197,7 +221,9 @@ def recognize(pod: object, container: object, find_config_maps: FindConfigMaps) 
     if words[:1] in (["npx"], ["uvx"]):
         source = next((word for word in words[1:] if not word.startswith("-")), source)
     for name, entry in load_catalog().items():
-        # Any registry matches, since many clusters use a mirror. Changing it is a risky edit of its own.
+        # This matches `REGISTRY/NAME:v1.2`, `NAME@1.2` and `NAME==1.2`, and captures the version. Any
+        # registry will do, since many clusters use a mirror. The rule `workload` reports a change of
+        # registry.
         if match := re.fullmatch(rf"(?:.*/)?(?:{entry.image})(?:[:@=]+v?([\d.]*)[^/]*)?", source):
             program = configure(name, _read_options(pod, container, words, find_config_maps))
             # A tag without a version, such as `latest`, is taken to be one that the catalog covers.
@@ -221,6 +247,7 @@ def _read_options(
         # Go's `flag` package, which Grafana's server uses, accepts one dash as well as two.
         if re.match(r"--?\w", word):
             name, has_value, value = word.lstrip("-").partition("=")
+            # The value is the next word, as in `--toolsets core`, unless that is another flag.
             if not has_value:
                 value = "true" if following.startswith("-") else following
             # Lists add up. Any other flag that is repeated gets a value that restricts nothing.
@@ -238,6 +265,7 @@ def _read_options(
 def _read_configuration(
     pod: object, container: object, path: str, find_config_maps: FindConfigMaps
 ) -> dict[str, str]:
+    """Read the TOML file that a ConfigMap mounts at `path`. The key `read_only` becomes `read-only`."""
     directory, key = posixpath.split(path)
     volumes = {str(get_field(volume, "name")): volume for volume in get_list(pod, "volumes")}
     texts = set()

@@ -1,6 +1,14 @@
 """Decide which abilities follow from the API requests that a tool can make and its account may make.
 
-The escalations are those of https://kubernetes.io/docs/concepts/security/rbac-good-practices/.
+A tool that applies manifests can change nothing if its server's ServiceAccount has only the role `view`. So
+we first intersect the tool's requests with the account's permissions. What remains gives the *direct*
+abilities, such as changing objects in the namespace `shop`. A `Power` is one ability, with where it applies
+and why.
+
+Some permissions lead to more. Whoever can create a Pod in `shop` can mount its Secrets, and run code as any
+of its ServiceAccounts, whose roles may in turn reach other namespaces. We follow these *escalations*, and
+mark their results as *indirect*. They are those of
+https://kubernetes.io/docs/concepts/security/rbac-good-practices/.
 """
 
 from __future__ import annotations
@@ -11,7 +19,7 @@ from dataclasses import dataclass
 from functools import cache, lru_cache
 from typing import Final, NamedTuple
 
-from kagent_render.common.values import group_by
+from kagent_render.common.values import group_by, value_class
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
 from kagent_review.access.environments import Environment
@@ -30,20 +38,25 @@ _SECRET_READS: Final = parse_permissions("get,list,watch secrets")
 _SECRET_PATCHES: Final = parse_permissions("patch secrets")
 _WRITES: Final = parse_permissions("create,update,patch,delete,deletecollection *.*")
 _QUESTIONS: Final = parse_permissions("* *.authentication.k8s.io *.authorization.k8s.io")
+"""Requests such as a SubjectAccessReview, which use the verb `create` but only ask a question."""
 _CONNECTIONS: Final = parse_permissions("* pods/exec pods/attach pods/portforward")
 # A WebSocket connection needs only `get`.
 _EXEC: Final = parse_permissions("create,get pods/exec pods/attach")
 _EDITS: Final = parse_permissions("create,update,patch *.*")
 _BUILT_IN_GROUP: Final = re.compile(r"\w*|.*\.k8s\.io")
-_IN_POD: Final = (Ability.READ_SECRETS, Ability.RUN_CODE, Ability.SEND_DATA)
-_IN_CONTROL: Final = (*_IN_POD, Ability.CHANGE_CLUSTER)
-_TOTAL: Final = (ANY, "kube-system")
+"""Matches Kubernetes' own API groups, such as `apps` and `networking.k8s.io`."""
+_POD_ABILITIES: Final = (Ability.READ_SECRETS, Ability.RUN_CODE, Ability.SEND_DATA)
+_ADMIN_ABILITIES: Final = (*_POD_ABILITIES, Ability.CHANGE_CLUSTER)
+_CLUSTER_SCOPES: Final = (ANY, "kube-system")
 """Where an escalation gives the whole cluster. kube-system has the accounts of Kubernetes' controllers."""
 _HERE: Final = "(here)"
 """Stands for any other namespace, so that a role is classified once for all its bindings."""
 
 
-class _Escalation(NamedTuple):
+@value_class
+class _Escalation:
+    """A way to gain `abilities` with any one of `requests`. Some need a role for the whole cluster."""
+
     text: str
     abilities: tuple[Ability, ...]
     requests: Permissions
@@ -53,7 +66,7 @@ class _Escalation(NamedTuple):
 _ESCALATIONS: Final = (
     _Escalation(
         "a new or edited Pod",
-        _IN_POD,
+        _POD_ABILITIES,
         parse_permissions(
             "create,update,patch pods pods/ephemeralcontainers replicationcontrollers",
             "create,update,patch jobs.batch cronjobs.batch",
@@ -61,31 +74,34 @@ _ESCALATIONS: Final = (
             "create,update,patch rollouts.argoproj.io agents.kagent.dev mcpservers.kagent.dev",
         ),
     ),
-    _Escalation("exec in a Pod", _IN_POD, _EXEC),
+    _Escalation("exec in a Pod", _POD_ABILITIES, _EXEC),
     _Escalation(
         "granting itself a role",
-        _IN_CONTROL,
+        _ADMIN_ABILITIES,
         parse_permissions(
             "bind,escalate roles.rbac.authorization.k8s.io clusterroles.rbac.authorization.k8s.io"
         ),
     ),
     _Escalation(
         "acting as another account",
-        _IN_CONTROL,
+        _ADMIN_ABILITIES,
         parse_permissions("create serviceaccounts/token", "impersonate serviceaccounts"),
     ),
     _Escalation(
         "acting as another user",
-        _IN_CONTROL,
+        _ADMIN_ABILITIES,
         parse_permissions("impersonate users groups", "approve signers.certificates.k8s.io"),
         is_cluster_wide=True,
     ),
     _Escalation(
-        "the kubelet's API", _IN_CONTROL, parse_permissions("create,get nodes/proxy"), is_cluster_wide=True
+        "the kubelet's API",
+        _ADMIN_ABILITIES,
+        parse_permissions("create,get nodes/proxy"),
+        is_cluster_wide=True,
     ),
     _Escalation(
         "an admission webhook",
-        _IN_CONTROL,
+        _ADMIN_ABILITIES,
         parse_permissions(
             "create,update,patch mutatingwebhookconfigurations.admissionregistration.k8s.io",
             "create,update,patch validatingwebhookconfigurations.admissionregistration.k8s.io",
@@ -161,7 +177,7 @@ def list_direct_powers(bound: BoundRole, requests: Permissions, *, escalates: bo
     Set `escalates` if the model chooses the content of the requests, such as the manifest of a Pod.
     """
     via, assumptions = describe_role(bound), bound.assumptions
-    scope = bound.namespace if bound.namespace in _TOTAL else _HERE
+    scope = bound.namespace if bound.namespace in _CLUSTER_SCOPES else _HERE
     for power in _classify(bound.permissions, requests, escalates, scope):
         namespace = bound.namespace if power.namespace == _HERE else power.namespace
         yield power._replace(namespace=namespace, via=via + power.via, bound=bound, assumptions=assumptions)
@@ -202,8 +218,8 @@ def _list_escalations(allowed: Permissions, scope: str) -> Iterator[Power]:
     has_cluster = False
     for escalation in _ESCALATIONS:
         if (scope == ANY or not escalation.is_cluster_wide) and _intersect(allowed, escalation.requests):
-            has_cluster = scope in _TOTAL
-            abilities, reach = (_IN_CONTROL, ANY) if has_cluster else (escalation.abilities, scope)
+            has_cluster = scope in _CLUSTER_SCOPES
+            abilities, reach = (_ADMIN_ABILITIES, ANY) if has_cluster else (escalation.abilities, scope)
             for ability in abilities:
                 namespace = "" if ability is Ability.SEND_DATA else reach
                 yield Power(ability, namespace, via=(Step(escalation.text),), is_indirect=True)
@@ -218,7 +234,9 @@ def _drop_repeated(powers: Iterable[Power]) -> list[Power]:
     """Keep only the first, and so the most direct, way in which a role gives an ability."""
     distinct: dict[object, Power] = {}
     for power in powers:
-        distinct.setdefault((*power[:3], power.bound, power.assumptions), power)
+        distinct.setdefault(
+            (power.ability, power.namespace, power.extent, power.bound, power.assumptions), power
+        )
     return list(distinct.values())
 
 
@@ -259,6 +277,7 @@ class Accounts:
             for bound in account.roles:
                 powers += _escalate(foothold, foothold.via[-1:], list_direct_powers(bound, EVERYTHING))
         footholds, visited = _list_footholds(powers), set()
+        # This is a breadth-first search, so the list grows as we go.
         for foothold in footholds:
             # Whoever can run code everywhere has every ability already.
             if foothold.namespace == ANY or (foothold.namespace, foothold.bound) in visited:
@@ -272,6 +291,7 @@ class Accounts:
         return [power._replace(via=(account.user, *power.via)) for power in _drop_repeated(powers)]
 
     def _list_powers_of_namespace(self, namespace: str) -> list[Power]:
+        """Return the abilities of all the accounts in a namespace together."""
         powers: list[Power] = []
         for bound in self._environment.rbac.list_roles((namespace, ANY)):
             # Which operators a namespace has says little about the agent, and changes with every upgrade.
@@ -281,10 +301,12 @@ class Accounts:
 
 
 def _escalate(foothold: Power, via: tuple[Step, ...], powers: Iterable[Power]) -> Iterator[Power]:
+    """Yield `powers` as reached through a foothold: indirect, and no more certain than it is."""
     for power in powers:
         assumptions = power.assumptions | foothold.assumptions
         yield power._replace(via=via + power.via, is_indirect=True, assumptions=assumptions)
 
 
 def _list_footholds(powers: Iterable[Power]) -> list[Power]:
+    """Return the abilities to run code. Each is a *foothold*, from which other accounts may be in reach."""
     return [power for power in powers if power.ability is Ability.RUN_CODE]

@@ -1,4 +1,11 @@
-"""Evaluate Kubernetes RBAC offline.
+"""Evaluate Kubernetes RBAC offline, to learn what a ServiceAccount may do.
+
+A review has no cluster in which to run `kubectl auth can-i`. `Rbac` answers the same question from the roles
+and bindings in Git, and from a copy of the built-in roles such as `edit`. It expands each rule of a role into
+single `Permission`s, such as "delete pods", so that roles can be compared however their rules are grouped.
+
+Where Git does not have the answer, we assume the most access. A role that is missing may allow everything,
+and a namespace such as `${TEAM}` may be any.
 
 The rules follow https://kubernetes.io/docs/reference/access-authn-authz/rbac/, and a property test compares
 the answers with those of kube-apiserver.
@@ -63,7 +70,11 @@ class Permission(NamedTuple):
     def intersect(self, other: Permission) -> Permission | None:
         """Return the requests for API objects that both allow, or None. `other` must not have a `name`."""
         common = []
-        for mine, theirs in zip(self[:3], other[:3], strict=True):
+        for mine, theirs in (
+            (self.verb, other.verb),
+            (self.group, other.group),
+            (self.resource, other.resource),
+        ):
             if theirs in _list_patterns(mine):
                 common.append(mine)
             elif mine in _list_patterns(theirs):
@@ -86,6 +97,7 @@ EVERYTHING: Final = frozenset({Permission(ANY, ANY, ANY), Permission(ANY, URL_GR
 
 @cache
 def _list_patterns(value: str) -> tuple[str, ...]:
+    """Return the entries of a rule that would match a verb, a group or a resource."""
     # Kubernetes accepts `*/scale` for a subresource, but not `pods/*`.
     return value, ANY, f"*/{value.partition('/')[2]}"
 
@@ -127,6 +139,7 @@ class Rbac:
     """The roles and bindings among the deployed `objects`, plus Kubernetes' built-in roles."""
 
     def __init__(self, objects: Iterable[Document]) -> None:
+        # The copies of each role and binding, by kind and name, and then by namespace.
         self._objects: defaultdict[tuple[str, str], dict[str, list[Document]]] = defaultdict(dict)
         self._cluster_roles: list[Document] = []
         # The bindings for each namespace and name of an account. A group has the name `*`.
@@ -136,13 +149,13 @@ class Rbac:
         pending = [*objects, *_load_built_in_roles()]
         for document in pending:
             ref = document.ref
+            # The operator creates roles for each PlatformAgent, which are therefore not in Git.
             if (ref.group, ref.kind) == ("kubeagents.x-k8s.io", "PlatformAgent"):
                 pending += _generate_operator_roles(document)
             if ref.kind not in _KINDS or ref.group not in ("", "rbac.authorization.k8s.io"):
                 continue
-            self._objects[ref.kind, ref.name or ""].setdefault(_namespace_key(ref.namespace), []).append(
-                document
-            )
+            by_namespace = self._objects[ref.kind, ref.name or ""]
+            by_namespace.setdefault(_namespace_key(ref.namespace), []).append(document)
             if ref.kind == "ClusterRole":
                 self._cluster_roles.append(document)
             for namespace, name in list_subjects(document):
@@ -210,6 +223,7 @@ def _namespace_key(namespace: str | None) -> str:
 
 
 def _select(by_namespace: Mapping[str, _T], namespace: str | None) -> list[_T]:
+    """Return the entries that may be in a namespace, including those whose own namespace is unknown."""
     key = _namespace_key(namespace)
     if not key:
         return list(by_namespace.values())
@@ -224,6 +238,7 @@ def _load_built_in_roles() -> list[Document]:
 
 
 def _read_rules(role: Document) -> Permissions:
+    """Expand a role's rules into every combination of their verbs, groups, resources and names."""
     permissions: set[Permission] = set()
     for rule in get_list(role.value, "rules"):
         verbs, names = _read_list(rule, "verbs"), _read_list(rule, "resourceNames") or [""]

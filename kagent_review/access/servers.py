@@ -1,4 +1,16 @@
-"""Work out the abilities that each tool of an MCP server gives."""
+"""Work out the abilities that each tool of an MCP server gives.
+
+An agent knows a server only by its URL. We follow that URL through Services and gateways to the *ends* of its
+route, each of which is a workload in Git, an external host, or a Service whose workload is not in Git. Then
+we ask three sources about each tool, in this order:
+
+1. Our catalog, if it knows the program at that end (`catalog.py`). For a Kubernetes tool, the roles of the
+   program's ServiceAccount limit the result (`powers.py`).
+2. The annotation in which the server's owners classify its tools (`claims.py`).
+3. The server's *pin*, a committed copy of its tool list, which says whether a tool is read-only.
+
+If none of them has an answer, the tool has the ability `unknown`.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +41,6 @@ from kagent_review.access.steps import Step
 from kagent_review.inventory.links.references import is_installation
 from kagent_review.inventory.links.routes import NamespacedName
 
-CHART_DEFAULT: Final = "kagent's chart was not read, and by default it lets"
 CHART_SERVER: Final = "kagent-tool-server"
 """The name of the RemoteMCPServer that kagent's chart creates for kagent-tools."""
 
@@ -46,6 +57,7 @@ class Server:
 
     Attributes:
         origin: Its name, with its manifest if the repository has one.
+        title: What findings call it, such as `server shop/tools`.
         address: Identifies the server across versions, even if its object is renamed.
         login: The credentials that the agent sends to it, by header. A value may be a literal secret.
         pods: The workloads on its route.
@@ -68,6 +80,7 @@ class Server:
     ) -> None:
         self.origin, self.name, self.namespace, self.url = origin, origin.text, namespace, url
         self.address, self.login, self.pin = normalize_address(url, namespace), login, pin
+        self.title = f"server {namespace}/{self.name}"
         self.pinned = pin.tools if pin else {}
         self.pods: list[Pod] = []
         self.accounts: list[Account] = []
@@ -76,7 +89,7 @@ class Server:
         self._prefixes: list[str] = []
         self._unknown_prefixes: list[str] = []
         self._environment, self._accounts = environment, accounts
-        self._apply = cache(self._list_powers_of_effect)
+        self._get_powers_of_effect = cache(self._list_powers_of_effect)
         self.list_powers: Callable[[str], Sequence[Power]] = cache(self._list_powers)  # Agents share servers.
         graph = environment.graph
         if origin.document:
@@ -92,11 +105,13 @@ class Server:
         for workload, account in self.route.accounts_by_workload:
             self._add_workload(workload, account)
         self._add_hosts(headers)
-        self._add_ends()
+        self._add_dead_ends()
+        self._add_prefixes()
         # Behind a gateway, one team's annotation must not classify the tools of another's server.
         self.claims = Claims(self.route.objects if len(self.gaps) <= 1 else filter(None, [origin.document]))
 
     def _add_hosts(self, headers: Headers) -> None:
+        """Record the external hosts on the route. Their options are in the URL's path and in the headers."""
         called, *segments = self.address.split("/")
         options = dict(headers) | dict(self.login) | {f"/{segment}": "true" for segment in segments}
         for host in self.route.external_hosts:
@@ -106,12 +121,17 @@ class Server:
             else:
                 self.gaps.append(Step(f"{host} is an external host"))
 
-    def _add_ends(self) -> None:
+    def _add_dead_ends(self) -> None:
+        """Record the Services whose workloads are not in Git. We know those of kagent's chart by name."""
         for namespace, name in self.route.dead_ends:
             program = recognize_service(KAGENT_TOOLS if self.name == CHART_SERVER else name)
             # The chart's other servers have no roles, and the tools of any other count as unknown anyway.
             is_admin = program is not None and program.name == KAGENT_TOOLS
-            assumption = f"{CHART_DEFAULT} {namespace}/{name} do anything" if is_admin else ""
+            assumption = (
+                f"kagent's chart was not read, and by default it lets {namespace}/{name} do anything"
+                if is_admin
+                else ""
+            )
             # Charts give a Service and its account the same name, and Git may bind roles to that.
             account = self._accounts.find(
                 (namespace, name), Step(""), is_generated=True, assumption=assumption
@@ -121,7 +141,9 @@ class Server:
                 self.programs.append((program, account))
             else:
                 self.gaps.append(Step(f"the path ends at {namespace}/{name}, whose workload was not found"))
-        # A gateway with several targets puts each target's name before the names of its tools.
+
+    def _add_prefixes(self) -> None:
+        """Record a gateway's targets. It offers the tool `search` of `docs` as `docs_search`."""
         for document in self.route.objects:
             for target in get_list(document.value, "spec", "mcp", "targets"):
                 self._prefixes.append(f"{get_field(target, 'name')}_")
@@ -138,6 +160,7 @@ class Server:
         return not all([*programs, *(recognize_service(name) for _, name in route.dead_ends)])
 
     def _add_workload(self, workload: Document, name: NamespacedName) -> None:
+        """Record a workload on the route, with its programs. `name` is that of its ServiceAccount."""
         ref, pod = workload.ref, read_pod(workload, name[0], self._environment)
         # Agents call a Service, so the Deployment behind it may be renamed.
         for service in self._environment.graph.list_services(workload):
@@ -166,7 +189,7 @@ class Server:
         self.programs += ((program, account) for program in pod.programs)
         if not pod.programs:
             text = f"{ref.kind} {ref.name} runs an unknown program"
-            powers = self._apply(ToolEffect(EVERYTHING, escalates=True), account)
+            powers = self._get_powers_of_effect(ToolEffect(EVERYTHING, escalates=True), account)
             allowed = {power.ability for power in powers if not power.assumptions} - {Ability.UNKNOWN}
             if allowed:
                 text += f" as {account}, whose roles allow {', '.join(sorted(allowed))}"
@@ -184,9 +207,8 @@ class Server:
             self.programs and not self.gaps and not any(program.may_have_more for program, _ in self.programs)
         )
         # A pin is the server's own list of its tools, so it leaves no unknown names.
-        return list(
-            dict.fromkeys([*names, *(self.pinned or ([] if is_complete else [*self.claims.by_name, ANY]))])
-        )
+        others = list(self.pinned) if self.pinned or is_complete else [*self.claims.by_name, ANY]
+        return list(dict.fromkeys(names + others))
 
     def is_cataloged(self, tool: str) -> bool:
         """Return whether the catalog describes every program that may answer a call of the tool."""
@@ -217,7 +239,7 @@ class Server:
         for effect, program, account in self.find_effects(tool):
             if not effect:
                 continue
-            for power in self._apply(effect, account):
+            for power in self._get_powers_of_effect(effect, account):
                 # No role measures `write`, so each tool is a grant of its own.
                 own = named_extent(self.address + program.scope, tool)
                 powers.append(power._replace(extent=own) if power.ability is Ability.WRITE else power)
@@ -229,7 +251,7 @@ class Server:
                 powers.append(Power(ability, namespace, extent, (self.claims.step,)))
             if Ability.RUN_CODE in claimed:
                 for account in self.accounts:
-                    powers += self._apply(ToolEffect(EVERYTHING, escalates=True), account)
+                    powers += self._get_powers_of_effect(ToolEffect(EVERYTHING, escalates=True), account)
             return powers
         if pinned and pinned.takes_url:
             powers.append(Power(Ability.SEND_DATA, "", extent, (Step("takes a URL in its pin"),)))
@@ -250,6 +272,7 @@ class Server:
                     yield program.tools[name], program, account
 
     def _list_powers_of_effect(self, effect: ToolEffect, account: Account) -> list[Power]:
+        """Return the abilities that a tool from the catalog gives if its server runs as `account`."""
         powers = []
         for ability in effect.abilities:
             namespace = account.name[0] if ability is Ability.RUN_CODE else ""
@@ -272,7 +295,11 @@ class Server:
 
 
 def normalize_address(url: str, namespace: str) -> str:
-    """Return a URL's `host/path`, with one spelling for all the DNS names of a Service."""
+    """Return a URL's `host/path`, with one spelling for all the DNS names of a Service.
+
+    In the namespace `shop`, both `http://tools:8080/sse` and `http://tools.shop.svc.cluster.local/mcp?a=b`
+    become `tools.shop/mcp`.
+    """
     host, _, path = re.sub(r"^\w+://([^/?#]*@)?|[?#].*", "", url).partition("/")
     host = re.sub(r"(\.svc(\.cluster\.local)?)?\.?(:\d+)?$", "", host.lower())
     if "." not in host and host != "localhost":

@@ -1,4 +1,10 @@
-"""The places in manifests that lead to a grant, or that restrict one."""
+"""Record which fields of which manifests lead to a grant, or restrict it.
+
+It is not enough to tell a reviewer that an agent can read Secrets. They need the path that gives it this
+ability, such as `server tools → ServiceAccount ops/tools → ClusterRole admin`, with a file and a line for
+each part. Each part is a `Step`. Steps are only displayed, and never decide whether two grants are equal, so
+moving a manifest to another file changes no verdict.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +18,7 @@ from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.common.formats.document import Document
 from kagent_render.common.values import value_class
 
+# Two reasons why a grant may not be in effect. See `Grant.assumptions`.
 MAY_NOT_BE_DEPLOYED: Final = "a file on this path may not be deployed"
 NOT_IN_USE: Final = "no agent uses it"
 
@@ -43,9 +50,12 @@ def _locate(document: Document, at: FieldPath) -> SourcePosition:
 
 @value_class
 class Restriction:
-    """Something that restricts a grant, such as a login. `step` is only shown, and never compared.
+    """Something that limits a grant, such as a login. A grant that loses a restriction counts as new.
 
-    If it is a list of allowed addresses or callers, `admits` has that list as JSON.
+    Attributes:
+        value: Identifies the restriction across versions.
+        step: Where it is configured. This is only displayed.
+        admits: If it is a list of allowed addresses or callers, that list as JSON. It may become shorter.
     """
 
     value: Hashable

@@ -2,6 +2,10 @@
 
 pre-commit runs the same command at every stage, and names a range of commits in the environment.
 See https://pre-commit.com/#pre-push.
+
+Merges need care. A developer who merges `main` into a branch stages every risk that was accepted on `main` in
+the meantime, and the hook must not fail on those. So we also compare the result with each merged commit, and
+keep only the risks that none of the parents had.
 """
 
 from __future__ import annotations
@@ -67,6 +71,7 @@ def _list_published_parents(git: GitRunner, base: str, head: str) -> list[str]:
 
 def _keep_common_findings(review: Review, other: Review) -> Review:
     """Keep the findings that grant something which neither parent of a merge had."""
-    # IDs would not do: a finding can mix what the merge itself adds with what one parent had.
+    # We cannot compare the IDs of findings, because one finding can mix what the merge itself adds with what
+    # one parent had.
     new_to_other = frozenset().union(*(finding.granted for finding in other.findings))
     return replace(review, findings=tuple(found for found in review.findings if found.granted & new_to_other))

@@ -1,6 +1,6 @@
 """Write the edits of one object as lines in its manifest's own words, such as `~ model: gpt-a → gpt-b`.
 
-The comparison works on a normalized form of each object (see `objects.py`), and one `Change` may add a whole
+The comparison works on a normalized form of each object (see `content.py`), and one `Change` may add a whole
 mapping. Here we split each change into single values, and give each value the name that its author typed.
 
 The values come from `edits.describe_edit`, which has already hidden their credentials. They are never cut
@@ -22,7 +22,7 @@ from kagent_render.compiler.resolve.approvals import APPROVAL_AMBIGUOUS, APPROVA
 from kagent_render.manifests.objects import get_field, is_foreign_agent
 from kagent_render.manifests.redaction.display import COMMANDS
 from kagent_render.manifests.source_identity import abbreviate_hashes
-from kagent_review.access.hidden import reveal
+from kagent_review.access.hidden import HIDDEN_MARK, reveal
 from kagent_review.access.report import rank_tool_name
 from kagent_review.diff.changes import Change, ChangeKind, Effect, Patch, combine
 from kagent_review.diff.edits import ItemName, split_value
@@ -35,11 +35,11 @@ _MAX_VALUE_CHARS: Final = 1_000
 _MAX_LIST_CHARS: Final = 40
 """Of a longer list, only the items that come or go are shown."""
 _WRAPPERS: Final = re.compile(r"^spec\.(declarative\.|template\.(inline|spec)\.)?")
-"""Matches the keys that nearly all fields of an object start with."""
+"""Matches the keys that nearly all fields of an object start with, such as `spec.declarative.`."""
 _IMPLIED: Final = re.compile(
     r"kind|api(Group|Version)|metadata\.namespace|tools\[.*\]\.(server\.)?(kind|apiGroup)"
 )
-"""Matches the fields of a new object or binding that only repeat what it is."""
+"""Matches the fields that only repeat what a new object or binding is, such as `tools[search].kind`."""
 
 
 @dataclass
@@ -71,6 +71,12 @@ class EditedField:
         """The line without its sign and rules."""
         values = " → ".join(filter(None, [self.old, self.new]))
         return ": ".join(filter(None, [self.name, values])) + (f" ({self.note})" if self.note else "")
+
+    @property
+    def has_hidden_text(self) -> bool:
+        """Whether a value or its diff spells out characters that are invisible in the manifest."""
+        lines = [line for patch in self.patches for line in patch.lines]
+        return any(HIDDEN_MARK in text for text in (self.old, self.new, *lines))
 
 
 def list_fields(changes: Iterable[Change]) -> Iterator[EditedField]:
@@ -156,6 +162,7 @@ def _is_implied(path: tuple[str, ...], value: Any) -> bool:
 
 
 def _describe_replacement(path: tuple[str, ...], old: Any, new: Any) -> Iterator[EditedField]:
+    """Yield one `old → new` line or, for a long list, lines for the items that come and go."""
     lost = [item for item in as_list(old) if item not in as_list(new)]
     gained = [item for item in as_list(new) if item not in as_list(old)]
     # The words of a command mean something only in their order, so a command is always shown whole.
@@ -170,6 +177,7 @@ def _describe_replacement(path: tuple[str, ...], old: Any, new: Any) -> Iterator
 
 
 def _write_field(name: str, path: tuple[str, ...], old: Any, new: Any) -> EditedField:
+    """Format one value in both versions. A value with several lines, or a very long one, becomes a diff."""
     kind = ChangeKind.between(old, new)
     before, after = ("" if value is None else format_value(value) for value in (old, new))
     if before == after and old != new:  # Only the type differs, as between `true` and `"true"`.
@@ -179,9 +187,8 @@ def _write_field(name: str, path: tuple[str, ...], old: Any, new: Any) -> Edited
             SIGNS[kind], name, patches=(Patch("", kind, unified_diff(before, after)),), path=path
         )
     # An abbreviation must not make two values look the same, or hide a part of an address.
-    if abbreviate_hashes(before) != abbreviate_hashes(after) and not re.search(
-        "://|/[0-9a-f]{40}", before + after
-    ):
+    is_address = re.search("://|/[0-9a-f]{40}", before + after)  # A URL, or a path with a commit ID.
+    if not is_address and abbreviate_hashes(before) != abbreviate_hashes(after):
         before, after = abbreviate_hashes(before), abbreviate_hashes(after)
     return EditedField(SIGNS[kind], name, before, after, path=path)
 
@@ -209,7 +216,7 @@ def name_items(value: Any, at: FieldPath) -> tuple[str, ...]:
 
 
 def name_field(path: Sequence[str]) -> str:
-    """Name a field as its manifest does, such as `env[LOG_LEVEL]`, by undoing what `objects.py` moved."""
+    """Name a field as its manifest does, such as `env[LOG_LEVEL]`, by undoing what `content.py` moved."""
     match path:
         case ["tools" | "subAgents", name, "mcp" | "mcpServer" | "agent" | "subAgent", *rest]:
             path = ["tools", ItemName(name), *rest]
@@ -226,6 +233,7 @@ def name_field(path: Sequence[str]) -> str:
         case ["skills", _]:
             path = ["files"]
     text = "".join(f"[{key}]" if isinstance(key, ItemName) else f".{key}" for key in path)
+    # `spec.env[LOG_LEVEL].value` becomes `env[LOG_LEVEL]`.
     return re.sub(r"\]\.value(From)?$", "]", _WRAPPERS.sub("", text.removeprefix(".")))
 
 

@@ -1,4 +1,9 @@
-"""Lead readers to the explanation of each rule, on the web or in the terminal."""
+"""Lead readers to the explanation of each rule, on the web or in the terminal.
+
+A review names the rule behind each risk, such as `[egress]`. In a pull request, we link that name to the
+documentation. Where we do not know the documentation's address, we suggest `diff --explain egress`, which
+prints the same text from a copy inside the package.
+"""
 
 from __future__ import annotations
 

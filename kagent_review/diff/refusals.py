@@ -1,6 +1,8 @@
 """Find the warnings that an edit introduces, and those that mean that kagent will refuse the agent.
 
-The old agent then keeps running, so nothing that the edit takes away is really gone.
+Suppose that a pull request removes a dangerous tool, and also breaks the agent's prompt template. kagent's
+controller refuses the new version, and the old agent keeps running with that tool. The review must therefore
+not say that such an edit narrows access.
 """
 
 from __future__ import annotations
@@ -10,7 +12,7 @@ from dataclasses import replace
 from typing import Final
 
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import as_mapping
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field
 from kagent_review.diff.changes import Change, Effect
 from kagent_review.diff.model import AgentWarning, Subject
@@ -38,24 +40,32 @@ def _list_warnings(agent: AgentVersion) -> Iterator[AgentWarning]:
             # A missing object is a change of its own.
             if not found.reason.endswith("NotFound"):
                 yield AgentWarning(found.reason, found.message, found.reason in _REFUSALS, document)
-        # The compiler sees no Namespaces, so selectors are checked here.
-        allowed, namespace = get_field(document.value, "spec", "allowedNamespaces"), agent.ref.namespace
-        if get_field(allowed, "from") == "Selector" and document.ref.namespace != namespace:
-            copies = agent.side.inventory.graph.find("Namespace", None, namespace)
-            labels = [
-                {
-                    "kubernetes.io/metadata.name": namespace,
-                    **as_mapping(get_field(copy.value, "metadata", "labels")),
-                }
-                for copy in copies
-            ]
-            if labels and not any(
-                matches_selector(allowed.get("selector"), {"metadata": {"labels": known}}) for known in labels
-            ):
-                message = (
-                    f"{document.ref.kind} `{document.ref.name}` does not admit the namespace `{namespace}`"
-                )
-                yield AgentWarning(Reason.REFUSED_BY_KAGENT, message, is_refusal=True)
+        if _rejects_namespace(document, agent):
+            message = (
+                f"{document.ref.kind} `{document.ref.name}`"
+                f" does not admit the namespace `{agent.ref.namespace}`"
+            )
+            yield AgentWarning(Reason.REFUSED_BY_KAGENT, message, is_refusal=True)
+
+
+def _rejects_namespace(shared: Document, agent: AgentVersion) -> bool:
+    """Return whether the selector in an object's `allowedNamespaces` is known to leave out an agent.
+
+    The compiler cannot check this, because it does not read Namespace objects.
+    """
+    allowed, namespace = get_field(shared.value, "spec", "allowedNamespaces"), agent.ref.namespace
+    if get_field(allowed, "from") != "Selector" or shared.ref.namespace == namespace:
+        return False
+    copies = agent.side.inventory.graph.find("Namespace", None, namespace)
+    for copy in copies:
+        # Kubernetes labels every Namespace with its own name.
+        labels = {
+            "kubernetes.io/metadata.name": namespace,
+            **as_mapping(get_field(copy.value, "metadata", "labels")),
+        }
+        if matches_selector(allowed.get("selector"), {"metadata": {"labels": labels}}):
+            return False
+    return bool(copies)
 
 
 def add_warnings(subject: Subject, warnings: tuple[AgentWarning, ...]) -> Subject:
@@ -69,6 +79,7 @@ def add_warnings(subject: Subject, warnings: tuple[AgentWarning, ...]) -> Subjec
 
 
 def _without_narrowing(changes: tuple[Change, ...]) -> tuple[Change, ...]:
+    """Drop the lost abilities, and mark the other narrowing changes as having no effect."""
     kept = []
     for change in changes:
         if change.effect is not Effect.NARROWS:

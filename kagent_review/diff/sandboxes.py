@@ -1,4 +1,9 @@
-"""Say what a sub-agent and its parent come to share when the sub-agent loses its own sandbox."""
+"""Say what a sub-agent and its parent come to share when the sub-agent loses its own sandbox.
+
+A Dedicated sub-agent runs in its own sandbox, with its own Secrets and allowed hosts. A Shared one runs in
+its parent's. Changing that one word in a manifest merges the two sandboxes, so we read the locks to write
+lines such as "sub-agent billing now shares host api.example.com with its parent".
+"""
 
 from __future__ import annotations
 

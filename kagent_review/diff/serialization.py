@@ -1,4 +1,9 @@
-"""Convert a review to the JSON that `diff -o json` prints. `schemas.yaml` describes it."""
+"""Convert a review to the JSON that `diff -o json` prints. `schemas.yaml` describes it.
+
+Scripts depend on these keys, so each is written out here instead of being derived from the classes in
+`model.py`. Two have other names there: a `root` is a project, and `doubts` are caveats. If you remove a key
+or change its meaning, raise `JSON_VERSION`.
+"""
 
 from __future__ import annotations
 
@@ -40,6 +45,7 @@ def review_to_json(review: Review) -> dict[str, Any]:
 
 
 def _agent_to_json(agent: Subject) -> dict[str, Any]:
+    # An agent is named NAMESPACE/HARNESS/NAME, and a PlatformAgent NAMESPACE/NAME.
     namespace, *harness, name = agent.name.split("/")
     return {
         "kind": "Agent" if agent.type is SubjectType.AGENT else "PlatformAgent",

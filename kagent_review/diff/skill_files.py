@@ -1,4 +1,10 @@
-"""Compare the files of two versions of a skill, and say which changes the comparison cannot show."""
+"""Compare the files of two versions of a skill, and say which changes the comparison cannot show.
+
+A skill is a directory of instructions and scripts, such as `SKILL.md` and `scripts/report.py`. It often comes
+from another repository, so the review may be the only place where anyone sees its changes. Text files get a
+line diff. Binary and very large files get only their size and digest, and `list_unshown_files` names them, so
+that `skills.py` can report the skill as not reviewed.
+"""
 
 from __future__ import annotations
 
@@ -34,12 +40,10 @@ _MEDIA: Final = {
 
 def compare_skill_files(before: Package | None, after: Package | None) -> tuple[Patch, ...]:
     """Return a patch for each file that differs. Pass None for a version that lacks the skill."""
-    old, new = (package.files if package is not None else {} for package in (before, after))
-    return tuple(
-        _diff_file(path, old.get(path), new.get(path))
-        for path in sorted(old.keys() | new.keys())
-        if old.get(path) != new.get(path)
-    )
+    old = before.files if before is not None else {}
+    new = after.files if after is not None else {}
+    changed = [path for path in old.keys() | new.keys() if old.get(path) != new.get(path)]
+    return tuple(_diff_file(path, old.get(path), new.get(path)) for path in sorted(changed))
 
 
 def _diff_file(path: str, old: PackageFile | None, new: PackageFile | None) -> Patch:
@@ -47,6 +51,7 @@ def _diff_file(path: str, old: PackageFile | None, new: PackageFile | None) -> P
     if new and new.executable != bool(old and old.executable):
         notes.append("now executable" if new.executable else "no longer executable")
     before, after = _decode_text(old), _decode_text(new)
+    # A binary file that becomes text is shown whole. One that is deleted has no lines to show.
     if after is not None and (before is not None or new):
         notes += ["shown whole"] if before is None else []
         return Patch(path, kind, unified_diff(before or "", after), "; ".join(notes))
@@ -85,7 +90,7 @@ def list_unshown_files(patches: Sequence[Patch], skill: Package, *, has_copy: bo
 
 
 def measure_unshown_by_git(patches: Sequence[Patch], skill: Package, *, has_copy: bool) -> int:
-    """Return how much room in a comment those patches need that only the review can show."""
+    """Estimate the bytes that a comment needs for the patches that Git's own diff does not show."""
     size = 0
     for patch in patches:
         if patch.path in skill.files and not (has_copy and _is_utf8(skill.files[patch.path].data)):
@@ -94,6 +99,7 @@ def measure_unshown_by_git(patches: Sequence[Patch], skill: Package, *, has_copy
 
 
 def _is_media(path: str, file: PackageFile) -> bool:
+    """Return whether a file is an image or a font. Its name is not enough, since a script can have any."""
     starts = _MEDIA.get(path.rpartition(".")[2].lower(), ())
     return file.data.startswith(starts) and not file.executable and not is_text(file.data)
 

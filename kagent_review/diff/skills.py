@@ -1,7 +1,12 @@
 """Read the skills that changed from their sources, and report those that nobody could read.
 
-A lock and a copy can be forged together, so a changed skill is downloaded even if the output has a copy. The
-project is then compiled with the download, which reveals any difference. An unchanged skill costs nothing.
+A manifest pins a skill, for example to a commit of another repository. The rendered output has a copy of the
+skill's files, and the lock has their digest. The author of a pull request could forge both together, so
+`read_changed_skills` downloads each changed skill and compiles the project again, which reveals any
+difference. Unchanged skills are not downloaded.
+
+`list_unreviewed_skills` then reports a *gap*, which fails the rule `unreviewed`, in three cases: a skill's
+files are missing, its digest changed although its pin did not, or its changes cannot be shown in full.
 """
 
 from __future__ import annotations
@@ -13,12 +18,13 @@ from typing import Final, NamedTuple
 from kagent_render.artifacts.fetch import resolve_sources
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.values import fingerprint
 from kagent_render.compiler.model.bundle import ResolvedSkill
 from kagent_render.compiler.resolve.skills import PinnedArtifact, SkillRequest, artifact_fields
 from kagent_render.compiler.tree.usage import collect_templates
 from kagent_render.manifests.hub import ArtifactSource, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.packages.package import PLACEHOLDER, LockedContent, Package
+from kagent_render.manifests.packages.package import PLACEHOLDER, Package
 from kagent_render.manifests.paths import skill_path
 from kagent_render.manifests.source_identity import (
     abbreviate_hashes,
@@ -39,6 +45,8 @@ _MAX_SHOWN_BYTES: Final = 40_000
 
 
 class _SkillKey(NamedTuple):
+    """Identifies a skill across versions. `pair` is the agent, and `member` is the path of its sub-agent."""
+
     project: str
     pair: str
     member: str
@@ -70,10 +78,8 @@ def read_changed_skills(
     results = []
     for project in projects:
         changed = {source_key(use.source) for use in _list_uses(project) if use not in known_uses}
-        changed.update(claim[0] for claim in _list_claims(project) if claim not in known_claims)
-        packages = project.preparation.packages if project.preparation else {}
-        only_locked = [source for source, found in packages.items() if isinstance(found, LockedContent)]
-        wanted = [source for source in only_locked if source_key(source) in changed]
+        changed.update(key for key, _ in set(_list_claims(project)) - known_claims)
+        wanted = [source for source in project.locked_packages if source_key(source) in changed]
         results.append(_download(project, wanted, options, progress) if wanted else project)
     return results
 
@@ -94,18 +100,16 @@ def _list_claims(project: ProjectSnapshot) -> Iterator[tuple[str, object]]:
 
 
 def _list_artifacts(project: ProjectSnapshot) -> Iterator[PinnedArtifact]:
-    if not project.preparation:
-        return
-    for outcome in project.preparation.pairs:
-        if not outcome.attempted:
-            continue
-        for template in outcome.attempted.resolved.values():
-            yield from template.artifacts
+    for outcome in project.outcomes:
+        if outcome.attempted:
+            for template in outcome.attempted.resolved.values():
+                yield from template.artifacts
 
 
 def _download(
     project: ProjectSnapshot, sources: Sequence[ArtifactSource], options: RunOptions, progress: Progress
 ) -> ProjectSnapshot:
+    """Download some artifacts, and return the project as it compiles with them in place of its copies."""
     opened, config = project.opened, project.opened.config
     assert config is not None
     # A pull request chooses the hosts, so CI must not send them credentials.
@@ -140,16 +144,15 @@ def _list_missing_skills(base: Sequence[ProjectSnapshot], head: Sequence[Project
     """Yield a gap for each new or changed skill or plugin that has neither a copy nor a download."""
     known = {use for project in base for use in _list_uses(project)}
     for project in head:
-        for use in sorted(set(_list_uses(project)) - known, key=repr):
-            assert project.preparation is not None
-            found, request = project.preparation.packages[use.source], use.request
-            if not isinstance(found, LockedContent) or request.is_met_by(found.copy):
+        for use in sorted(set(_list_uses(project)) - known, key=fingerprint):
+            locked, request = project.locked_packages.get(use.source), use.request
+            if locked is None or request.is_met_by(locked.copy):
                 continue
             subject = "the plugin" if request.is_plugin else f"the skill `{request.names[0]}`"
             source = abbreviate_hashes(format_source(use.source))
             message = f"{subject} from {source} was not read: {explain_unreviewed(project, use.source)}"
             identity = [source_key(use.source), use.server, sorted(request.names)]
-            yield _build_gap(project, _locate(project, use.source), found.error.reason, message, identity)
+            yield _build_gap(project, _locate(project, use.source), locked.error.reason, message, identity)
 
 
 def _list_contradictions(base: Sequence[ProjectSnapshot], head: Sequence[ProjectSnapshot]) -> Iterator[Gap]:
@@ -157,16 +160,14 @@ def _list_contradictions(base: Sequence[ProjectSnapshot], head: Sequence[Project
     known = {key: digest for project in base for key, digest in _list_digests(project)}
     for project in head:
         changed = {key for key, digest in _list_digests(project) if known.get(key, digest) != digest}
-        if not project.preparation:
-            continue
-        for source, found in project.preparation.packages.items():
+        for source in project.locked_packages:
             names = sorted(name for key, _, name in changed if key == source_key(source))
-            if names and isinstance(found, LockedContent):
+            if names:
                 message = (
                     f"the skill `{names[0]}` changed although its pin did not, so its lock may be forged;"
                     f" its source was not read: {explain_unreviewed(project, source)}"
                 )
-                identity = sorted(map(repr, _list_digests(project)))
+                identity = sorted(map(fingerprint, _list_digests(project)))
                 yield _build_gap(
                     project, _locate(project, source), Reason.ARTIFACT_DIGEST_MISMATCH, message, identity
                 )
@@ -208,13 +209,10 @@ def _list_unshown_skills(base: Sequence[ProjectSnapshot], head: Sequence[Project
 
 
 def _list_skills(project: ProjectSnapshot) -> Iterator[tuple[_SkillKey, ResolvedSkill]]:
-    if not project.preparation:
-        return
-    for outcome in project.preparation.pairs:
-        if not outcome.attempted:
-            continue
-        for member, skill in outcome.attempted.list_skills():
-            yield _SkillKey(project.opened.repo_path, str(outcome.pair), member, skill.name), skill
+    for outcome in project.outcomes:
+        if outcome.attempted:
+            for member, skill in outcome.attempted.list_skills():
+                yield _SkillKey(project.opened.repo_path, str(outcome.pair), member, skill.name), skill
 
 
 def _has_copy(project: ProjectSnapshot, key: _SkillKey, skill: ResolvedSkill) -> bool:
@@ -227,6 +225,7 @@ def _has_copy(project: ProjectSnapshot, key: _SkillKey, skill: ResolvedSkill) ->
 def _build_gap(
     project: ProjectSnapshot, position: SourcePosition, reason: Reason, message: str, identity: object
 ) -> Gap:
+    """Return a gap whose risk ID depends only on `identity`, so that an approval survives other edits."""
     path, grants = project.opened.checkout.to_repository(position.path), digest_units([identity])
     return Gap(path, reason, message, _REMEDY, frozenset(), None, grants=grants, line=position.line)
 
@@ -238,8 +237,8 @@ def explain_unreviewed(project: ProjectSnapshot, source: ArtifactSource) -> str:
 
 
 def _locate(project: ProjectSnapshot, source: ArtifactSource) -> SourcePosition:
-    assert project.preparation is not None
-    for template in collect_templates(outcome.graph for outcome in project.preparation.pairs).values():
+    """Return the position of the first field that refers to an artifact."""
+    for template in collect_templates(outcome.graph for outcome in project.outcomes).values():
         for field, used in artifact_fields(template):
             if used == source:
                 return template.document.position(field)

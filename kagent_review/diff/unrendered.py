@@ -1,6 +1,12 @@
 """Report the projects whose output is not what their manifests render to, under the rule `unreviewed`.
 
-One typo or one forgotten `render` affects many agents, files and environments, but is one finding.
+The risk rules read manifests, but a cluster runs the rendered output. Their verdict means nothing if the two
+disagree, as they do when an author forgets to run `render`, edits the output by hand, or makes a typo that
+stops compilation. `_Problem` lists these cases.
+
+We compute a digest for each disagreement in both versions, and report only the new ones, so that an old
+problem does not block unrelated work. One typo can affect many agents, files and environments, so all
+projects with the same kind of problem share one finding.
 """
 
 from __future__ import annotations
@@ -39,9 +45,10 @@ class _Problem(Enum):
 
 
 def add_project_findings(findings: Sequence[Finding], base: Side, head: Side) -> list[Finding]:
-    """Return the findings about access, after one for each kind of problem that the head's projects have.
+    """Return the findings about the head's projects, followed by the given `findings` about access.
 
-    A problem that the base has too stops no unrelated edit, unless it is a link.
+    A symbolic link in the output is reported even if the base has it too, because its target may have
+    changed.
     """
     new_digests = {}
     for path, project in head.projects.items():
@@ -122,6 +129,7 @@ def _digest_problems(side: Side, project: ProjectSnapshot) -> frozenset[str]:
 
 
 def _classify(project: ProjectSnapshot) -> _Problem:
+    """Return the most serious problem of a project, given that it has one."""
     states = {agent.state for agent in project.subjects.values() if not agent.is_current}
     if LockState.FAILED in (project.project_subject.state, *states):
         return _Problem.INVALID
@@ -131,15 +139,15 @@ def _classify(project: ProjectSnapshot) -> _Problem:
 def _write_finding(
     problem: _Problem, projects: Sequence[ProjectSnapshot], granted: frozenset[str]
 ) -> Finding:
+    """Return one finding for all `projects` with a problem. The digests in `granted` decide its ID."""
     agents, paths = set(), [project.opened.repo_path for project in projects]
     for project in projects:
         for ref, agent in project.subjects.items():
-            is_affected = (
-                agent.state is LockState.FAILED if problem is _Problem.INVALID else not agent.is_current
-            )
-            if is_affected:
+            # A finding about compile errors does not name the agents that are merely stale.
+            if agent.state is LockState.FAILED or (problem is not _Problem.INVALID and not agent.is_current):
                 agents.add(Located("/".join(name_agent(ref)), project.opened.repo_path))
-    # The agents' heading names the projects, unless one has no agent to name.
+    # The review names each agent with its project. If a project has no affected agent, the sentence must name
+    # it.
     is_named = {agent.environment for agent in agents} == set(paths)
     fact = Fact(problem.value.format("" if is_named else format_environments(paths)))
     return Finding(
@@ -169,7 +177,10 @@ def _add_errors(finding: Finding, projects: Sequence[ProjectSnapshot]) -> Findin
 
 
 def _list_errors(projects: Sequence[ProjectSnapshot]) -> list[tuple[Diagnostic, SourcePosition]]:
-    """Return the errors with their positions in the repository. Those of agents follow from the others."""
+    """Return the errors with their positions in the repository.
+
+    Errors about an agent come last, because they usually follow from an error in one of its objects.
+    """
     errors = []
     for project in projects:
         for error in project.diagnostics:
@@ -181,5 +192,6 @@ def _list_errors(projects: Sequence[ProjectSnapshot]) -> list[tuple[Diagnostic, 
 
 
 def _list_broken_builds(side: Side, projects: Sequence[ProjectSnapshot]) -> set[str]:
+    """Return the paths of the unreviewed sources that read a file in which one of `projects` has an error."""
     invalid_files = {position.path for _, position in _list_errors(projects)}
     return {gap.path for gap in side.view.gaps if invalid_files & {gap.path, *gap.inputs}}

@@ -1,20 +1,21 @@
-"""The rule `hidden-text`. See docs/reference/risk.md#hidden-text."""
+"""The rule `hidden-text`, which fails if a model would read new text that a reviewer cannot see.
+
+An edited prompt normally passes the gate, because a person reads it in the pull request. That does not work
+for an instruction in invisible Unicode characters, which `hidden.py` finds. The value of each grant is the
+hidden characters themselves, so editing the visible text around existing ones still passes. See
+docs/reference/risk.md#hidden-text.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from kagent_render.common.formats.document import Document
-from kagent_render.manifests.objects import (
-    walk_fields,
-    walk_strings,
-)
+from kagent_render.manifests.objects import walk_fields, walk_strings
 from kagent_review.access.grants import Grant, Wording
 from kagent_review.access.hidden import list_hidden_runs, reveal
 from kagent_review.access.profiles import Profile
-from kagent_review.access.rules.common import (
-    shared,
-)
+from kagent_review.access.rules.common import shared
 from kagent_review.access.steps import Step, step_at
 
 

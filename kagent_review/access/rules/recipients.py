@@ -19,17 +19,19 @@ from kagent_review.access.steps import Restriction, Step
 from kagent_review.inventory.links.routes import find_addresses
 
 _VERSION: Final = r"/v\d{1,2}((alpha|beta)\d?)?"
+"""Matches the version of an API in a URL's path, such as `/v1` or `/v1beta`."""
 _ROUTING_HEADER: Final = re.compile(
     r"(?<![a-z])(host(name)?|authority|(base)?ur[il]|path|target|rout(e|ing)|upstream|forward(ed)?|proxy|server"
     r"|endpoint|backend|destination|base|provider|account|customer|org(ani[sz]ation)?|project|tenant"
     r"|workspace|config|virtual|cluster)(id)?(?![a-z])"
 )
-"""Matches the names of the headers with which gateways choose an account, or the next server."""
+"""Matches the headers with which gateways choose an account or the next server, such as `x-tenant-id`."""
 _DOMAIN: Final = re.compile(r"(?i)([\w-]+\.)+[a-z]{2,}(/.*)?")
+"""Matches an address without a scheme, such as `api.example.com/v1`."""
 _NEUTRAL_PARAMETER: Final = re.compile(
     r"(?i)(api-version|[\w-]*(key|token|secret|password|sig(nature)?))=.*|"
 )
-"""Matches the parameters that choose no recipient: a version, and a login, which may be rotated."""
+"""Matches the parameters that choose no recipient, such as `api-version=1` and `api_key=...`, or nothing."""
 
 
 def identify_recipient(connection: Connection, environment: Environment) -> frozenset[Restriction]:
@@ -64,6 +66,7 @@ def list_routing_headers(connection: Connection) -> frozenset[tuple[str, str]]:
 def _parse(address: str) -> Url | None:
     """Parse an address as manifests write it: perhaps without a scheme, or with a login or a variable."""
     text = address if "://" in address else f"http://{address}"
+    # Drop `user:password@`, and turn `${DOMAIN}` into `_DOMAIN_`, so that the rest can be parsed.
     text = re.sub(r"^(\w+://)[\w.~%:!$&'()*+,;=-]*@", r"\1", text)
     return parse_url(re.sub(r"\$\{(\w+)(\.\.\.)?\}", r"_\1_", text))
 

@@ -1,4 +1,12 @@
-"""The rule `unreviewed`. See docs/reference/risk.md#unreviewed."""
+"""The rule `unreviewed`, which fails if something changes that may affect agents and that we cannot read.
+
+If Terraform installs kagent, or a chart cannot be downloaded, the other rules see nothing, and their silence
+must not count as a pass. The inventory calls each such thing a *gap*, and computes digests of its content. We
+make each digest a grant, so a gap passes for as long as it stays the same. The digests leave out comments,
+and values that only tune a program, such as replicas and timeouts.
+
+See docs/reference/risk.md#unreviewed.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +22,7 @@ from kagent_render.manifests import v0
 from kagent_review.access.grants import Grant, Wording
 from kagent_review.access.known_fields import list_unknown_fields
 from kagent_review.access.profiles import Profile
-from kagent_review.access.rules.common import (
-    shared,
-)
+from kagent_review.access.rules.common import shared
 from kagent_review.access.rules.source import list_server_grants
 from kagent_review.access.steps import MAY_NOT_BE_DEPLOYED, Restriction, Step, freeze, step_at
 from kagent_review.inventory.delivery import POLICY
@@ -30,14 +36,7 @@ _SERVER_ACCESS: Final = re.compile(
 
 
 def list_grants(profile: Profile) -> Iterator[Grant]:
-    """Grant the content, without comments, of something that we could not read and that matters.
-
-    It defines agents, installs or configures kagent, or names an account on an agent's path. An unknown field
-    of a kagent kind counts too, as do excluded files and output that the manifests do not explain. Helm
-    values and variables for image tags, resources, replicas, scheduling, timeouts, keep-alives, logging,
-    license keys and model names do not, nor does turning off one of kagent's bundled agents. Dropping a
-    chart's unreviewed values or patches counts, and so does any missing file in a build with kagent objects.
-    """
+    """Yield grants for gaps, kagent-apply's access settings, unreadable chart values and unknown fields."""
     yield from _list_gap_grants(profile)
     yield from list_server_grants(profile, _SERVER_ACCESS)
     for source in profile.sources:
@@ -51,7 +50,7 @@ def list_grants(profile: Profile) -> Iterator[Grant]:
 
 def _list_gap_grants(profile: Profile) -> Iterator[Grant]:
     # A gap has a digest for each release (its chart, version, name, namespace and values), YAML document,
-    # Terraform block or command. `_TUNING` in inventory/units.py lists the values that are left out.
+    # Terraform block or command. See `inventory/units.py`.
     for gap in profile.gaps:
         is_left_out = gap.source in profile.environment.left_out
         # Nothing deploys it, and nobody could apply it by hand. It counts once it is repaired or listed.
@@ -70,14 +69,16 @@ def _list_gap_grants(profile: Profile) -> Iterator[Grant]:
 
 
 def _list_missing_overrides(source: HelmSource) -> Iterator[Grant]:
-    """Treat the values and patches that a chart was built without as restrictions.
+    """Treat the values and patches that we could not apply to a chart as restrictions.
 
-    The build would look the same once they are dropped.
+    For example, values in an encrypted Secret may turn off a tool. If a pull request stops using that Secret,
+    our build of the chart stays the same, but the cluster's does not.
     """
     release = source.release
-    restrictions = set()
-    for key, name in source.overrides.items():
-        restrictions.add(Restriction(key, Step(f"{name}, which may have restricted it")))
+    restrictions = [
+        Restriction(key, Step(f"{name}, which may have restricted it"))
+        for key, name in source.overrides.items()
+    ]
     grant = Grant(
         (release.namespace, release.name),
         Wording(f"release {release.name}"),
