@@ -1,15 +1,20 @@
-"""Check a compiled PlatformAgent's plugins: their `targetProfile`, mounts, config size and images."""
+"""Check a compiled PlatformAgent's plugins: their `targetProfile`, mounts, config size and images.
+
+Kubernetes accepts many plugins that then do nothing, such as one for a profile that is never created, or one
+whose image lacks `plugin.yaml`. These checks find such mistakes before the commit. `check_agent` looks at the
+manifests, and `check_images` at what the registries returned. `model.py` explains profiles.
+"""
 
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from functools import partial
 from typing import Final
 
 from kagent_render.agentplugin.config import CONFIG_FIELD, MAX_CONFIG_BYTES
 from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION, config_map_data
-from kagent_render.agentplugin.environment import check_environment
+from kagent_render.agentplugin.environment import check_environment, plugin_variables
 from kagent_render.agentplugin.model import (
     PLATFORM_PROFILE,
     UPSTREAM,
@@ -66,6 +71,7 @@ def check_replaced_entries(compiled: CompiledAgent) -> Iterator[Diagnostic]:
 def report_assumptions(compiled: CompiledAgent) -> Iterator[Diagnostic]:
     """Say what could not be checked about plugins for the operator, which knows its cluster and its agent."""
     agent = compiled.agent
+    # These notes apply to the whole agent, so they are shown only once, on its first plugin.
     for plugin in compiled.rendered[:1]:
         report = partial(plugin.document.diagnostic, Reason.PLUGIN_NOT_CHECKED, severity=Severity.INFO)
         if compiled.note:
@@ -173,7 +179,8 @@ def check_images(
         current: Fresh registry responses for pinned images, if any were requested.
         defined: The names of the environment variables that the kube-agents operator sets.
     """
-    plugins, variables = _plugin_names_by_profile(compiled), _defined_variables(compiled, defined)
+    plugins = _plugin_names_by_profile(compiled)
+    variables = {*defined, *(variable.name for variable in plugin_variables(compiled.rendered))}
     for plugin in compiled.rendered:
         image = compiled.images.get(plugin.image)
         if image is None:
@@ -192,7 +199,13 @@ def _report_tag(
 ) -> Diagnostic:
     """Warn that a plugin's image tag now points to another digest, was deleted, or could change later."""
     if before is not None and isinstance(now, PullFailure):
-        return _report_deleted_tag(plugin, before.digest, now)
+        return _image_warning(
+            plugin,
+            Reason.IMAGE_TAG_MOVED,
+            f"`{plugin.image}` is locked to `{abbreviate_hashes(before.digest)}`, but the tag was deleted:"
+            f" {now.cause}",
+            f"pin it as `{plugin.image}@{before.digest}`",
+        )
     if before is not None and isinstance(now, PluginImage) and before.digest != now.digest:
         return _report_moved_tag(plugin, image, before.digest, now.digest)
     return _image_warning(
@@ -213,15 +226,6 @@ def _report_moved_tag(plugin: AgentPlugin, image: PluginImage, before: str, now:
         f"review the new image, or {pin_hint}"
         if updated
         else f"run `kagent-render render --update-images` to accept the new image, or {pin_hint}",
-    )
-
-
-def _report_deleted_tag(plugin: AgentPlugin, before: str, now: PullFailure) -> Diagnostic:
-    return _image_warning(
-        plugin,
-        Reason.IMAGE_TAG_MOVED,
-        f"`{plugin.image}` is locked to `{abbreviate_hashes(before)}`, but the tag was deleted: {now.cause}",
-        f"pin it as `{plugin.image}@{before}`",
     )
 
 
@@ -255,13 +259,20 @@ def _check_dependencies(
     plugin: AgentPlugin, manifest: HermesManifest, installed: Collection[str], variables: Collection[str]
 ) -> Iterator[Diagnostic]:
     """Warn if a plugin's `plugin.yaml` requires plugins or environment variables that the agent lacks."""
-    plugins, env = _missing(manifest.requires_plugins, installed), _missing(manifest.requires_env, variables)
-    if plugins or env:
+    missing_plugins = [f"the plugin `{name}`" for name in manifest.requires_plugins if name not in installed]
+    missing_variables = [f"the variable `{name}`" for name in manifest.requires_env if name not in variables]
+    actions = []
+    if missing_plugins:
+        profile = f"with `targetProfile: {plugin.profile}`" if plugin.profile else "without `targetProfile`"
+        actions.append(f"add an AgentPlugin {profile} for each plugin")
+    if missing_variables:
+        actions.append("set each variable in `spec.env`")
+    if actions:
         yield _image_warning(
             plugin,
             Reason.PLUGIN_DEPENDENCY_MISSING,
-            f"`{plugin.image}` has missing dependencies: {_format_dependencies(plugins, env)}",
-            _dependency_hint(plugin, plugins, env),
+            f"`{plugin.image}` has missing dependencies: {', '.join(missing_plugins + missing_variables)}",
+            " and ".join(actions),
         )
 
 
@@ -279,26 +290,6 @@ def _plugin_names_by_profile(compiled: CompiledAgent) -> dict[str, set[str]]:
         if image is not None and image.manifest is not None:
             profile_names.add(image.manifest.name)
     return names
-
-
-def _defined_variables(compiled: CompiledAgent, defined: Collection[str]) -> set[str]:
-    return {*defined, *(variable.name for plugin in compiled.rendered for variable in plugin.env)}
-
-
-def _missing(required: Iterable[str], available: Collection[str]) -> list[str]:
-    return [name for name in required if name not in available]
-
-
-def _format_dependencies(plugins: list[str], env: list[str]) -> str:
-    named = [f"the plugin `{name}`" for name in plugins] + [f"the variable `{name}`" for name in env]
-    return ", ".join(named)
-
-
-def _dependency_hint(plugin: AgentPlugin, plugins: list[str], env: list[str]) -> str:
-    profile = f"with `targetProfile: {plugin.profile}`" if plugin.profile else "without `targetProfile`"
-    actions = [f"add an AgentPlugin {profile} for each plugin"] if plugins else []
-    actions += ["set each variable in `spec.env`"] if env else []
-    return " and ".join(actions)
 
 
 def _image_warning(plugin: AgentPlugin, reason: Reason, message: str, hint: str) -> Diagnostic:

@@ -1,4 +1,9 @@
-"""Render a compiled PlatformAgent as a kustomize Component, for those who do not run the operator."""
+"""Render a compiled PlatformAgent as a kustomize Component, for those who do not run the operator.
+
+The operator would add each plugin to the agent's ConfigMap and to its workload. The Component makes the same
+changes with two patches: `configmap.yaml` has the merged configuration, and `gateway.yaml` has the volumes,
+mounts and variables. Users add the Component to the overlay that deploys their agent.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +16,7 @@ from kagent_render.common.formats.yaml_writer import ALLOWLIST_COMMENT, dump_yam
 from kagent_render.compiler.output.plan import HEADER
 from kagent_render.compiler.targets.base import flux_annotations
 from kagent_render.manifests.hub import PluginEnvVar
+from kagent_render.manifests.objects import walk_keys_and_strings
 
 CONFIG_MAP_FILE: Final = "configmap.yaml"
 GATEWAY_FILE: Final = "gateway.yaml"
@@ -98,6 +104,7 @@ def _patch_target(compiled: CompiledAgent, suffix: str) -> dict[str, str]:
 
 
 def _escape_regex(name: str) -> str:
+    """Escape a name such as `team.bot`, in which kustomize would let the dot match any character."""
     return _REGEX_SPECIAL.sub(r"\\\g<0>", name)
 
 
@@ -109,7 +116,7 @@ def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
         "kind": "ConfigMap",
         "metadata": {
             "name": f"{compiled.agent.name}-config",
-            **({"annotations": annotations} if annotations else {}),
+            **_omit_empty(annotations=annotations),
         },
         "data": dict(sorted(compiled.data.items())),
     }
@@ -123,13 +130,13 @@ def gateway_patch(compiled: CompiledAgent) -> dict[str, Any]:
     plugin cannot refer to the operator's variables.
     """
     template = {**_pod_metadata(compiled), **_pod_spec(compiled)}
-    annotations = flux_annotations([str(template)])
+    annotations = flux_annotations(walk_keys_and_strings(template))
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
         "metadata": {
             "name": f"{compiled.agent.name}-gateway",
-            **({"annotations": annotations} if annotations else {}),
+            **_omit_empty(annotations=annotations),
         },
         **({"spec": {"template": template}} if template else {}),
     }
@@ -158,16 +165,18 @@ def _pod_spec(compiled: CompiledAgent) -> dict[str, Any]:
             for volume in compiled.volumes
         ],
     )
-    return {"spec": pod} if pod else {}
+    return _omit_empty(spec=pod)
 
 
-def _omit_empty(**lists: list[Any]) -> dict[str, list[Any]]:
-    return {name: items for name, items in lists.items() if items}
+def _omit_empty(**fields: Any) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value}
 
 
 def _volume_patch(volume: PluginVolume) -> dict[str, Any]:
-    reference = {"reference": volume.reference} if volume.reference else {}
-    return {"name": volume.name, "image": {**reference, "pullPolicy": volume.pull_policy}}
+    return {
+        "name": volume.name,
+        "image": {**_omit_empty(reference=volume.reference), "pullPolicy": volume.pull_policy},
+    }
 
 
 def _init_container(volume: PluginVolume) -> dict[str, Any]:

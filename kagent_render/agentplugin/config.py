@@ -1,5 +1,9 @@
 """Parse and check the `spec.config` of plugins, and define how two configurations merge.
 
+`spec.config` is YAML text, such as `platforms: {slack: {enabled: true}}`, which the operator merges into the
+agent's own configuration. A mistake in it does not stop the deployment: the operator drops keys that it does
+not allow, and one plugin can overwrite another's setting. `check_configs` reports such losses.
+
 The rules are those of the kube-agents operator. `configmap.py` does the real merge; the checks replay it.
 Diagnostics mention keys but never values, because a value may be a credential.
 """
@@ -181,6 +185,7 @@ def _merge_into(base: dict[str, Any], extra: Mapping[str, Any], lists: _ListMerg
 
 
 def _copy(value: Any) -> Any:
+    """Copy a value. Unlike `copy.deepcopy`, this gives each use of a YAML alias its own copy."""
     if isinstance(value, dict):
         return {key: _copy(entry) for key, entry in value.items()}
     return [_copy(item) for item in value] if isinstance(value, list) else value
@@ -338,7 +343,9 @@ def _find_unreadable(value: Any, path: FieldPath) -> Iterator[FieldPath]:
             else:
                 yield from _find_unreadable(entry, (*path, key))
     elif isinstance(value, list):
-        yield from dict.fromkeys(path for item in value for _ in _find_unreadable(item, path))
+        # A list is reported once, as a whole.
+        if any(list(_find_unreadable(item, path)) for item in value):
+            yield path
     elif value in _SPECIAL_SCALARS:
         yield path
 
@@ -368,12 +375,10 @@ def _report_invalid(plugin: AgentPlugin, config: PluginConfig) -> Diagnostic:
 def _report_dropped(plugin: AgentPlugin, keys: Sequence[str]) -> Diagnostic:
     allowed = format_names(ALLOWED_SUBTREES)
     message = f"the operator ignores {format_names(keys)}, because a plugin may set only {allowed}"
-    misspelled = [
-        (key, name) for key in keys for name in ALLOWED_SUBTREES if key.lower().replace("-", "_") == name
-    ]
-    hint = (
-        f"rename it to `{misspelled[0][1]}`" if misspelled else "remove the ignored keys from `spec.config`"
-    )
+    # Recognize another spelling of an allowed key, such as `Platform-Toolsets`.
+    normalized = (key.lower().replace("-", "_") for key in keys)
+    intended = next((name for name in normalized if name in ALLOWED_SUBTREES), None)
+    hint = f"rename it to `{intended}`" if intended else "remove the ignored keys from `spec.config`"
     position = config_position(plugin, *((key,) for key in keys))
     return _config_diagnostic(plugin, Reason.PLUGIN_CONFIG_DROPPED, message, hint, position)
 

@@ -3,6 +3,9 @@
 A profile is one of several named agent configurations in the same pod. `managed-config.yaml`
 applies to all of them. Each profile can also have an overlay: a YAML file that the pod merges
 over that profile's configuration from the container image.
+
+The constants and fixed settings below are the operator's own, from the commit that `model.UPSTREAM` names. We
+need them because a patch can replace only a whole entry of the ConfigMap.
 """
 
 from __future__ import annotations
@@ -45,8 +48,6 @@ _FRONT_DOOR_TOOLSETS: Final = (
     "memory",
 )
 _FRONT_DOOR_PLUGINS: Final = ("session_store", "session_otel_bridge", "legacy_slash_commands")
-_WAKE_ON: Final = ("gave_up", "crashed", "timed_out", "blocked")
-_DISPATCH_INTERVAL: Final = 5  # seconds
 _MAX_IN_PROGRESS: Final = 2
 
 
@@ -195,7 +196,13 @@ def front_door_overlay(agent: PlatformAgent) -> dict[str, Any]:
             "slack": list(_FRONT_DOOR_TOOLSETS),
         },
         "plugins": {"enabled": list(_FRONT_DOOR_PLUGINS)},
-        "kanban": _kanban(agent.max_in_progress),
+        "kanban": {
+            "dispatch_in_gateway": True,
+            "auto_subscribe_on_create": True,
+            "dispatch_interval_seconds": 5,
+            "wake_on_events": ["gave_up", "crashed", "timed_out", "blocked"],
+            "max_in_progress": _MAX_IN_PROGRESS if agent.max_in_progress is None else agent.max_in_progress,
+        },
     }
 
 
@@ -204,13 +211,3 @@ def kanban_overlay(agent: PlatformAgent) -> Mapping[str, Any]:
     if agent.max_in_progress is None:
         return {}
     return {"kanban": {"max_in_progress": agent.max_in_progress}}
-
-
-def _kanban(max_in_progress: int | None) -> dict[str, Any]:
-    return {
-        "dispatch_in_gateway": True,
-        "auto_subscribe_on_create": True,
-        "dispatch_interval_seconds": _DISPATCH_INTERVAL,
-        "wake_on_events": list(_WAKE_ON),
-        "max_in_progress": _MAX_IN_PROGRESS if max_in_progress is None else max_in_progress,
-    }

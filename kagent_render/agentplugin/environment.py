@@ -1,5 +1,9 @@
 """Merge and check the environment variables that plugins add to the agent's container.
 
+All of an agent's plugins run in one container, so their variables can clash with each other and with the
+operator's. The operator sets some variables before those of the plugins, which may override them, and others
+afterwards, which are reserved. The lists below follow the commit that `model.UPSTREAM` names.
+
 Diagnostics never include a variable's value.
 """
 
@@ -154,6 +158,7 @@ def _find_conflicts(definitions: Sequence[PluginVariable]) -> Iterator[Diagnosti
 
 
 def _content(entry: PluginVariable) -> object:
+    """Return what a variable is set to. Kubernetes treats a missing `value` as an empty one."""
     return entry.variable.value or "", entry.variable.source
 
 

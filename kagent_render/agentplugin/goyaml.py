@@ -2,6 +2,8 @@
 
 That library wraps yaml.v2, a port of libyaml. Given the same key order and scalar styles, libyaml's emitter
 therefore produces the same bytes.
+
+The exact bytes matter because the text becomes an entry of the agent's ConfigMap, which we must reproduce.
 """
 
 from __future__ import annotations
@@ -27,6 +29,7 @@ _END_MARK: Final = "...\n"
 _WIDTH: Final = 80
 _MIN_INT64: Final = -(2**63)
 _MAX_UINT64: Final = 2**64 - 1
+# YAML 1.1 reads text such as `12:30` as a number in base 60, so yaml.v2 quotes it.
 _SEXAGESIMAL: Final = re.compile(r"[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+(?:\.[0-9_]*)?")
 
 _INT64_OFFSET: Final = 2**63
@@ -65,8 +68,9 @@ def _node_events(value: Any) -> Iterator[Event]:
 
 
 def _scalar_event(value: Any) -> Event:
-    text, style = (value, _string_style(value)) if isinstance(value, str) else (_format_scalar(value), None)
-    return events.ScalarEvent(None, None, (True, True), text, style=style)
+    text = value if isinstance(value, str) else _format_scalar(value)
+    style = _string_style(value) if isinstance(value, str) else None
+    return events.ScalarEvent(anchor=None, tag=None, implicit=(True, True), value=text, style=style)
 
 
 def _string_style(text: str) -> str | None:
@@ -99,10 +103,10 @@ def natural_order(keys: Iterable[str]) -> list[str]:
 
 
 def _compare_keys(one: str, other: str) -> int:
-    index = next((index for index, (a, b) in enumerate(zip(one, other, strict=False)) if a != b), None)
-    if index is None:
-        return len(one) - len(other)
-    return -1 if _sort_weight(one, other, index) < _sort_weight(other, one, index) else 1
+    for index in range(min(len(one), len(other))):
+        if one[index] != other[index]:
+            return -1 if _sort_weight(one, other, index) < _sort_weight(other, one, index) else 1
+    return len(one) - len(other)
 
 
 def _sort_weight(text: str, other: str, index: int) -> tuple[int, ...]:

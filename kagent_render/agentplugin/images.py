@@ -1,4 +1,8 @@
-"""Resolve the image references of AgentPlugins to digests, from the locks or from the registries."""
+"""Resolve the image references of AgentPlugins to digests, from the locks or from the registries.
+
+A tag such as `tools:v1` can move, but what was reviewed must not. This module decides when to keep the digest
+in a lock, and when to ask the registry again. `registry.py` does the asking.
+"""
 
 from __future__ import annotations
 
@@ -46,6 +50,7 @@ def select_images(
     from the local cache and the tags are not checked.
     """
     locked = {name: image for name, image in locks.pinned.items() if name not in options.unlocked_images}
+    # `verify --offline` inspects the locked images again, from the cache.
     if options.refresh and not options.downloads_everything:
         return ResolvedImages(
             _resolve_as_locked(references, locked, context, require_contents=True),
@@ -55,9 +60,11 @@ def select_images(
     outcomes = resolve_images(references, {} if options.resolves_image_tags else locked, context)
     unreachable = {} if options.downloads_everything else _unreachable_images(outcomes)
     selected = {**outcomes, **{name: _uninspected_image(name) for name in unreachable}}
+    # `render` and `check` have looked up only the images that no lock pins.
     if not options.resolves_image_tags:
         selected.update(find_unpullable((locked[name] for name in references if name in locked), context))
         return ResolvedImages(selected, locked, unverified=unreachable, lock_errors=locks.damaged)
+    # Every tag was looked up. `--update-images` takes the new digests, while `verify` keeps the locked ones.
     current = {name: image for name, image in outcomes.items() if not isinstance(image, ArtifactError)}
     if not options.update_images:
         selected.update(_resolve_moved_tags(locked, current, context))

@@ -1,4 +1,8 @@
-"""Build the files in a PlatformAgent's output directory, for whatever `spec.pluginTarget` names."""
+"""Build the files in a PlatformAgent's output directory, for whatever `spec.pluginTarget` names.
+
+If the kube-agents operator runs the agent, the output is the AgentPlugins themselves, with their images
+pinned by digest. Otherwise it is a kustomize Component that does the operator's work. Both come with a lock.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""The `add-skill` command."""
+"""The `add-skill` command, which saves the user from writing a skill's source and pin by hand.
+
+It works out the item for `spec.skills`, appends it to the manifest without disturbing comments, and renders
+every project that reads that file. A local skill normally needs no pin, because `render` copies it into the
+output. If the runtime clones its skills instead, the item first names a branch, which `upgrade` then replaces
+with a commit.
+"""
 
 from __future__ import annotations
 
@@ -95,6 +101,7 @@ def command(options: CliOptions, source: str, template: str, wanted: tuple[str, 
         entries, ref = _describe_published(source, ref, wanted, report.project, options)
     edit = _append_skills(report.project.directory, chosen, entries, ref, needs_commit=needs_commit)
     others = select_other_readers(options, edit.path)
+    # The edit is undone when this block ends, unless a successful render calls `pop_all`.
     with ExitStack() as rollback:
         write_edits([edit])
         rollback.callback(write_edits, [FileEdit(edit.path, edit.after or b"", edit.before)])
@@ -183,6 +190,7 @@ def _describe_skill(directory: Path, repository: Path | None, *, needs_commit: b
 
 
 def _choose_template(report: ProjectReport, wanted: str) -> AgentTemplate:
+    """Return the template called `NAME` or `NAMESPACE/NAME` or, without a name, the only root agent."""
     templates = list_templates(report.compilation.preparation.index) if report.compilation else []
     by_name = {f"{template.namespace}/{template.name}": template for template in templates}
     children = set[str]()
@@ -190,9 +198,10 @@ def _choose_template(report: ProjectReport, wanted: str) -> AgentTemplate:
         children |= {
             f"{parent.namespace}/{tool.template}" for tool in parent.tools if isinstance(tool, AgentBinding)
         }
-    names = [
-        name for name in by_name if (f"/{name}".endswith(f"/{wanted}") if wanted else name not in children)
-    ]
+    if wanted:
+        names = [name for name in by_name if wanted in (name, by_name[name].name)]
+    else:
+        names = [name for name in by_name if name not in children]
     if not by_name:
         hint = "run `kagent-render check`; for a kagent 0.x Agent, edit `spec.skills.gitRefs`"
         raise RenderError("the project has no valid AgentTemplate", hint)
@@ -242,6 +251,7 @@ def _append_skills(
 
 
 def _add_comment(entry: dict[str, Any], follows: str) -> Any:
+    """Return an item with the ref that `upgrade` should follow, as in `commit: 1a2b... # main`."""
     styled = add_styles(entry)
     if follows:
         # As in `upgrade`, the commit is quoted only if it looks like a number.

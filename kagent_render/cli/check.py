@@ -1,4 +1,8 @@
-"""The `check` command."""
+"""The `check` command, which fails if the rendered files do not follow from the manifests.
+
+`Project.check` does the work, and this module prints the result. `verify` and `watch --check` reuse both
+steps.
+"""
 
 from __future__ import annotations
 

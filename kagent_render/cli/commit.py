@@ -1,4 +1,7 @@
-"""The `commit` command."""
+"""The `commit` command, which keeps the rendered output on a branch of its own.
+
+`kagent_render.gitops.branch` does the work. This module parses the arguments and prints the result.
+"""
 
 from __future__ import annotations
 
@@ -93,7 +96,13 @@ def command(
     if options.offline and remote is not None:
         raise click.UsageError("`--push` cannot be used with `--offline`")
     request = CommitRequest(
-        branch, remote, message, keep_going, forward, dry_run or options.locked, allow_empty
+        branch,
+        remote,
+        message,
+        keep_going=keep_going,
+        forward=forward,
+        dry_run=dry_run or options.locked,
+        allow_empty=allow_empty,
     )
     with show_progress(options) as progress:
         result = commit_output(request, options, progress)

@@ -1,4 +1,9 @@
-"""The `migrate` command."""
+"""The `migrate` command, which rewrites manifests of kagent 0.x for kagent 1.0.
+
+`kagent_render.migrate` plans all the edits in memory. This module prints the plan's problems, stops unless
+the user has accepted what would be lost, and only then writes. Several files cannot be replaced atomically,
+so an interrupted run leaves a recovery file, which says how to restore them.
+"""
 
 from __future__ import annotations
 
@@ -87,10 +92,9 @@ def command(
     errors = [problem for problem in migration.problems if problem.diagnostic.is_error]
     if not migration.edits:
         if errors:
-            can_skip = not keep_going and any(error.source for error in errors)
-            hint = "fix the errors above" + (
-                ", or pass `--keep-going` to convert the other Agents" if can_skip else ""
-            )
+            hint = "fix the errors above"
+            if not keep_going and any(error.source for error in errors):
+                hint += ", or pass `--keep-going` to convert the other Agents"
             print_error("nothing was migrated", hint)
             raise SystemExit(ExitCode.FINDINGS)
         click.echo("nothing to migrate: found no `kagent.dev/v1alpha2` Agents", err=True)
@@ -129,9 +133,8 @@ def _print_problems(migration: Migration, options: CliOptions) -> None:
         unique = {}
         for diagnostic in (problem.diagnostic for problem in problems):
             is_shared = (diagnostic.is_error and diagnostic.object) or is_shell_warning(diagnostic)
-            unique[diagnostic.message, None if is_shared else (diagnostic.source, diagnostic.field)] = (
-                diagnostic
-            )
+            place = None if is_shared else (diagnostic.source, diagnostic.field)
+            unique[diagnostic.message, place] = diagnostic
         report = ProjectReport(problems[-1].project, list(unique.values()))
         print_project_heading(report, options, named=len(by_project) > 1)
         print_diagnostics(report, options)
@@ -150,6 +153,7 @@ def _print_summary(migration: Migration, *, dry_run: bool) -> None:
         lines.append(
             f"left {plural(len(migration.remaining), 'agent')} on kagent 0.x, for the reasons above:"
         )
+        # The order is reversed so that each agent's first error is the one that remains.
         errors = {
             problem.source: problem.diagnostic
             for problem in reversed(migration.problems)

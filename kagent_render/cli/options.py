@@ -1,4 +1,9 @@
-"""Command line options that several commands share."""
+"""Command line options that several commands share.
+
+A command lists the ones that it accepts, as in `@shared_options(path_argument, offline_option)`. The
+decorator rejects combinations that contradict each other, and passes all the values as one `CliOptions`, so
+an option means the same in every command.
+"""
 
 from __future__ import annotations
 

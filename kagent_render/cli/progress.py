@@ -1,4 +1,8 @@
-"""Show a spinner and a progress bar on the terminal during slow commands."""
+"""Show a spinner and a progress bar on the terminal during slow commands.
+
+Most runs end too soon to need either, and importing rich would slow them down. So the pipeline's callback
+only stores the current step, and a timer starts drawing if the command is still running a moment later.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,6 @@ def show_progress(options: CliOptions) -> Iterator[Progress]:
         yield no_progress
         return
     line = ProgressLine(color=options.color)
-    line.start()
     try:
         yield line.update
     finally:
@@ -36,7 +39,7 @@ def show_progress(options: CliOptions) -> Iterator[Progress]:
 
 
 class ProgressLine:
-    """A temporary status line on stderr. It can be updated from any thread."""
+    """A temporary status line on stderr, which appears after a delay. Any thread can update it."""
 
     def __init__(self, *, color: bool) -> None:
         self._color = color
@@ -46,9 +49,6 @@ class ProgressLine:
         self._stopped = False
         self._timer = threading.Timer(_DELAY_SECONDS, self._show)
         self._timer.daemon = True
-
-    def start(self) -> None:
-        """Show the progress line after a short delay, so that fast commands never display it."""
         self._timer.start()
 
     def update(self, text: str, fraction: float | None = None) -> None:

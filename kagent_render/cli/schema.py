@@ -1,4 +1,8 @@
-"""The `schema` command."""
+"""The `schema` command, which exports JSON Schemas.
+
+The schemas of manifests are generated from the models that validate them, so an editor agrees with `render`.
+A team can commit them with `--write`, and use `--check` in CI to notice when a new release changes them.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.yaml_reader import read_first_value
 from kagent_render.common.fs import OutputError
 from kagent_render.manifests.json_schema import SPEC_MODELS, Schema, build_schema, build_schema_files
-from kagent_render.pipeline.disk import DiskOutput, stale_files, write_file
+from kagent_render.pipeline.disk import DiskOutput, write_file
 
 _DIRECTORY = click.Path(file_okay=False, path_type=Path)
 _COMMANDS = ("show", "diff")
@@ -77,7 +81,7 @@ def _sync(directory: Path, *, write: bool) -> list[str]:
     try:
         if directory.exists():
             with DiskOutput(directory, "") as output:
-                stale = stale_files(files, output)
+                stale = [path for path, data in files.items() if not output.has_content(path, data)]
     except OSError as error:
         raise RenderError(f"cannot open `{printable(str(directory))}`: {error.strerror}") from None
     except OutputError as error:

@@ -1,4 +1,8 @@
-"""The `verify` command."""
+"""The `verify` command, which compares the committed output with the sources that it pins.
+
+It is `check` with the option `refresh`, which trusts no copy in the output, followed by a lookup of each
+pinned image and release tag.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""The `watch` command."""
+"""The `watch` command, which renders or checks a project again after each edit.
+
+Only a run can tell which files are inputs, because an overlay may read a base outside the project, and a
+skill may be anywhere in the repository. So `_WatchSession` notes what each run has read, and the loop starts
+a new watcher whenever those directories change. While rendering, changes to the output are ignored, because
+each run would otherwise trigger the next.
+"""
 
 from __future__ import annotations
 
@@ -82,6 +88,7 @@ def _watch_until_signal(session: _WatchSession, received: Sequence[int]) -> None
     is_announced = False
     while not received:  # Python discards a KeyboardInterrupt that is raised in a finalizer.
         if (current := session.directories()) != watched:
+            # Start the new watcher before draining the old one, so that no edit falls between them.
             previous, batches = batches, _watch(current, session.is_relevant)
             replaced = {str(path) for path, inode in watched.items() if current.get(path, inode) != inode}
             changed |= next(batches) | next(previous) | replaced
@@ -124,7 +131,6 @@ class _WatchSession:
         self._projects: tuple[Path, ...] = ()
         self._outputs: list[Path] = []
         self._build_inputs: set[Path] = set()
-        self._build_directories: set[Path] = set()
         self._skills: set[Path] = set()
         self._reported: dict[Path, frozenset[Diagnostic]] = {}
 
@@ -135,7 +141,11 @@ class _WatchSession:
         that the directory was replaced and needs a new watch.
         """
         above = [project for project in self._projects if self._options.path.is_relative_to(project)]
-        wanted = {*(above or [self._options.path]), *self._build_directories, *self._skills}
+        wanted = {
+            *(above or [self._options.path]),
+            *(path.parent for path in self._build_inputs),
+            *self._skills,
+        }
         return {directory: _inode(directory) for directory in wanted if wanted.isdisjoint(directory.parents)}
 
     def is_relevant(self, path: str) -> bool:
@@ -216,6 +226,7 @@ class _WatchSession:
         return f" ({totals})" if totals else ""
 
     def _update_projects(self, reports: Sequence[ProjectReport]) -> None:
+        """Remember which files the last run read and wrote, to decide what to watch next."""
         if not self._options.locked:
             reported = (report.project for report in reports)
             self._outputs = [
@@ -224,21 +235,19 @@ class _WatchSession:
                 if project.config is not None
             ]
         projects = tuple(
-            report.project.directory for report in reports if _has_config(report.project.directory)
+            report.project.directory
+            for report in reports
+            if (report.project.directory / CONFIG_FILE).is_file()
         )
+        # If the configuration was deleted, keep its directory so that we can wait for it to return.
         self._projects = projects or self._projects
-        build_inputs: set[Path] = set()
+        self._build_inputs = set()
         for report in reports:
             if report.compilation is None:
                 continue
             for entry in report.compilation.preparation.entrypoints:
                 for path in entry.inputs:
-                    build_inputs.add(Path(os.path.normpath(report.project.directory / path)))
-        self._build_inputs = build_inputs
-        self._build_directories = {path.parent for path in self._build_inputs}
-        for report in reports:
-            if not report.compilation:
-                continue
+                    self._build_inputs.add(Path(os.path.normpath(report.project.directory / path)))
             for source in report.compilation.preparation.packages:
                 if source.is_in_tree:
                     directory = report.project.directory / report.project.checkout.to_project(source.path)
@@ -265,7 +274,3 @@ def _inode(directory: Path) -> int | None:
         return directory.stat().st_ino
     except OSError:
         return None
-
-
-def _has_config(directory: Path) -> bool:
-    return (directory / CONFIG_FILE).is_file()

@@ -1,5 +1,10 @@
 """Commit rendered output to a separate branch and push it, retrying after concurrent updates.
 
+Some teams keep generated files out of their main branch, and let CI run `kagent-render commit` after each
+merge. One attempt reads the tip of the output branch, asks `branch_output.py` which files must change,
+creates a commit on that tip, and moves the branch with `refs.py`. The working tree and the index are never
+touched.
+
 Everything is written by the `git` program, so that the user's signing keys, hooks and credentials apply.
 """
 
@@ -25,10 +30,18 @@ from kagent_render.gitops.branch_output import (
     is_output_branch,
     plan_branch_update,
 )
+from kagent_render.gitops.refs import (
+    BranchError,
+    ConcurrentUpdateError,
+    LocalBranch,
+    RemoteBranch,
+    find_remote,
+    write_commit,
+)
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.projects import open_projects
 from kagent_render.sources.files.readers import GitRevision
-from kagent_render.sources.git.command import GitCommandError, GitRunner, strip_url_credentials
+from kagent_render.sources.git.command import GitCommandError, GitRunner
 from kagent_render.sources.git.objects import is_object_id
 from kagent_render.sources.git.repository import (
     RepositoryError,
@@ -38,22 +51,11 @@ from kagent_render.sources.git.repository import (
 )
 from kagent_render.sources.git.writer import write_tree
 
-_HEADS: Final = "refs/heads/"
-_REF_LOCKED: Final = re.compile(rb"\.lock'|but expected")
-# Push rejections that indicate a concurrent update.
-_PUSH_RACE: Final = re.compile(
-    rb"\((?:stale info|fetch first|non-fast-forward|failed to update ref|cannot lock ref[^)]*"
-    rb"|incorrect old value provided|reference already exists|failed to lock)\)"
-)
-_PUSH_REJECTION: Final = re.compile(rb"^!\t[^\t\n]*\t(.*)$", re.MULTILINE)
-_PROTECTED_BRANCH_HINT: Final = (
-    "the local branch is unchanged; check the branch protection rules, or push to another branch"
-)
-
 SOURCE_TRAILER: Final = "Kagent-Render-Source"
 """The commit message trailer that names the source commit from which output was rendered."""
 
 _MAX_MESSAGE_ENTRIES: Final = 50
+# Matches a paragraph that consists of trailers, such as `Signed-off-by: NAME`.
 _TRAILERS: Final = re.compile(r"(?:[A-Za-z0-9-]+: .*(?:\n[ \t].*)*\n?)+")
 
 _MAX_NAMED_BRANCHES: Final = 5
@@ -158,216 +160,6 @@ def translate_git_errors() -> Iterator[None]:
         raise RenderError(printable(str(error)), hint) from None
 
 
-class BranchError(RenderError):
-    """The requested branch or remote cannot be used."""
-
-
-class ConcurrentUpdateError(RenderError):
-    """Another process updated the branch after its tip was read."""
-
-    def __init__(self, branch: str, stderr: bytes = b"") -> None:
-        super().__init__(branch)
-        self.stderr = stderr
-
-
-@value_class
-class LocalBranch:
-    """A branch in the local repository. Methods raise GitCommandError if Git fails."""
-
-    git: GitRunner
-    name: str
-
-    @property
-    def reference(self) -> str:
-        """The full ref name, such as `refs/heads/deploy`."""
-        return _HEADS + self.name
-
-    def check_name(self) -> None:
-        """Raise BranchError unless the name is a valid short branch name."""
-        short = self.name
-        valid = short and not short.startswith("-") and short != "HEAD" and short.isprintable()
-        if not valid or self.git.run("check-ref-format", self.reference, accept=None).status:
-            raise BranchError(f"`{short}` is not a valid branch name", "choose another name")
-        if short.startswith("refs/"):
-            bare = short.removeprefix(_HEADS)
-            raise BranchError(f"`{short}` is a full ref name, not a branch name", f"use `--branch {bare}`")
-
-    def tip(self) -> str | None:
-        """Return the branch's commit ID, or None if the branch does not exist.
-
-        Raises:
-            BranchError: The ref is symbolic or does not point to a commit.
-        """
-        if not self.git.run("symbolic-ref", "--quiet", self.reference, accept=None).status:
-            raise BranchError(
-                f"`{self.name}` is a symbolic reference",
-                "use the branch that it points to, or choose another name",
-            )
-        result = self.git.run("rev-parse", "--verify", "--quiet", self.reference, accept=None)
-        if result.status or not is_object_id(result.text):
-            return None
-        kind = self.git.run("cat-file", "-t", result.text, accept=None)
-        if kind.status:
-            raise BranchError(
-                f"branch `{self.name}` points to a commit that is not in this repository",
-                f"run `git fetch origin {self.name}`",
-            )
-        if kind.text != "commit":
-            raise BranchError(
-                f"the tip of `{self.name}` is a {kind.text}, not a commit", "choose another branch"
-            )
-        return result.text
-
-    def check_not_checked_out(self) -> None:
-        """Raise BranchError if the branch is checked out in any working tree.
-
-        `kagent-render commit` only moves the ref, so a checkout of the branch would become outdated.
-        """
-        for path in self._find_checkouts():
-            raise BranchError(
-                f"`{self.name}` is checked out at `{path}`",
-                "choose a branch that is not checked out",
-            )
-
-    def _find_checkouts(self) -> Iterator[str]:
-        path = ""
-        for line in (
-            self.git.run("worktree", "list", "--porcelain").stdout.decode(errors="replace").splitlines()
-        ):
-            if line.startswith("worktree "):
-                path = line.removeprefix("worktree ")
-            elif line == f"branch {self.reference}":
-                yield path
-        common = self.git.run("rev-parse", "--path-format=absolute", "--git-common-dir").text
-        for directory in (Path(common), *Path(common, "worktrees").glob("*")):
-            if self._is_rebasing_or_bisecting(directory):
-                yield str(directory)
-
-    def _is_rebasing_or_bisecting(self, directory: Path) -> bool:
-        for name in ("rebase-merge/head-name", "rebase-apply/head-name", "BISECT_START"):
-            try:
-                text = (directory / name).read_text(errors="replace").strip()
-            except OSError:
-                continue
-            if text in (self.name, self.reference):
-                return True
-        return False
-
-    def update(self, new: str, old: str | None, message: str) -> None:
-        """Move the branch from `old` to `new` with compare-and-swap.
-
-        Raises:
-            ConcurrentUpdateError: The branch is no longer at `old`, or its ref is locked.
-        """
-        update = ("update-ref", "--no-deref", "--create-reflog", "-m", message)
-        moved = self.git.run(*update, self.reference, new, old or "0" * len(new), accept=None)
-        if not moved.status:
-            return
-        if self.tip() != old or _REF_LOCKED.search(moved.stderr):
-            raise ConcurrentUpdateError(self.name, moved.stderr)
-        raise GitCommandError(f"cannot update branch `{self.name}`", moved.stderr)
-
-
-def write_commit(git: GitRunner, tree: str, parent: str | None, message: str) -> str:
-    """Create a commit with the user's identity and signing settings, and return its ID."""
-    signing = git.run("config", "--type=bool", "--get", "commit.gpgSign", accept=None).text == "true"
-    options = [*(("-p", parent) if parent is not None else ()), *(("-S",) if signing else ())]
-    encoding = ("-c", "i18n.commitEncoding=UTF-8")
-    text = message.encode(errors="replace")
-    arguments = (*encoding, "commit-tree", tree, *options, "-F", "-")
-    return git.run(*arguments, stdin=text, failure="cannot create the commit").text
-
-
-@value_class
-class RemoteBranch:
-    """The remote counterpart of a local branch. `remote` is a remote name or a URL."""
-
-    local: LocalBranch
-    remote: str
-
-    @property
-    def display_name(self) -> str:
-        """The remote's name or URL, without credentials."""
-        return strip_url_credentials(self.remote)
-
-    def tip(self) -> str | None:
-        """Return the remote tip, fetching it if necessary, or None if the branch does not exist there."""
-        git = self.local.git
-        commit = self._ls_remote()
-        if commit is None or not git.run("cat-file", "-e", f"{commit}^{{commit}}", accept=None).status:
-            return commit
-        self._fetch()
-        if git.run("cat-file", "-e", f"{commit}^{{commit}}", accept=None).status:
-            raise ConcurrentUpdateError(self.local.name)  # the branch was rewritten after ls-remote
-        return commit
-
-    def _ls_remote(self) -> str | None:
-        git, reference = self.local.git, self.local.reference
-        failure = f"cannot look up `{self.local.name}` on `{self.display_name}`"
-        for line in git.run("ls-remote", "--", self.remote, reference, failure=failure).text.splitlines():
-            identifier, _, name = line.partition("\t")
-            if name == reference and is_object_id(identifier):
-                return identifier
-        return None
-
-    def _fetch(self) -> None:
-        """Fetch the branch. A shallow clone that lacks the branch fetches only its tip."""
-        git = self.local.git
-        shallow = git.run("rev-parse", "--is-shallow-repository").text == "true"
-        depth = ("--depth=1",) if shallow and self.local.tip() is None else ()
-        git.run(
-            "fetch", "--quiet", "--no-tags", "--no-write-fetch-head", "--no-recurse-submodules", *depth,
-            "--", self.remote, self.local.reference,
-            failure=f"cannot fetch `{self.local.name}` from `{self.display_name}`",
-        )  # fmt: skip
-
-    def push(self, commit: str, old: str | None) -> None:
-        """Push `commit` if the remote branch is still at `old`.
-
-        Raises:
-            ConcurrentUpdateError: Another push came first.
-            GitCommandError: The push failed for another reason.
-        """
-        reference = self.local.reference
-        pushed = self.local.git.run(
-            "push", "--porcelain", "--no-follow-tags", "--recurse-submodules=no",
-            f"--force-with-lease={reference}:{old or ''}",
-            "--", self.remote, f"{commit}:{reference}", accept=None,
-        )  # fmt: skip
-        if not pushed.status:
-            return
-        if _PUSH_RACE.search(pushed.stdout) or self._ls_remote() != old:
-            raise ConcurrentUpdateError(self.local.name, pushed.stderr)
-        reason = b"\n".join(_PUSH_REJECTION.findall(pushed.stdout))
-        hint = _PROTECTED_BRANCH_HINT if b"[remote rejected]" in reason else None
-        stderr = pushed.stderr + b"\n" + reason
-        raise GitCommandError(f"cannot push `{self.local.name}` to `{self.display_name}`", stderr, hint=hint)
-
-
-def find_remote(git: GitRunner, branch: str, requested: str) -> str:
-    """Return `requested` if it is set, otherwise the branch's configured push remote or `origin`.
-
-    Raises:
-        BranchError: The result is not a known remote, a URL or an absolute path.
-    """
-    remote = requested or _configured_remote(git, branch)
-    remotes = git.run("remote").text.splitlines()
-    if remote.startswith("-") or (remote not in remotes and ":" not in remote and not remote.startswith("/")):
-        raise BranchError(
-            f"unknown remote `{remote}`",
-            "run `git remote` to list the remotes; if this is a project directory, put it before `--push`",
-        )
-    return remote
-
-
-def _configured_remote(git: GitRunner, branch: str) -> str:
-    for key in (f"branch.{branch}.pushRemote", "remote.pushDefault", f"branch.{branch}.remote"):
-        value = git.run("config", "--get", key, accept=None).text
-        if value and value != ".":
-            return value
-    return "origin"
-
-
 def format_commit_message(source: str, subjects: Sequence[str], custom: str | None = None) -> str:
     """Build the message for a commit on the output branch.
 
@@ -376,6 +168,7 @@ def format_commit_message(source: str, subjects: Sequence[str], custom: str | No
     """
     text = custom.strip() if custom is not None and custom.strip() else _default_message(source, subjects)
     paragraphs = text.split("\n\n")
+    # Git reads trailers only from the last paragraph, so ours must join any that are already there.
     separator = "\n" if len(paragraphs) > 1 and _TRAILERS.fullmatch(paragraphs[-1]) else "\n\n"
     return f"{text}{separator}{SOURCE_TRAILER}: {source}\n"
 
@@ -550,14 +343,10 @@ class _BranchPublisher:
             self._remote.push(new, remote)
             pushed = self._remote.display_name
         if new is not None and new != local:
-            self._update_local(new, local, pushed)
+            try:
+                self._local.update(new, local, f"kagent-render: rendered {self._source.commit[:12]}")
+            except ConcurrentUpdateError:
+                # After a successful push, the next run brings the local branch up to date.
+                if pushed is None:
+                    raise
         return pushed
-
-    def _update_local(self, new: str, local: str | None, pushed: str | None) -> None:
-        message = f"kagent-render: rendered {self._source.commit[:12]}"
-        try:
-            self._local.update(new, local, message)
-        except ConcurrentUpdateError:
-            # After a successful push, the next run brings the local branch up to date.
-            if pushed is None:
-                raise

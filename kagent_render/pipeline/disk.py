@@ -10,7 +10,7 @@ import errno
 import fcntl
 import os
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import TracebackType
@@ -34,10 +34,11 @@ from kagent_render.sources.git.repository import find_work_tree_root
 
 _DIRECTORY_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 _CREATE_FLAGS: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
+# Without O_NONBLOCK, opening a named pipe would wait for a writer.
 _READ_FLAGS: Final = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 _FILE_MODE: Final = 0o644
 _EXECUTABLE_MODE: Final = 0o755
-_NO_SPACE_ERRORS: Final = (errno.ENOSPC, errno.EDQUOT)
+# Operating systems differ in which of these they return when O_NOFOLLOW meets a link.
 _SYMLINK_ERRORS: Final = (errno.ELOOP, errno.ENOTDIR, errno.EMLINK)
 
 LOCK_TIMEOUT_SECONDS: Final = 60.0
@@ -108,6 +109,10 @@ class DiskOutput:
                 return False
         return True
 
+    def has_content(self, path: str, data: bytes) -> bool:
+        """Return whether a file exists and contains exactly `data`."""
+        return self.exists(path) and self.read(path, len(data) + 1) == data
+
     def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
         """Create a new file and any missing parent directories."""
         directory, name = _split(path)
@@ -160,17 +165,15 @@ class DiskOutput:
             if not entries and path:
                 results.append(OutputEntry(path, OutputEntryKind.EMPTY_DIRECTORY))
             for entry in entries:
-                self._add(entry, directory, _join(path, entry.name), results)
+                child = _join(path, entry.name)
+                if entry.is_file(follow_symlinks=False):
+                    results.append(OutputEntry(child))
+                elif entry.is_dir(follow_symlinks=False) and len(child.split("/")) < self._max_depth:
+                    self._list(os.open(entry.name, _DIRECTORY_FLAGS, dir_fd=directory), child, results)
+                else:  # This is a link, a special file, or a directory that is deeper than any that we write.
+                    results.append(OutputEntry(child, OutputEntryKind.OTHER))
         finally:
             os.close(directory)
-
-    def _add(self, entry: os.DirEntry[str], parent: int, path: str, results: list[OutputEntry]) -> None:
-        if entry.is_file(follow_symlinks=False):
-            results.append(OutputEntry(path))
-        elif not entry.is_dir(follow_symlinks=False) or path.count("/") + 1 >= self._max_depth:
-            results.append(OutputEntry(path, OutputEntryKind.OTHER))
-        else:
-            self._list(os.open(entry.name, _DIRECTORY_FLAGS, dir_fd=parent), path, results)
 
     def _directory_fd(self, path: str, *, create: bool = False) -> int:
         """Return a cached file descriptor for a subdirectory. The next call to this method may close it."""
@@ -199,9 +202,17 @@ class DiskOutput:
     def _output_error(self, path: str, error: OSError) -> OutputError:
         shown = "/".join(filter(None, (self.output, path if path != self.output else "")))
         if error.errno in _SYMLINK_ERRORS:
-            problem, hint = "is a symbolic link or not a directory", "replace it with a real directory"
-            return OutputBlockedError(shown, problem, hint)
-        return OutputError(shown, *_describe_os_error(error))
+            return OutputBlockedError(
+                shown, "is a symbolic link or not a directory", "replace it with a real directory"
+            )
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):
+            return OutputError(shown, "cannot be written: the disk is full", "free some space and run again")
+        if error.errno in (errno.EACCES, errno.EPERM, errno.EROFS):
+            return OutputError(
+                shown, "cannot be accessed: permission denied", "make the directory writable for this user"
+            )
+        reason = os.strerror(error.errno).lower() if error.errno else "I/O error"
+        return OutputError(shown, f"cannot be accessed: {reason}", "check the path and try again")
 
 
 def _join(prefix: str, name: str) -> str:
@@ -255,15 +266,6 @@ def _write_and_close(file: int, data: bytes, mode: int) -> None:
         os.close(file)
 
 
-def _describe_os_error(error: OSError) -> tuple[str, str]:
-    if error.errno in _NO_SPACE_ERRORS:
-        return "cannot be written: the disk is full", "free some space and run again"
-    if error.errno in (errno.EACCES, errno.EPERM, errno.EROFS):
-        return "cannot be accessed: permission denied", "make the directory writable for this user"
-    reason = os.strerror(error.errno).lower() if error.errno else "I/O error"
-    return f"cannot be accessed: {reason}", "check the path and try again"
-
-
 class TrackedOutput(DiskOutput):
     """A view of the output directory that hides files that Git does not track, for `render --staged`.
 
@@ -289,6 +291,7 @@ class TrackedOutput(DiskOutput):
     def _is_visible(self, entry: OutputEntry) -> bool:
         if entry.kind is OutputEntryKind.EMPTY_DIRECTORY or entry.path in self._known:
             return True
+        # The entry is where we need a directory, or is inside a directory where we need a file.
         blocking = entry.path in self._directories or not self._planned.isdisjoint(
             parent_directories(entry.path)
         )
@@ -381,12 +384,3 @@ def write_file(path: Path, data: bytes | None, *, project: Path | None = None) -
         raise RenderError(
             f"cannot write `{os.path.relpath(path)}`, which {error.problem}", error.hint
         ) from None
-
-
-def stale_files(files: Mapping[str, bytes], directory: DiskOutput) -> list[str]:
-    """Return the paths in `files` that are missing from `directory` or have different contents."""
-    return [path for path, data in files.items() if not _has_content(directory, path, data)]
-
-
-def _has_content(directory: DiskOutput, path: str, data: bytes) -> bool:
-    return directory.exists(path) and directory.read(path, len(data) + 1) == data

@@ -1,4 +1,10 @@
-"""Fetch the artifacts of a project and verify them against its locks."""
+"""Fetch the artifacts of a project and verify them against its locks.
+
+An artifact is a skill, or a plugin with several skills, in Git, an OCI registry or S3. The compiler needs its
+files to compute the digests in a lock. But `check` must also work offline, and after a source has
+disappeared, so we download only what neither the repository nor the cache has. If we cannot download it
+either, `_ArtifactFinder.fall_back` decides whether the digests in the existing locks may stand in for it.
+"""
 
 from __future__ import annotations
 
@@ -87,6 +93,7 @@ class _ArtifactFinder:
             return self._working_copy.read_in_tree(source)
         if found := (self._options.originals or {}).get(source) or find_local(source, context):
             return found
+        # The output has no copy of a skill that the runtime downloads itself.
         if any(request.delivery is not SkillDelivery.COPY for request in requests):
             return None
         copy = self._read_copy(source, requests)
@@ -118,6 +125,7 @@ class _ArtifactFinder:
         )
 
     def _read_copy(self, source: ArtifactSource, requests: Collection[SkillRequest]) -> Package:
+        """Return an artifact's files from the output's copies, or else from a matching directory in Git."""
         copy = Package({}) if self._options.refresh else self._committed.read_copies(source, requests)
         if all(request.is_met_by(copy) for request in requests):
             return copy
@@ -205,7 +213,7 @@ class LockCheckedCache:
         with self._mutex:
             if self._locked is None:
                 with open_outputs(self._project, self._output) as outputs:
-                    self._locked = CommittedSkills(outputs).index_selections()
+                    self._locked = CommittedSkills(outputs).selections
         try:
             verify_against_locks(source, package, self._locked.get(source_key(source), ()))
         except ArtifactError:
@@ -220,20 +228,12 @@ def verify_against_locks(source: ArtifactSource, package: Package, locked: Itera
         ArtifactError: A digest does not match.
     """
     for selection in locked:
-        actual = _selected_digest(package, selection)
+        # The digest of a plugin leaves out the skills that the agent does not use.
+        actual = tree_digest(
+            select_plugin_files(package, selection.skills) if selection.manifest else package
+        )
         if actual != selection.tree_digest:
             raise digest_mismatch_error(source, selection.tree_digest, actual, package.location)
-
-
-def _selected_digest(package: Package, selection: PinnedSelection) -> str:
-    """Compute an artifact's digest for comparison with a lock.
-
-    If the artifact is a single skill, all its files are hashed. If it is a collection of skills, the
-    skills that the agent does not use are left out.
-    """
-    if selection.manifest is None:
-        return tree_digest(package)
-    return tree_digest(select_plugin_files(package, selection.skills))
 
 
 def digest_mismatch_error(

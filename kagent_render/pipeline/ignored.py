@@ -11,6 +11,7 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import cache, partial
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition, format_field
@@ -84,13 +85,12 @@ def name_ignored_manifests(
     project: OpenedProject, documents: Sequence[Document], diagnostics: Iterable[Diagnostic]
 ) -> Iterator[Diagnostic]:
     """Yield the diagnostics. If a missing object is in an ignored file, its diagnostic now says so."""
-    ignored: list[str] | None = None
+    list_ignored = cache(partial(_list_ignored, project))  # Most runs never need to list them.
     for diagnostic in diagnostics:
         if diagnostic.reason not in _MISSING_KINDS or diagnostic.severity is Severity.INFO:
             yield diagnostic
             continue
-        if ignored is None:
-            ignored = [*_list_ignored(project, ""), *_list_ignored(project, EXTERNAL_DIRECTORY)]
+        ignored = [*list_ignored(""), *list_ignored(EXTERNAL_DIRECTORY)]
         path = _find_definition(diagnostic, documents, Checkout(WorkTree(project.directory)), ignored)
         hint = f"`{printable(path)}` defines it, but Git ignores that file; {_HINT}"
         yield replace(diagnostic, hint=hint) if path else diagnostic

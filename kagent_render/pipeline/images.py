@@ -1,6 +1,10 @@
 """Decide which digests a project's locks pin for the images of AgentPlugins, and resolve the others.
 
 The digest of a tag is the one pin that exists only in the output, so a merge must not lose it.
+
+For example, a plugin names `tools:v1`, and its lock records the digest that the tag had when it was first
+rendered. Later runs keep that digest until the user passes `--update-images`. During a merge, the lock may be
+full of conflict markers, so we read both sides from Git, and take the digest from the side that changed it.
 """
 
 from __future__ import annotations

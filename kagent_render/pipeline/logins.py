@@ -1,6 +1,10 @@
 """Download skills as kagent's runtime does, without credentials, and warn if only the author's login works.
 
 The result depends on the network and not on the sources, so it never reaches a lock.
+
+A skill in a private repository downloads well on its author's laptop, but fails when kagent starts the agent.
+To find that out in time, we try each source anonymously first. The answer is saved in the user's cache, so
+that an offline run can give the same warning.
 """
 
 from __future__ import annotations
@@ -58,15 +62,14 @@ class Logins:
             # A private source is tried again each time, so that the warning ends once it is public.
             doubtful = [source for source, access in known.items() if access is not _Access.NOTHING]
             packages = self._fetch(doubtful, replace(self._context, fetchers=self._anonymous))
-            found = dict.fromkeys(packages, _Access.NOTHING)
-            # An outage proves nothing, so a login must be seen to help.
-            refused = [source for source in doubtful if source not in found and not known[source]]
-            with_login = self._fetch(refused, self._context)
-            packages |= with_login
-            found |= dict.fromkeys(with_login, _Access.LOGIN)
-            for source, access in found.items():
-                self._remember(source, access)
-            known |= found
+            # An outage also fails a download, so a source counts as private only if credentials help.
+            refused = [
+                source for source in doubtful if source not in packages and known[source] is _Access.UNKNOWN
+            ]
+            packages |= self._fetch(refused, self._context)
+            for source in packages:
+                known[source] = _Access.LOGIN if source in refused else _Access.NOTHING
+                self._remember(source, known[source])
         self.private |= {source.origin for source, access in known.items() if access is _Access.LOGIN}
         return packages
 

@@ -1,6 +1,12 @@
 """Work with skills in the project's own repository.
 
-An in-tree skill is whatever its directory holds. Any other names a commit, from which its files may differ.
+A team often keeps a skill, such as `skills/triage`, beside its agents. A manifest can refer to it in two
+ways. With a `commit` of all zeros, the skill is *in-tree*: the agent gets whatever the directory holds in the
+commit that is rendered. With a real commit, the agent gets that version, even after someone edits the
+directory.
+
+`WorkingCopy` reads such directories, and `LocalSkills` substitutes them for the pinned versions in a local
+run. The `check_` functions warn if a pin lags behind the directory, or names a commit that was not merged.
 """
 
 from __future__ import annotations
@@ -101,6 +107,7 @@ def _build_package(directory: str, files: Mapping[str, PackageFile], links: Mapp
         name = parse_entry_path(path.encode())
         parent = posixpath.dirname(_join(directory, name))
         destination = posixpath.normpath(posixpath.join(parent, target))
+        # The target is absolute, is above the repository, or is elsewhere in it.
         if destination.partition("/")[0] in ("", "..") or not is_within(destination, directory):
             outside.append(name)
         else:
@@ -253,9 +260,11 @@ class LocalSkills:
                 self.packages[local[name].source] = package
         if not local:
             return template
+        # What remains in `local` came from plugins. Those skills leave their plugin, and are listed by
+        # themselves.
         skills = [local.pop(skill.name, skill) for skill in template.skills]
         plugins = [
-            replace(plugin, skills=tuple(n for n in plugin.skills if n not in local))
+            replace(plugin, skills=tuple(name for name in plugin.skills if name not in local))
             for plugin in template.plugins
         ]
         return replace(
@@ -285,6 +294,7 @@ def check_working_copies(project: OpenedProject, preparation: Preparation) -> It
             current = None if source.is_in_tree else working_copy.read_skill(source, inner)
             if current is None and _join(source.path) not in working_copy.problems:
                 continue
+            # Take the pinned version's digest from its files if we have them, and otherwise from the locks.
             pinned, digests = preparation.packages.get(source), set()
             if isinstance(pinned, LockedContent):
                 digests = {locked.skills[name] for locked in pinned.selections if name in locked.skills}
@@ -317,6 +327,7 @@ def check_followed_branches(project: OpenedProject, preparation: Preparation) ->
     for document, field, origin in _list_git_pins(preparation):
         if not is_object_id(origin.commit) or not own.is_source_of(origin):
             continue
+        # A pin names its branch in a comment, as in `commit: 1a2b... # main`, which only the raw line has.
         position = document.position(field)
         lines = project.checkout.peek(project.checkout.to_repository(position.path)).splitlines()
         comment = REF_COMMENT.search(

@@ -1,4 +1,8 @@
-"""The compiled form of a whole project, with all three kinds of agent. `compile.py` builds it."""
+"""The compiled form of a whole project, with all three kinds of agent. `compile.py` builds it.
+
+Those are AgentTemplates on a Harness (`pairs`), Agents of kagent 0.x (`v0_agents`), and the PlatformAgents of
+kube-agents. Each kind has its own compiler, and this record brings their results together.
+"""
 
 from __future__ import annotations
 

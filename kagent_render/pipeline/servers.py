@@ -1,10 +1,14 @@
-"""List a project's MCP servers for the commands that connect to them."""
+"""List a project's MCP servers for the commands that connect to them.
+
+`kagent-apply tools` connects to a server to list or pin its tools. For that it needs the server's address and
+headers, and the Kubernetes Service behind an address that works only inside the cluster. A server is listed
+even if an agent merely refers to it, so that the command can say what is missing.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.urls import parse_url
@@ -13,8 +17,6 @@ from kagent_render.manifests.index import ObjectIndex, list_templates
 from kagent_render.manifests.redaction.display import format_command
 from kagent_render.manifests.toolpins import ToolPin
 from kagent_render.pipeline.preparation import Preparation
-
-_SERVICE_LABEL: Final = "svc"
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,20 +89,24 @@ def _describe(server: McpServer, index: ObjectIndex) -> ToolServer:
         elif config_map := index.config_maps.get((server.namespace, value.name)):
             headers[header.name] = config_map.data.get(value.key, "")
     service = _find_service(server)
+    # kmcp gives an MCPServer a Service of the same name, which a RemoteMCPServer can point to.
     kmcp = index.mcp_servers.get(("MCPServer", service[1], service[0])) if service else None
     deployment = kmcp.spec["deployment"] if kmcp and kmcp.spec.get("transportType") != "http" else {}
     return ToolServer(
         *server.identity,
-        server.url,
-        server.protocol is McpProtocol.SSE,
-        not (server.tls and server.tls.disable_verify),
-        headers,
-        service,
-        format_command([deployment["cmd"], *deployment.get("args", ())]) if deployment.get("cmd") else "",
+        url=server.url,
+        uses_sse=server.protocol is McpProtocol.SSE,
+        verifies_tls=not (server.tls and server.tls.disable_verify),
+        headers=headers,
+        service=service,
+        command=format_command([deployment["cmd"], *deployment.get("args", ())])
+        if deployment.get("cmd")
+        else "",
     )
 
 
 def _find_service(server: McpServer) -> tuple[str, str] | None:
+    """Return the name and namespace of the Service in a URL such as `http://tools.shop.svc:8080`."""
     address = parse_url(server.url)
     if address is None:
         return None
@@ -109,6 +115,6 @@ def _find_service(server: McpServer) -> tuple[str, str] | None:
             return name, server.namespace
         case [name, namespace] if address.scheme == "http":  # A public server would use HTTPS.
             return name, namespace
-        case [name, namespace, label, *_] if label == _SERVICE_LABEL:
+        case [name, namespace, "svc", *_]:
             return name, namespace
     return None

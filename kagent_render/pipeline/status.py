@@ -1,4 +1,8 @@
-"""The result of rendering one agent, and the status conditions derived from it."""
+"""The result of rendering one agent, and the status conditions derived from it.
+
+A controller would report an agent's problems as conditions in its `status`. We run before anything reaches a
+cluster, so we derive such conditions from the diagnostics, for the JSON output and the Python API.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +32,6 @@ class StatusCondition:
     status: bool
     reason: str
     message: str = ""
-
-
-_ALL_TRUE = tuple(StatusCondition(condition, True, SUCCESS_REASONS[condition]) for condition in Condition)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,25 +87,20 @@ def derive_conditions(diagnostics: Iterable[Diagnostic], *, blocked: bool) -> tu
     depends on an invalid manifest, every condition is False with the reason `Blocked`.
     """
     errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
-    if not errors and not blocked:
-        return _ALL_TRUE
     if blocked or any(error.condition is None for error in errors):
         return tuple(
-            _blocked_condition(condition, "a required document is invalid") for condition in Condition
+            StatusCondition(condition, False, Reason.BLOCKED, "a required document is invalid")
+            for condition in Condition
         )
     conditions: list[StatusCondition] = []
     failed: Condition | None = None
     for condition in Condition:
-        first_error = next((error for error in errors if error.condition is condition), None)
+        own_errors = [error for error in errors if error.condition is condition]
         if failed is not None:
-            conditions.append(_blocked_condition(condition, f"blocked by {failed}"))
-        elif first_error is not None:
+            conditions.append(StatusCondition(condition, False, Reason.BLOCKED, f"blocked by {failed}"))
+        elif own_errors:
             failed = condition
-            conditions.append(StatusCondition(condition, False, first_error.reason, first_error.message))
+            conditions.append(StatusCondition(condition, False, own_errors[0].reason, own_errors[0].message))
         else:
             conditions.append(StatusCondition(condition, True, SUCCESS_REASONS[condition]))
     return tuple(conditions)
-
-
-def _blocked_condition(condition: Condition, message: str) -> StatusCondition:
-    return StatusCondition(condition, False, Reason.BLOCKED, message)

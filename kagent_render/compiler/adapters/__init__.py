@@ -1,4 +1,8 @@
-"""Part of step 4: convert a sandbox's bundle to the configuration format of one runtime."""
+"""Part of step 4: convert a sandbox's bundle to the configuration format of one runtime.
+
+A bundle says what a sandbox's agents need, whichever engine runs them. Each engine, such as Claude Code, has
+an adapter that writes its configuration and reports what it cannot do. `base.py` defines their interface.
+"""
 
 from __future__ import annotations
 

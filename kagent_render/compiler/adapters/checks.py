@@ -1,4 +1,9 @@
-"""Checks that apply to several runtimes: model providers, HTTP headers and ignored fields."""
+"""Checks that apply to several runtimes: model providers, HTTP headers and ignored fields.
+
+A manifest can be valid and still say something that its runtime would not do. For example, a ModelConfig may
+set a header that Claude Code overwrites. An author must not believe that such a field works, so the adapters
+call these functions to report it.
+"""
 
 from __future__ import annotations
 
@@ -95,12 +100,15 @@ def check_ignored_model_fields(provider: Provider, configured: Collection[str]) 
             yield _ignored_field_warning(
                 model, ("spec", name, field), f"ignores `{field}` for provider `{model.provider}`"
             )
-        elif _is_zero(value):
-            yield _ignored_zero_warning(model, ("spec", name, field))
+        elif type(value) is int and value == 0:  # kagent's format cannot tell zero from unset.
+            yield _ignored_field_warning(
+                model, ("spec", name, field), f"treats `{field}: 0` as unset", "or set another value"
+            )
     yield from _check_ignored_key(provider)
 
 
 def _fields_passed_in_env(provider: Provider, block: str) -> Iterator[str]:
+    """Yield the provider's fields that reach the runtime outside its JSON configuration."""
     if provider.endpoint_key is not None:
         yield "endpointFrom"
     for variable in provider.env:
@@ -146,14 +154,6 @@ def _check_ignored_path(server: McpServer) -> Iterator[Diagnostic]:
 
 def _is_unset(value: object) -> bool:
     return value is None or value is False or value in ("", {}, [])
-
-
-def _is_zero(value: object) -> bool:
-    return isinstance(value, int) and not isinstance(value, bool) and value == 0
-
-
-def _ignored_zero_warning(model: ModelConfig, field: FieldPath) -> Diagnostic:
-    return _ignored_field_warning(model, field, f"treats `{field[-1]}: 0` as unset", "or set another value")
 
 
 def _ignored_field_warning(

@@ -76,9 +76,12 @@ OVERRIDABLE_ENV = frozenset({"ANTHROPIC_API_KEY"})
 """Variables that a Harness may set although they have a reserved prefix."""
 
 _PROVIDERS = ("Anthropic", "AnthropicVertexAI", "Bedrock")
+# Claude Code replaces an alias such as `sonnet` with a model of its own choice, and strips a suffix such as
+# `[1m]` and any surrounding whitespace. The model that runs would then not be the one in the lock.
 _MODEL_ALIAS = re.compile(r"best|fable|haiku|inherit|opus|opusplan|sonnet", re.IGNORECASE)
 _MODEL_SUFFIX = re.compile(r"\[[12]m\]", re.IGNORECASE)
 _BLANK = re.compile(r"\s|\ufeff")
+# Matches the Vertex AI locations that Claude Code accepts, such as `global` or `us-east5`.
 _REGION = re.compile(r"[a-z]{2,}(?:-[a-z0-9]+){0,4}", re.IGNORECASE | re.ASCII)
 
 
@@ -128,6 +131,7 @@ def _mcp_name(server: str, tool: str) -> str:
 
 def can_express(requirement: Requirement) -> bool:
     """Return False for model options that Claude Code has no setting for."""
+    # An option is named together with its provider, as in `Anthropic.maxTokens`.
     option = (requirement.member or "").partition(".")[2]
     return requirement.capability != "modelOptions" or option in _SUPPORTED_OPTIONS
 

@@ -50,6 +50,7 @@ _PROVIDERS = ("OpenAI", "Bedrock")
 _RESERVED_MODEL_HEADERS = frozenset(
     {"accept", "authorization", "content-length", "content-type", "transfer-encoding"}
 )
+# Matches a model such as `openai.gpt-5.5`, alone or at the end of an ARN.
 _BEDROCK_MODEL = re.compile(r"(?:.*[./])?gpt-.*")
 _BEDROCK_REGIONS = (
     "ap-northeast-1",
@@ -123,6 +124,7 @@ def _check_model(provider: Provider) -> Iterator[Diagnostic]:
 
 
 def _openai_problems(provider: Provider) -> Iterator[tuple[FieldPath, str, str]]:
+    """Yield the field, message and hint for each OpenAI setting that Codex cannot use."""
     if provider.model.provider != "OpenAI":
         return
     if provider.block.get("apiFormat") != "responses":
@@ -135,13 +137,14 @@ def _openai_problems(provider: Provider) -> Iterator[tuple[FieldPath, str, str]]
     if re.search("[?#]", str(provider.block.get("baseUrl") or "")):
         message = "`baseUrl` cannot have a query or fragment, because Codex appends a path to it"
         yield ("spec", "openAI", "baseUrl"), message, "remove the query or fragment"
-    organization = str(provider.block.get("organization") or "-")
+    organization = str(provider.block.get("organization") or "")
     if not is_header_value(organization):
         message = "`organization` is not a valid header value, and Codex sends it in an HTTP header"
         yield ("spec", "openAI", "organization"), message, "use the organization ID"
 
 
 def _bedrock_problems(provider: Provider) -> Iterator[tuple[FieldPath, str, str]]:
+    """Yield the field, message and hint for each Bedrock setting that Codex cannot use."""
     if provider.model.provider != "Bedrock":
         return
     if not _BEDROCK_MODEL.fullmatch(provider.model.model):

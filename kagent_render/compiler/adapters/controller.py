@@ -41,7 +41,7 @@ class ControllerAdapter:
     NAME: str
     CREDENTIAL_PREFIX: str = python.CREDENTIAL_PREFIX
     builtin_tools: tuple[str, ...] = ()
-    reserved_env: str = "(?!)"
+    reserved_env: str = "(?!)"  # This matches no name.
 
     def __post_init__(self) -> None:
         self.KEY_HEADERS: KeyHeaders = {**python.KEY_HEADERS, "ANTHROPIC_API_KEY": (("x-api-key", ""),)}
@@ -126,6 +126,7 @@ def _claude_variables(bundle: Bundle) -> Iterator[EnvVar]:
 
 
 def _check_claude_or_codex(bundle: Bundle) -> Iterator[Diagnostic]:
+    """Report the workload, model and sub-agent settings that kagent's two CLI runtimes cannot apply."""
     harness, root = bundle.harness, bundle.agent
     variant = harness.variant
     for name, words in (("command", harness.command), ("args", harness.args)):
@@ -146,6 +147,7 @@ def _check_claude_or_codex(bundle: Bundle) -> Iterator[Diagnostic]:
 
 
 def _connection_settings(agent: AgentConfiguration) -> dict[str, Any]:
+    """Return the part of a ModelConfig that a sub-agent must share with its parent."""
     return {**agent.provider.model.spec, "model": None, "allowedNamespaces": None}
 
 
@@ -178,6 +180,7 @@ def _check_model(variant: Variant, provider: Provider) -> Iterator[Diagnostic]:
 
 
 def _check_servers(bundle: Bundle) -> Iterator[Diagnostic]:
+    """Report the MCP settings that kagent's Claude Code and Codex runtimes reject or ignore."""
     variant, seen = bundle.harness.variant, set()
     for tool in bundle.agent.mcp_tools:
         server, binding = tool.server.server, tool.provenance
@@ -207,8 +210,8 @@ def _check_variable_references(variant: Variant, tool: McpTool) -> Iterator[Diag
     """Report `${NAME}` in an MCP server's URL or headers, which could send a credential to that server."""
     server = tool.server.server
     values: dict[FieldPath, object] = {("url",): server.url}
-    for index, header in enumerate(tool.server.headers):
-        values["headersFrom", index] = header[1]
+    for index, (_, header_value) in enumerate(tool.server.headers):
+        values["headersFrom", index] = header_value
     for field, value in values.items():
         if isinstance(value, str) and "${" in value:
             yield server.document.diagnostic(

@@ -1,6 +1,10 @@
 """Report model and MCP server settings that are valid in a manifest but that kagent-runtime cannot apply.
 
 Most of these checks depend on a field's value, so a runtime's list of supported features cannot replace them.
+
+For example, OpenAI's `seed` works with the Chat Completions API, but not with the Responses API. Each
+`_problems` function covers one provider or topic, and `check_runtime_limits` turns what they yield into
+errors.
 """
 
 from __future__ import annotations
@@ -32,7 +36,7 @@ _OLLAMA_OPTIONS: Final[Mapping[str, type]] = {
 """The options that Ollama's OpenAI-compatible API accepts."""
 
 _BEDROCK_MODEL_ID: Final = re.compile(r"(?:^|/)(?:[a-z-]+\.)?(?P<vendor>[a-z][a-z0-9]*)\.[a-z][^/]*$")
-"""Matches `[REGION.]VENDOR.MODEL`, alone or at the end of an ARN."""
+"""Matches `[REGION.]VENDOR.MODEL`, such as `us.amazon.nova-pro-v1:0`, alone or at the end of an ARN."""
 
 _SYSTEM_CAS: Final[_Problem] = (
     ("tls", "disableSystemCAs"),
@@ -52,8 +56,12 @@ def check_runtime_limits(agent: AgentConfiguration, engine: str) -> Iterator[Dia
         (agent.provider.model.document, problem) for problem in _model_problems(agent.provider, engine)
     ]
     servers = [tool.server.server for tool in agent.mcp_tools]
-    problems += [(each.document, _SYSTEM_CAS) for each in servers if each.tls and each.tls.disable_system_cas]
-    problems += [(each.document, _RESERVED_URL) for each in servers if each.url.startswith(INVOKE_PREFIX)]
+    problems += [
+        (server.document, _SYSTEM_CAS) for server in servers if server.tls and server.tls.disable_system_cas
+    ]
+    problems += [
+        (server.document, _RESERVED_URL) for server in servers if server.url.startswith(INVOKE_PREFIX)
+    ]
     if output := agent.output_schema:
         problems += [(output.provenance.document, problem) for problem in _pattern_problems(output)]
     for document, (field, feature, hint) in problems:
@@ -75,6 +83,7 @@ def _pattern_problems(output: OutputSchema) -> Iterator[_Problem]:
 
 def _is_python_pattern(pattern: str) -> bool:
     try:
+        # Python compiles a POSIX class such as `[[:alpha:]]`, but gives it another meaning.
         return not re.search(r"\[:\^?[a-z]+:\]", pattern) and bool(re.compile(pattern))
     except re.error:
         return False

@@ -1,6 +1,9 @@
 """Report user-written placeholders: those that a runtime would expand, and those that nothing will.
 
 kagent's runtimes expand `__KAGENT_ENV[NAME]__` in any configuration string, and it cannot be escaped.
+
+A prompt with that text could therefore reveal a variable to the model. The opposite mistake is a model named
+`${MODEL}`, which is pinned and sent to the provider exactly as written.
 """
 
 from __future__ import annotations

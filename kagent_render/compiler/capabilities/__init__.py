@@ -1,5 +1,9 @@
 """Step 3: derive what a sandbox requires. A capability record lists what one runtime version supports.
 
+For example, an agent with an SSE server requires `mcpTransports=sse`. The record for its Harness's image
+either lists that, denies it, which is an error, or calls it `unproven`, which is a warning. This module
+defines the records, `records.py` finds those of a project, and `requirements.py` checks an agent against one.
+
 See `docs/reference/runtimes.md` for the file format.
 """
 
@@ -57,6 +61,7 @@ _ALLOWED_MEMBERS: Mapping[str, tuple[str, ...]] = {
     "mcpTransports": ("streamable-http", "sse"),
     "modelProviders": tuple(PROVIDERS),
 }
+# These match an option such as `OpenAI.seed`, and a modality such as `text` or `image`.
 _OPTION = re.compile(rf"(?:{'|'.join(PROVIDERS)})\.[A-Za-z][A-Za-z.]{{0,62}}")
 _MODALITY = re.compile("[a-z][a-z0-9./+-]{0,62}")
 
@@ -102,7 +107,8 @@ def format_capability(capability: Capability) -> str:
     """Format a capability's value for display."""
     value = capability.value
     if isinstance(value, tuple):
-        return ", ".join((*value, *(["others unproven"] if capability.others_unproven else []))) or "none"
+        members = (*value, "others unproven") if capability.others_unproven else value
+        return ", ".join(members) or "none"
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 

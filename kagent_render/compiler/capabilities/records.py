@@ -1,4 +1,9 @@
-"""Load the lists of runtime features (capability records), both built-in and from `spec.capabilities`."""
+"""Load the lists of runtime features (capability records), both built-in and from `spec.capabilities`.
+
+A team that builds its own runtime image describes it in a file, and lists that file with a pattern such as
+`records/*.yaml`. If we overlooked the file, its agents would be checked against the default record for their
+engine. So an unreadable file, a pattern without a match, and two records for one image are all errors.
+"""
 
 from __future__ import annotations
 
@@ -61,16 +66,14 @@ class _RecordLoader:
         try:
             documents = [document for document in read_yaml(reader.read(path)) if document.value is not None]
         except ReadError as error:
-            self._add_error(path, 1, 1, str(error), "correct the path or the file's permissions")
+            self._add_error(path, str(error), "correct the path or the file's permissions")
             return
         except YAMLInvalidError as error:
-            self._add_error(path, error.line, error.column, error.message, error.hint or "correct the file")
+            self._add_error(path, error.message, error.hint or "correct the file", error.line, error.column)
             return
         if len(documents) != 1 or not isinstance(documents[0].value, dict):
             self._add_error(
                 path,
-                1,
-                1,
                 "expected exactly one CapabilityRecord",
                 "put each capability record in a separate file",
             )
@@ -107,7 +110,7 @@ class _RecordLoader:
         self.known[record.name] = record
         self.custom[record.name] = document
 
-    def _add_error(self, path: str, line: int, column: int, message: str, hint: str) -> None:
+    def _add_error(self, path: str, message: str, hint: str, line: int = 1, column: int = 1) -> None:
         source = SourcePosition(path, line, column)
         self.errors.append(Diagnostic(Reason.CONFIG_INVALID, message, hint=hint, source=source))
 

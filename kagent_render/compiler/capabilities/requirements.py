@@ -1,4 +1,10 @@
-"""Work out which runtime features a sandbox needs, and check that its runtime supports them."""
+"""Work out which runtime features a sandbox needs, and check that its runtime supports them.
+
+A runtime that lacks a feature may ignore the setting without complaint, and the agent would then differ from
+what was reviewed. `derive_requirements` turns manifest fields into requirements: `requireApproval` needs
+`approvals`, for example, and a Shared sub-agent with its own model needs `childModels`. `check_requirements`
+compares them with the runtime's capability record, and reports each gap at the field that caused it.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +33,7 @@ _ALL_TOOLS = "*"
 
 _USE_CONTROLLER = "run the agent with kagent's controller and the target `kagent/v1`"
 _USE_OTHER_HARNESS = "use a Harness that supports this feature"
+# `capability_hint` fills this in, because the advice depends on the manifest's API version.
 _ISOLATE = "{isolation_hint}"
 _HINTS: Mapping[str, str] = {
     "nativeAgentTools": f"{_ISOLATE}, or {_USE_OTHER_HARNESS}",
@@ -93,21 +100,25 @@ def _boundary_requirements(agent: AgentConfiguration, harness: Harness) -> Itera
 def _agent_requirements(member: AgentConfiguration) -> Iterator[Requirement]:
     for tool in member.tools:
         yield Requirement("mcpInjection", tool.provenance)
-        if isinstance(tool, DedicatedTool):
+        transport = _TRANSPORTS[tool_protocol(tool)]
+        if isinstance(tool, DedicatedTool):  # The parent calls a Dedicated sub-agent as an MCP server.
             yield Requirement("dedicatedAgentTools", tool.provenance)
-        protocol = tool_protocol(tool)
-        detail = "" if isinstance(tool, DedicatedTool) else f"{tool.server.server.title} uses {protocol}"
-        yield Requirement("mcpTransports", tool.provenance, member=_TRANSPORTS[protocol], detail=detail)
-        if isinstance(tool, McpTool) and any(not isinstance(value, str) for _, value in tool.server.headers):
+            yield Requirement("mcpTransports", tool.provenance, member=transport)
+            continue
+        server = tool.server.server
+        yield Requirement(
+            "mcpTransports",
+            tool.provenance,
+            member=transport,
+            detail=f"{server.title} uses {server.protocol}",
+        )
+        if any(not isinstance(value, str) for _, value in tool.server.headers):
             yield Requirement(
-                "mcpCredentials",
-                tool.provenance,
-                detail=f"{tool.server.server.title} has a header from a Secret",
+                "mcpCredentials", tool.provenance, detail=f"{server.title} has a header from a Secret"
             )
-        if isinstance(tool, McpTool):
-            yield from _identity_requirements(tool.server.server)
-            if tool.require_approval:
-                yield Requirement("approvals", tool.provenance.child("requireApproval"))
+        yield from _identity_requirements(server)
+        if tool.require_approval:
+            yield Requirement("approvals", tool.provenance.child("requireApproval"))
     if member.optional_provider is None:
         return
     yield from _identity_requirements(member.provider.model)
@@ -183,24 +194,24 @@ def check_requirements(
     If the runtime or its configuration format lacks a feature, every field that needs it gets an error. If a
     feature is untested (`unproven`), only the first field that needs it gets a warning.
     """
-    denied = [need for need in requirements if record.denies(need)]
-    inexpressible = [need for need in requirements if not (adapter.can_express(need) or record.denies(need))]
-    first: dict[str, Requirement] = {}
+    denied, inexpressible = [], []
+    unproven: dict[str, Requirement] = {}
     for requirement in requirements:
+        if record.denies(requirement):
+            denied.append(requirement)
+        elif not adapter.can_express(requirement):
+            inexpressible.append(requirement)
         # An image without a record gets one warning as a whole, from `check_runtime`.
-        if (
-            record.is_unproven(requirement)
-            and not record.describes_no_runtime
-            and adapter.can_express(requirement)
-        ):
-            first.setdefault(str(requirement), requirement)
+        elif record.is_unproven(requirement) and not record.describes_no_runtime:
+            unproven.setdefault(str(requirement), requirement)
+    adapter_limit = (
+        f"which the `{adapter.NAME}` engine cannot be configured for, regardless of capability record"
+        f" `{record.name}`"
+    )
     return [
         *(_unsupported_error(needs, _describe_denial(needs, record)) for needs in _group_by_field(denied)),
-        *(
-            _unsupported_error(needs, _describe_adapter_limit(record, adapter))
-            for needs in _group_by_field(inexpressible)
-        ),
-        *(_unproven_warning(needs, record) for needs in _group_by_field(first.values())),
+        *(_unsupported_error(needs, adapter_limit) for needs in _group_by_field(inexpressible)),
+        *(_unproven_warning(needs, record) for needs in _group_by_field(unproven.values())),
     ]
 
 
@@ -212,13 +223,6 @@ def _describe_denial(needs: list[Requirement], record: CapabilityRecord) -> str:
     if any(need.capability in record.capabilities for need in needs):
         return f"which {record.runtime} does not support (capability record `{record.name}`)"
     return f"which is not listed for {record.runtime} (capability record `{record.name}`)"
-
-
-def _describe_adapter_limit(record: CapabilityRecord, adapter: ConfigurationFormat) -> str:
-    return (
-        f"which the `{adapter.NAME}` engine cannot be configured for, regardless of capability record"
-        f" `{record.name}`"
-    )
 
 
 def _unsupported_error(needs: list[Requirement], why: str) -> Diagnostic:

@@ -1,5 +1,8 @@
 """Copy an object for a lock, with one line for each field that is not at its default.
 
+A diff shows little context, so each line carries its whole path. For example, `openAI: {baseUrl: URL}`
+becomes `openAI.baseUrl: URL`, and `env: [{name: MODE, value: fast}]` becomes `env.MODE: fast`.
+
 This module names no field of any schema, so a field that is added to one appears in the lock by itself.
 """
 
@@ -31,6 +34,7 @@ OWN_KEYS: Final = frozenset(
 
 _MAX_PREFIX: Final = 300
 _NO_SCHEMA: Final = FieldShape()
+# A step of a path is plain (`baseUrl`), bracketed (`[example.com/team]`) or JSON (`[0]`, `["a b"]`).
 _PLAIN_STEP: Final = re.compile(r"[A-Za-z0-9_-]+")
 _BRACKETED_STEP: Final = re.compile(r'(?!\d+\Z)[^\[\]"\\\s]+')
 _STEP: Final = re.compile(r'\[(?P<json>"(?:[^"\\]|\\.)*"|\d+)\]|\[(?P<bracketed>[^\]]*)\]|(?P<plain>[^.\[]+)')
@@ -86,6 +90,8 @@ def copy_unknown_fields(written: Any, kept: Any, namespace: str, path: FieldPath
 
 
 class _Copier:
+    """Flattens a value into lines, and replaces the `ignored` fields with a marker."""
+
     def __init__(self, ignored: Collection[str]) -> None:
         self._ignored = ignored
 
@@ -101,7 +107,7 @@ class _Copier:
             yield format_key(name), IGNORED
         elif is_split and isinstance(value, dict):
             yield from self._walk_mapping(value, shape, name, source)
-        elif is_split and value and all(map(_is_mapping, value)):
+        elif is_split and value and all(isinstance(item, dict) for item in value):
             yield from self._walk_items(value, shape.items or _NO_SCHEMA, name, source)
         elif _is_scalar(value) or (isinstance(value, list) and all(map(_is_scalar, value))):
             yield format_key(name), value
@@ -131,6 +137,7 @@ class _Copier:
     def _walk_items(
         self, items: list[dict[str, Any]], shape: FieldShape, name: FieldPath, source: FieldPath
     ) -> Iterator[tuple[str, Any]]:
+        """Yield the lines of a list of mappings. Items that have unique names go under those names."""
         names = [item.get("name") for item in items]
         if all(isinstance(found, str) for found in names) and len(set(names)) == len(names):
             for index, item in enumerate(items):
@@ -148,10 +155,6 @@ class _Copier:
 
     def _is_ignored(self, source: FieldPath) -> bool:
         return bool(self._ignored) and format_field(source) in self._ignored
-
-
-def _is_mapping(value: object) -> bool:
-    return isinstance(value, dict)
 
 
 def _is_scalar(value: object) -> bool:
@@ -180,9 +183,8 @@ def parse_key(key: str) -> FieldPath:
     path: list[str | int] = []
     for step in _STEP.finditer(key):
         try:
-            path.append(
-                json.loads(step["json"]) if step["json"] else step["bracketed"] or step["plain"] or ""
-            )
+            text = step["bracketed"] or step["plain"] or ""
+            path.append(json.loads(step["json"]) if step["json"] else text)
         except ValueError:
             break
     return tuple(path)

@@ -2,6 +2,10 @@
 
 The locks of agents and of PlatformAgents have different contents. `read_lock_file` runs the checks common to
 both, and `agentplugin.lock` has the rest for PlatformAgents.
+
+A lock lives in Git, where a merge, a formatter or an editor can change it. It is accepted only if its content
+matches its `spec.revision`, and its bytes are exactly what we would write. Otherwise the reader returns a
+`LockProblem` that says what happened, because each kind of damage has a different remedy.
 """
 
 from __future__ import annotations
@@ -129,7 +133,6 @@ def _check_text(text: bytes, path: str) -> LockProblem[Any] | None:
             LockProblemKind.CONFLICT,
             path,
             "the lock contains merge conflict markers",
-            _RENDER_AGAIN,
             line=_line_at(text, marker.start()),
         )
     if b"\r" in text:

@@ -1,4 +1,10 @@
-"""Check the parts of a lock that programs rely on. The rest is for people, and may hold anything."""
+"""Check the parts of a lock that programs rely on. The rest is for people, and may hold anything.
+
+kagent-apply and the review read locks that anyone could have written, and `Lock` indexes their data without
+further checks. So `parse_lock` first validates the types with the models below, and then the references
+between sections, such as that every skill has a digest. The models are used only to validate.
+`docs/reference/lock.md` describes each field.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +30,7 @@ _VALIDATION_MESSAGES: Final = {
     **dict.fromkeys(("dict_type", "model_type"), "must be a mapping"),
 }
 
+# These are keys such as `/reviewer/critic` and `https://api.openai.com:443`.
 _Path = Annotated[str, Field(pattern="^/")]
 _Origin = Annotated[str, Field(pattern=r"^https?://[^\s/]+:[0-9]{1,5}$")]
 
@@ -49,6 +56,7 @@ class LockSection(BaseModel):
             return cls.model_validate(value)
         except ValidationError as error:
             first = error.errors()[0]
+            # pydantic adds the step `[key]` if the error is in a key instead of its value.
             field = tuple(step for step in first["loc"] if step != "[key]")
             raise LockSchemaError(
                 (*path, *field), _VALIDATION_MESSAGES.get(first["type"], "is invalid")
@@ -92,6 +100,8 @@ class _Plugin(Named):
 
 
 class _Agent(EmbeddedObject):
+    """The root agent or a sub-agent. If a template is bound twice, `sameAs` points to its first entry."""
+
     template: str = ""
     name: str = ""
     kind: str = ""
@@ -112,6 +122,8 @@ class _Token(LockSection):
 
 
 class _Header(LockSection):
+    """A header that the egress gateway adds, from a Secret or as a token that identifies the sandbox."""
+
     prefix: str = ""
     secret: str = ""
     env: str = ""
@@ -139,6 +151,7 @@ class _Spec(LockSection):
     runtime: str = ""
     capability_record: dict[str, Any] = {}
     skill_delivery: str = ""
+    # This section may be absent, but it must not be null.
     agent: Named = Field(default=None)  # type: ignore[assignment]
     agents: dict[_Path, _Agent]
     models: dict[str, EmbeddedObject] = {}
@@ -163,7 +176,9 @@ def parse_lock(header: LockHeader) -> Lock:
     spec = _Spec.decode(header.spec, ("spec",))
     if "/" not in spec.agents:
         raise LockSchemaError(("spec", "agents"), "has no entry for the root agent")
-    name = spec.agent.name if spec.agent else spec.agents["/"].template or spec.agents["/"].name
+    # The name is that of the kagent 1.0 Agent, or else of the root template or the kagent 0.x Agent.
+    root = spec.agents["/"]
+    name = spec.agent.name if spec.agent else (root.template or root.name)
     if not name or header.metadata.name != f"{name}-{spec.harness.name}":
         raise LockSchemaError(("metadata", "name"), "must be the agent's name, `-` and the Harness's name")
     for path in spec.agents:
@@ -177,6 +192,7 @@ def parse_lock(header: LockHeader) -> Lock:
 
 
 def _check_agent(spec: _Spec, path: str, entry: Entry) -> None:
+    """Require a digest for each skill and plugin of an agent, or a `sameAs` that leads to a full entry."""
     if "sameAs" in entry:
         original = spec.agents.get(entry["sameAs"])
         if original is None or original.same_as or path == "/":
@@ -194,6 +210,7 @@ def _check_agent(spec: _Spec, path: str, entry: Entry) -> None:
 
 
 def _check_sandbox(spec: _Spec, path: str, entry: Entry) -> None:
+    """Require a sandbox to have an agent, a valid ActorTemplate name, and one source for each header."""
     if path not in spec.agents:
         raise LockSchemaError(("spec", "sandboxes", path), "must be the path of an agent")
     if spec.target not in CONTROLLER_TARGETS:

@@ -1,5 +1,9 @@
 """An agent's lock, and what programs derive from it. `docs/reference/lock.md` describes the format.
 
+A lock records everything that decides an agent's behaviour, in a layout that is meant for reviewers. `Lock`
+keeps that data as it is, and offers the views that programs need, such as each sandbox's egress rules. What
+runs is therefore derived from the very lines that were reviewed.
+
 The lock names an agent by its binding path with a leading slash: `/` or `/planner/critic`. Here, as in the
 rest of the compiler, a `path` has no leading slash and is empty for the root agent. Digests have the form
 `sha256:<64 hex digits>`.
@@ -51,6 +55,7 @@ CREDENTIAL_PREFIX: Final = "ate-secret://k8s.io/default/"
 Entry = Mapping[str, Any]
 
 _SOURCE_KEYS: Final = ("oci", "git", "s3", "path")
+# A name such as `get_pods` needs no quotes. A tool named `*` does, or it would stand for all tools.
 _PLAIN_TOOL: Final = re.compile(r"[A-Za-z0-9_.:-]+")
 
 
@@ -207,6 +212,7 @@ class Lock:
     @property
     def variant(self) -> Variant | None:
         """The type of runtime that the Harness selects. None on `kagent/v0`, which has no Harness."""
+        # The Harness has a line such as `python: {}`, or lines whose names start with `kagent.`.
         blocks = {key.partition(".")[0] for key in self.spec["harness"]}
         return next((variant for variant in Variant if variant in blocks), None)
 
@@ -282,6 +288,7 @@ class Lock:
         digests = self._get_digests(own.get("sameAs", f"/{path}")[1:])
 
         def read_skill(name: str) -> LockedSkill:
+            # A lock has `skillDelivery` only if its skills are not copied to the output.
             file = "" if "skillDelivery" in self.spec else skill_path(path, name)
             return LockedSkill(name, path, digests[f"skills.{name}"], file)
 

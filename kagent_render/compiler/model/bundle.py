@@ -1,4 +1,9 @@
-"""Data types for `Bundle`: the resolved, runtime-independent configuration of one sandbox."""
+"""Data types for `Bundle`: the resolved, runtime-independent configuration of one sandbox.
+
+Manifests refer to each other by name. In a bundle, those references have been followed, so an adapter finds
+the finished prompt, the model and the tools of each agent in one place. Most values have a `provenance`,
+which is the manifest field at which to report a problem with them.
+"""
 
 from __future__ import annotations
 

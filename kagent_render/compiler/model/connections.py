@@ -1,4 +1,9 @@
-"""The models and MCP servers that an agent connects to, with their references resolved."""
+"""The models and MCP servers that an agent connects to, with their references resolved.
+
+A manifest may take an address or a header from a ConfigMap, or leave it to a default. These records hold the
+final values, and the `scheme://host:port` that the sandbox must be allowed to reach. A Secret remains a
+reference, because the renderer never reads its value.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +22,7 @@ from kagent_render.manifests.toolpins import ToolPin
 OLLAMA_CLOUD = "https://api.ollama.com"
 
 
+# Matches `ollama.com` or `https://api.ollama.com/v1`, but not `ollama.com.example.org`.
 _OLLAMA_CLOUD_HOST = re.compile(r"(https?://)?(api\.)?ollama\.com([:/?#]|$)", re.IGNORECASE)
 
 

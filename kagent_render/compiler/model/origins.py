@@ -1,4 +1,9 @@
-"""Work out the `scheme://host:port` that an egress policy must allow for a URL or an artifact."""
+"""Work out the `scheme://host:port` that an egress policy must allow for a URL or an artifact.
+
+We call that an *origin*. Its port is always written out, so that `https://example.com` and
+`https://example.com:443/v1` give the same rule. Substrate's rules accept only DNS names, and `host_problem`
+explains why any other host cannot be allowed.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +20,7 @@ SERVICE_SUFFIX = ".svc.cluster.local"
 DEFAULT_S3_REGION = "us-east-1"
 
 _MAX_HOST_LENGTH = 253
+# Matches a part of an IPv4 address, such as `127` or `0x7f`.
 _NUMBER = re.compile(r"0x[0-9a-f]*|[0-9]+")
 
 

@@ -1,4 +1,9 @@
-"""Read the copies of skills that `render` writes beside a lock, and verify them against that lock."""
+"""Read the copies of skills that `render` writes beside a lock, and verify them against that lock.
+
+A copy consists of one or more PreparedSkill objects, from a file in Git or from the cluster. Either could
+have been edited since the review. We therefore hash the decoded files again, and return them only if they
+have the digests in the lock. `skills.py` writes the copies.
+"""
 
 from __future__ import annotations
 
@@ -73,6 +78,7 @@ def _read_copy(skill: LockedSkill, find_copy: FindCopy, *, is_plugin: bool) -> S
     specs = find_copy(skill)
     if not specs:
         raise _copy_error(skill, "is missing")
+    # A copy that cannot be decoded gets the same error as one with the wrong content.
     with suppress(TypeError, ValueError):
         content = decode_skill(specs)
         labels = {(spec.get("name"), spec.get("digest")) for spec in specs}

@@ -1,5 +1,18 @@
 """Map agents and PlatformAgents to paths in the output directory, and back.
 
+For the agent `assistant` on the Harness `runtime`, and the PlatformAgent `ops`, the main files are:
+
+    shop/kustomization.yaml
+    shop/runtime/harness.lock.yaml
+    shop/runtime/assistant/revision.lock.yaml
+    shop/runtime/assistant/actortemplates/_top.yaml
+    shop/runtime/assistant/skills/triage.yaml
+    shop/_agentplugins/ops/revision.lock.yaml
+    shop/_agentplugins/ops/plugins/alerts.yaml
+
+`render` deletes obsolete files, so it must also recognize its own. `classify_path` accepts only the paths
+that we could have written.
+
 All paths are relative to the output directory and use `/` as the separator.
 """
 
@@ -21,6 +34,7 @@ from kagent_render.manifests.paths import (
     NAME_PATTERN,
     NAMESPACE_PATTERN,
     SKILLS,
+    has_valid_harness_path,
     has_valid_path,
 )
 
@@ -31,11 +45,15 @@ COMPONENT_FILES: Final = ("configmap.yaml", "gateway.yaml")
 
 MAX_OUTPUT_DEPTH: Final = 5
 """The number of segments in the deepest output path, which is an ActorTemplate, a skill or a plugin."""
-_HASH: Final = re.compile(r"-[0-9a-f]{12}")
+
+# Matches the end of an ActorTemplate's name, as in `assistant-runtime-0123456789ab`.
+_HASH: Final = re.compile(r"-[0-9a-f]{12}\Z")
+# Matches a path such as `shop/.kustomization.yaml.kagent-render~`.
 _TEMPORARY: Final = re.compile(r"((?:.*/)?)\.([^/]+)\.kagent-render~")
 _OBJECT_FILE: Final = re.compile(rf"({ACTOR_TEMPLATES}|{SKILLS})/[a-z0-9_+][a-z0-9_+.-]*\.yaml")
 _PLUGIN_FILE: Final = re.compile(r"plugins/[a-z][a-z0-9]*\.yaml")
 _OBJECT_NAME: Final = re.compile(r"^  name: (\S+)$", re.MULTILINE)
+# `actor_template_name` cuts the part before the hash to this length.
 _MAX_PREFIX_LENGTH: Final = 50
 
 
@@ -64,6 +82,7 @@ class PathInfo:
     ref: AgentRef | None = None
 
 
+_AGENT_ROLES: Final = {LOCK: FileRole.LOCK, KUSTOMIZATION: FileRole.KUSTOMIZATION}
 _SHARED: Final = {ATTRIBUTES: PathInfo(FileRole.ATTRIBUTES), KUSTOMIZATION: PathInfo(FileRole.KUSTOMIZATION)}
 
 
@@ -134,42 +153,27 @@ def classify_path(path: str) -> PathInfo | None:
 
     Return None if kagent-render never writes such a path.
     """
-    parts = path.split("/")
-    if len(parts) == 1:
-        return _SHARED.get(path)
-    if len(parts) == 2:
-        return (
-            _SHARED[KUSTOMIZATION]
-            if NAMESPACE_PATTERN.fullmatch(parts[0]) and parts[1] == KUSTOMIZATION
-            else None
-        )
-    if len(parts) == 3:
-        has_valid_names = has_valid_path(PairRef(parts[0], parts[1], "any-agent"))
-        return PathInfo(FileRole.HARNESS) if has_valid_names and parts[2] == HARNESS_LOCK else None
-    if parts[1] == AGENT_PLUGINS:
-        return _classify_agent_file(PlatformAgentRef(parts[0], parts[2]), "/".join(parts[3:]))
-    pair = PairRef(*parts[:3])
-    role = _role_in_pair("/".join(parts[3:])) if has_valid_path(pair) else None
-    return PathInfo(role, pair) if role else None
+    match path.split("/", 3):
+        case [file]:
+            return _SHARED.get(file)
+        case [namespace, file] if file == KUSTOMIZATION and NAMESPACE_PATTERN.fullmatch(namespace):
+            return PathInfo(FileRole.KUSTOMIZATION)
+        case [namespace, harness, file] if file == HARNESS_LOCK:
+            return PathInfo(FileRole.HARNESS) if has_valid_harness_path(namespace, harness) else None
+        case [namespace, directory, name, file] if directory == AGENT_PLUGINS:
+            return _classify_platform_agent_file(PlatformAgentRef(namespace, name), file)
+        case [namespace, harness, name, file]:
+            pair = PairRef(namespace, harness, name)
+            role = FileRole.MANIFEST if _OBJECT_FILE.fullmatch(file) else _AGENT_ROLES.get(file)
+            return PathInfo(role, pair) if role and has_valid_path(pair) else None
+    return None
 
 
-_AGENT_ROLES: Final = {
-    LOCK: FileRole.LOCK,
-    KUSTOMIZATION: FileRole.KUSTOMIZATION,
-    **dict.fromkeys(COMPONENT_FILES, FileRole.MANIFEST),
-}
-
-
-def _classify_agent_file(agent: PlatformAgentRef, name: str) -> PathInfo | None:
-    valid = NAMESPACE_PATTERN.fullmatch(agent.namespace) and NAME_PATTERN.fullmatch(agent.name)
-    role = FileRole.MANIFEST if _PLUGIN_FILE.fullmatch(name) else _AGENT_ROLES.get(name)
-    return PathInfo(role, agent) if valid and role else None
-
-
-def _role_in_pair(path: str) -> FileRole | None:
-    if path in (LOCK, KUSTOMIZATION):
-        return FileRole.LOCK if path == LOCK else FileRole.KUSTOMIZATION
-    return FileRole.MANIFEST if _OBJECT_FILE.fullmatch(path) else None
+def _classify_platform_agent_file(agent: PlatformAgentRef, file: str) -> PathInfo | None:
+    has_valid_names = NAMESPACE_PATTERN.fullmatch(agent.namespace) and NAME_PATTERN.fullmatch(agent.name)
+    is_manifest = file in COMPONENT_FILES or _PLUGIN_FILE.fullmatch(file)
+    role = FileRole.MANIFEST if is_manifest else _AGENT_ROLES.get(file)
+    return PathInfo(role, agent) if role and has_valid_names else None
 
 
 def is_rendered_object(pair: PairRef, start: bytes) -> bool:
@@ -189,4 +193,4 @@ def is_named_for(pair: PairRef, name: str) -> bool:
     prefix = f"{pair.template}-{pair.harness}"[:_MAX_PREFIX_LENGTH].rstrip("-.")
     # Some targets replace dots in names with hyphens.
     has_prefix = name.startswith((f"{prefix}-", f"{prefix}-".replace(".", "-")))
-    return has_prefix and _HASH.fullmatch(name, len(name) - 13) is not None
+    return has_prefix and _HASH.search(name) is not None

@@ -1,4 +1,9 @@
-"""Compute the complete set of files that the output directory should contain."""
+"""Compute the complete set of files that the output directory should contain.
+
+Each agent brings the files of its own directory. This module adds the kustomizations that lead to them: one
+at the top that lists the namespaces, and one in each namespace that lists its agents. Argo CD or Flux can
+then sync either the whole output or one team's part. Nothing is written here.
+"""
 
 from __future__ import annotations
 
@@ -91,7 +96,8 @@ def plan_output(
         files |= {f"{directory}/{path}": content for path, content in owned.items()}
     pairs = {ref for ref in (*by_agent, *kept) if isinstance(ref, PairRef)}
     deployed: list[AgentRef] = [] if run_by_controller else list(pairs)
-    deployed += {*by_agent, *kept} - pairs if deploys_plugins else ()
+    if deploys_plugins:
+        deployed += {*by_agent, *kept} - pairs
     if pairs or deployed or namespaces:
         resources = _list_resources(deployed, () if run_by_controller else namespaces)
         for path, listed in resources.items():

@@ -1,4 +1,9 @@
-"""Build the files that hold an agent's skills in the output directory."""
+"""Build the files that hold an agent's skills in the output directory.
+
+A commit should be enough to serve or roll back an agent, even after a skill's source has disappeared. So each
+skill is copied into PreparedSkill objects, which are deployed with the lock. Kubernetes limits the size of an
+object, so a large skill is split into several parts in one file. `copies.py` reads them back.
+"""
 
 from __future__ import annotations
 
@@ -44,6 +49,8 @@ class Copies:
 
 @value_class
 class _Part:
+    """One PreparedSkill without its name, which differs for each agent. `spec` is already YAML."""
+
     annotations: dict[str, str]
     spec: bytes
 
@@ -57,7 +64,7 @@ class SkillCopier:
 
     def copy_skills(self, compiled: CompiledPair) -> Copies:
         """Return the copies of an agent's skills. There are none if its runtime downloads them itself."""
-        copies = Copies({}, [], [])
+        copies = Copies(files={}, errors=[], missing=[])
         for member, skill in compiled.list_copied_skills():
             path = skill_path(member, skill.name)
             if skill.content is None:

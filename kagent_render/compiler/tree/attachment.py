@@ -2,6 +2,9 @@
 
 In v1alpha2, the template must list the Harness, and the Harness's selector must match the template. In
 v1alpha3 the selector alone decides. In kagent 1.0, each Agent object names its Harness and template.
+
+`find_candidates` lists the agents, and `resolve_pair` checks each one. An agent with an invalid manifest is
+listed too, marked as `blocked`. If it were left out, it would look deleted, and its output would be removed.
 """
 
 from __future__ import annotations
@@ -244,6 +247,7 @@ def _find_in_namespace(
 def _select_harnesses(
     includes: tuple[str, ...] | None, labels: Mapping[str, str], admission: _SelectorIndex
 ) -> Iterable[tuple[int | None, str]]:
+    """Return the name of each Harness of a template, after its index in `includes` if it has one."""
     if includes is not None:
         return enumerate(includes)
     return ((None, harness.name) for harness in admission.find_matching(labels))
@@ -267,6 +271,7 @@ class _SelectorIndex:
 
 
 def _index_keys(harness: Harness | BrokenHarness) -> set[tuple[str, str] | None]:
+    """Return labels of which a matching template must have one, or `{None}` if there are no such labels."""
     if harness.admission is None:
         return set()
     for requirement in harness.admission.requirements:
@@ -292,6 +297,7 @@ def check_acceptance(candidate: DeclaredAgent, tree: AgentTree, namespace: Names
 
 
 def _first_node_per_template(tree: AgentTree) -> list[AgentNode]:
+    """Return the first use of each template, so that one that is bound twice is reported only once."""
     return list({node.template.key: node for node in reversed(tree.nodes)}.values())[::-1]
 
 

@@ -1,6 +1,9 @@
 """Find out which agents are still needed, without compiling anything.
 
 Output that is not needed may be deleted. To be safe, what an invalid manifest names also counts as needed.
+
+For example, a template with a misspelled field fails validation, and so is not among the decoded objects. We
+read its labels and Harnesses from the raw document instead, and its agents keep their files.
 """
 
 from __future__ import annotations
@@ -55,9 +58,9 @@ def _invalid_documents(
 ) -> Iterator[tuple[Document, str, str]]:
     for document in documents:
         ref = document.ref
-        identity = (ref.kind, ref.namespace or "", ref.name or "")
-        if ref.kind == kind and identity in index.broken:
-            yield document, identity[1], identity[2]
+        namespace, name = ref.namespace or "", ref.name or ""
+        if ref.kind == kind and (kind, namespace, name) in index.broken:
+            yield document, namespace, name
 
 
 def _read_selector(document: Document) -> LabelSelector | None:
@@ -74,6 +77,7 @@ def _read_selector(document: Document) -> LabelSelector | None:
 
 def _read_includes(document: Document) -> tuple[str, ...] | None:
     """Return the names in `spec.harnesses.include`, or None if Harnesses select the template by label."""
+    # A kagent 1.0 template runs only through an Agent, which names the Harness.
     if document.ref.api_version == KAGENT_V1:
         return ()
     if not document.ref.api_version.endswith("/v1alpha2"):

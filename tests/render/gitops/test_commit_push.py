@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.gitops.branch import RemoteBranch
+from kagent_render.gitops.refs import RemoteBranch
 from tests.git_repositories import ENVIRONMENT, git
 from tests.render.artifacts.git.backend import git_backend
 from tests.render.gitops.branches import (
