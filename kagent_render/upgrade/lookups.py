@@ -1,9 +1,15 @@
-"""Ask servers what the pins of one project follow, and remember their answers."""
+"""Ask registries, Git servers and S3 what the pins of one project point to now, and remember their answers.
+
+Fifty agents may all follow `runtime:1.2`, and `upgrade` examines the pins again after each round of edits.
+Each question is therefore asked only once. An unreachable server should not keep the other pins from being
+upgraded, so a failure is an answer like any other: it is remembered, and returned instead of raised.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import cache, partial
+from typing import TypeVar
 
 from kagent_render.artifacts.fetch import run_parallel
 from kagent_render.artifacts.resolve import PinResolver
@@ -14,21 +20,32 @@ from kagent_render.manifests.packages.errors import ArtifactError, PlatformMissi
 from kagent_render.upgrade.pins import Pin
 from kagent_render.upgrade.releases import find_newer_release, parse_release
 
+Question = TypeVar("Question")
+Answer = TypeVar("Answer")
+
 
 class Lookups:
-    """Looks up each tag, branch, S3 key and list of tags once. A failure is returned, not raised."""
+    """The cached look-ups of one project. Each returns an `ArtifactError` if it fails.
+
+    Attributes:
+        find_version: Returns the current digest, commit or version ID of an image tag, Git ref or S3 key.
+        find_labels: Returns the labels of an image.
+        find_builds: Returns the digests of the images that a multi-platform image consists of.
+    """
 
     def __init__(self, config: RenderConfig) -> None:
         self._resolver = PinResolver(config)
-        self.find_version = cache(self._resolve)
-        self.find_labels = cache(self._read_labels)
-        self.find_builds = cache(self._list_builds)
-        self._find_tags = cache(self._list_tags)
+        self.find_version = _remember(self._resolve)
+        self.find_labels = _remember(self._read_labels)
+        self.find_builds = _remember(self._resolver.list_builds)
+        self._find_tags = _remember(self._resolver.list_tags)
 
     def prefetch(self, pins: Iterable[Pin], jobs: int) -> None:
         """Make the requests that most pins need, in parallel."""
         origins = {pin.tracks: pin for pin in pins if pin.tracks}
         run_parallel([partial(self.find_version, origin) for origin in origins], jobs)
+        # Only a tag such as `v1.2` can have a newer release. A server that has just failed is not asked
+        # again.
         repositories = set()
         for origin, pin in origins.items():
             if parse_release(pin.tag) and isinstance(self.find_version(origin), str):
@@ -36,50 +53,48 @@ class Lookups:
         run_parallel([partial(self._find_tags, repository) for repository in repositories], jobs)
 
     def find_newer_tag(self, pin: Pin) -> str | ArtifactError | None:
-        """Return the newest release after the pin's tag, or None if there is none or that is no version."""
+        """Return the newest release after the pin's tag, or None. A tag such as `latest` has none."""
         if (release := parse_release(pin.tag)) is None:
             return None
         tags = self._find_tags(_repository(pin))
-        return tags if isinstance(tags, ArtifactError) else find_newer_release(release, tags)
+        if isinstance(tags, ArtifactError):
+            return None if tags.reason is Reason.ARTIFACT_NOT_FOUND else tags  # Some registries list no tags.
+        return find_newer_release(release, tags)
 
     def qualify_tag(self, pin: Pin, tag: str) -> str:
         """Return a name that means the tag, even if a Git branch, which would win, has the same name."""
-        if isinstance(pin.tracks, GitSource):
-            qualified = f"refs/tags/{tag}"
-            if self.find_version(pin.following(qualified)) != self.find_version(pin.following(tag)):
-                return qualified
+        qualified = f"refs/tags/{tag}"
+        if isinstance(pin.tracks, GitSource) and self.find_version(
+            pin.following(qualified)
+        ) != self.find_version(pin.following(tag)):
+            return qualified
         return tag
 
-    def _resolve(self, origin: Origin) -> str | ArtifactError:
-        try:
-            if isinstance(origin, OciSource):
-                return self._resolver.image_digest(origin.reference)
-            if isinstance(origin, GitSource):
-                return self._resolver.git_commit(origin.url, origin.commit)
-            return self._resolver.s3_version(origin)
-        except ArtifactError as error:
-            return error
+    def _resolve(self, origin: Origin) -> str:
+        if isinstance(origin, OciSource):
+            return self._resolver.image_digest(origin.reference)
+        if isinstance(origin, GitSource):
+            return self._resolver.git_commit(origin.url, origin.commit)
+        return self._resolver.s3_version(origin)
 
-    def _read_labels(self, reference: str) -> dict[str, str] | ArtifactError:
+    def _read_labels(self, reference: str) -> dict[str, str]:
         try:
             return self._resolver.read_labels(reference)
         except PlatformMissingError as error:
             hint = "build it for your workers' platform, which `artifacts.oci.platform` must name"
-            return ArtifactError(error.reason, error.message, hint)
+            raise ArtifactError(error.reason, error.message, hint) from error
+
+
+def _remember(look_up: Callable[[Question], Answer]) -> Callable[[Question], Answer | ArtifactError]:
+    """Wrap a look-up so that it runs once for each argument, and returns its error instead of raising it."""
+
+    def attempt(question: Question) -> Answer | ArtifactError:
+        try:
+            return look_up(question)
         except ArtifactError as error:
             return error
 
-    def _list_builds(self, reference: str) -> list[str] | ArtifactError:
-        try:
-            return self._resolver.list_builds(reference)
-        except ArtifactError as error:
-            return error
-
-    def _list_tags(self, repository: OciSource | GitSource) -> list[str] | ArtifactError:
-        try:
-            return self._resolver.list_tags(repository)
-        except ArtifactError as error:
-            return [] if error.reason is Reason.ARTIFACT_NOT_FOUND else error  # Some registries list no tags.
+    return cache(attempt)
 
 
 def _repository(pin: Pin) -> OciSource | GitSource:

@@ -1,4 +1,13 @@
-"""Find the skills at a Git URL or an OCI reference, and pin them for `add-skill`."""
+"""Find the skills at a Git URL or an OCI reference, and pin them for `add-skill`.
+
+A user pastes whichever address they have, such as `https://github.com/acme/skills/tree/main/triage` from a
+browser. A manifest needs the repository, an exact commit and a directory instead. We get there in three
+steps:
+
+1. `pin_address` takes the address apart, and looks up its current commit or digest.
+2. `find_skills` lists the directories that have a `SKILL.md` in that version.
+3. `choose_skills` picks the ones that the user asked for with `--skill`.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +38,16 @@ from kagent_render.sources.git.objects import is_object_id
 _GIT_WITHOUT_SCHEME: Final = re.compile(
     r"(github\.com|gitlab\.com|bitbucket\.org|codeberg\.org)/.+|[\w-]+\.[\w.:-]+/.+\.git"
 )
+"""Matches `github.com/acme/skills` and `git.example.com/acme/skills.git`."""
 _REGISTRY: Final = re.compile(r"(localhost|[\w-]+(\.[\w-]+)+|[\w-]+(?=:\d))(:\d+)?/.+")
+"""Matches `ghcr.io/acme/skills` and `registry:5000/skills`, but not a directory such as `skills/triage`."""
 _WEB_PAGE: Final = re.compile(
     r"(?P<url>https?://[^/]+/[^/]+/.+?)(?:/-)?/(?:tree|blob|src/(?:branch|tag|commit))/(?P<rest>.+)"
 )
-"""The address of a directory or file on GitHub, GitLab or Gitea. `rest` is a ref followed by a path."""
+"""Matches a page on GitHub, GitLab or Gitea, such as `https://github.com/acme/skills/tree/main/triage`.
+
+`rest` is a ref followed by a path, here `main/triage`.
+"""
 
 
 @value_class
@@ -46,16 +60,19 @@ class Publication:
 
     def describe(self, name: str, directory: str) -> dict[str, Any]:
         """Return the item of `spec.skills` for one of its skills."""
-        source: dict[str, Any] = {}
         if isinstance(self.origin, GitSource):
-            source["git"] = {"url": self.origin.url, "commit": self.origin.commit}
+            source: dict[str, Any] = {"git": {"url": self.origin.url, "commit": self.origin.commit}}
         else:
-            source["oci"] = self.origin.reference
+            source = {"oci": self.origin.reference}
         return {"name": name, "source": {**source, "path": directory} if directory else source}
 
 
 def pin_address(address: str, ref: str, resolver: PinResolver) -> Publication:
-    """Look up the current commit or digest of an address. Raises RenderError on failure."""
+    """Look up the current commit or digest of an address. `ref` overrides a Git ref that it names.
+
+    Raises:
+        RenderError: The address is invalid or has credentials, or the look-up fails.
+    """
     if _GIT_WITHOUT_SCHEME.fullmatch(address):
         address = f"https://{address}"
     if re.match("https?://", address):
@@ -66,6 +83,7 @@ def pin_address(address: str, ref: str, resolver: PinResolver) -> Publication:
             written = re.fullmatch("[^?]*#(.+)", address)
         return _pin_commit(url, ref or (unquote(written[1]) if written else ""), resolver)
     reference = address.removeprefix("oci://")
+    # An `@` that starts no digest follows a user name, as in `git@github.com:acme/skills`.
     if re.search("@(?!sha256:)", address) or address.startswith("ssh://"):
         problem = (
             "a manifest cannot have an SSH address"
@@ -86,6 +104,7 @@ def pin_address(address: str, ref: str, resolver: PinResolver) -> Publication:
 
 
 def _pin_image(reference: str, resolver: PinResolver) -> str:
+    """Add its digest to an image reference. If the tag does not exist, the error suggests a few that do."""
     if ":" not in reference.rpartition("/")[2]:
         reference += ":latest"
     try:
@@ -102,6 +121,7 @@ def _pin_image(reference: str, resolver: PinResolver) -> str:
 
 
 def _pin_commit(url: str, ref: str, resolver: PinResolver) -> Publication:
+    """Pin a repository, or the directory that one of its web pages shows."""
     page = _WEB_PAGE.fullmatch(url)
     if page is None:
         return _pin_ref(url, ref or resolver.default_branch(url), resolver)
@@ -115,10 +135,9 @@ def _pin_commit(url: str, ref: str, resolver: PinResolver) -> Publication:
             errors.append(error)
             if error.reason is not Reason.ARTIFACT_NOT_FOUND:
                 break
-            continue
-        return replace(
-            _pin_ref(page["url"], ref, resolver) if ref else found, directory="/".join(segments[end:])
-        )
+        else:
+            chosen = _pin_ref(page["url"], ref, resolver) if ref else found
+            return replace(chosen, directory="/".join(segments[end:]))
     raise errors[0]
 
 
@@ -132,19 +151,20 @@ def find_skills(publication: Publication, options: FetchOptions) -> dict[str, st
     """Return the name of each skill by its directory. Raises RenderError if there is none."""
     origin = publication.origin
     fetcher = options.fetchers[type(origin)]
+    # Ask for no files yet, because we first need only their names.
     package = fetcher.fetch(origin, [], options.context)
-    everything = (package.survey or survey_paths(package.files)).skills
-    directories = [found for found in everything if is_within(found, publication.directory)]
+    all_skills = (package.survey or survey_paths(package.files)).skills
+    directories = [found for found in all_skills if is_within(found, publication.directory)]
+    # If the address names a skill, any skills below it are only a part of it.
     if publication.directory and publication.directory in directories:
         directories = [publication.directory]
     if not directories:
-        hint = (
-            f"its skills are in {format_directories(everything)}"
-            if everything
-            else "choose another source or version"
-        )
-        if not everything and any(re.search(r"\.(tar|tgz|zip)\b", path) for path in package.files):
+        if all_skills:
+            hint = f"its skills are in {format_directories(all_skills)}"
+        elif any(re.search(r"\.(tar|tgz|zip)\b", path) for path in package.files):  # such as `skill.tar.gz`
             hint = "it holds an archive, which is not unpacked; push the skill's files instead"
+        else:
+            hint = "choose another source or version"
         place = (
             f"`{sanitize_text(publication.directory)}`" if publication.directory else format_origin(origin)
         )
@@ -161,11 +181,13 @@ def find_skills(publication: Publication, options: FetchOptions) -> dict[str, st
 
 
 def _name_repository(origin: GitSource | OciSource) -> str:
+    """Return `triage` for `https://example.com/acme/triage.git` or `ghcr.io/acme/triage:1.2`."""
     address = origin.url if isinstance(origin, GitSource) else origin.reference.partition("@")[0]
     return address.rpartition("/")[2].partition(":")[0].removesuffix(".git")
 
 
 def _read_name(package: Package, path: str, directory: str) -> str:
+    """Return a skill's name, from the `SKILL.md` at `path` or else from its directory."""
     fields = {}
     with suppress(KeyError, FrontMatterError):
         fields = read_front_matter(package.files[path].data)
@@ -183,9 +205,12 @@ def choose_skills(skills: Mapping[str, str], wanted: Sequence[str]) -> list[str]
         raise _choice_error(f"the source has {len(originals)} skills", skills, originals)
     chosen = [] if wanted else originals
     for choice in wanted:
-        matches = [directory for directory in skills if (directory or ".") == choice.strip("/")]
-        matches = matches or [directory for directory in originals if skills[directory] == choice]
-        matches = matches or [directory for directory in originals if directory.endswith(f"/{choice}")]
+        # Try the choice as a whole directory, then as a skill's name, and then as the end of a directory.
+        matches = (
+            [directory for directory in skills if (directory or ".") == choice.strip("/")]
+            or [directory for directory in originals if skills[directory] == choice]
+            or [directory for directory in originals if directory.endswith(f"/{choice}")]
+        )
         if len(matches) != 1:
             problem = f"the source has {len(matches) or 'no'} skills named `{sanitize_text(choice)}`"
             raise _choice_error(problem, skills, matches or originals)

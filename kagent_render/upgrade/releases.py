@@ -1,4 +1,9 @@
-"""Recognize version tags, such as `v1.2.3`, and find the newest release among the tags of a repository."""
+"""Recognize version tags, such as `v1.2.3`, and find the newest release among the tags of a repository.
+
+One repository often has several lines of tags, such as `1.2`, `1.2.3`, `1.2.3-alpine` and `triage/v2.0.0`. A
+user who follows `1.2.3-alpine` wants `1.3.0-alpine` next, and none of the others. So we split each tag into
+its version and its shape, which we call its *series*, and compare versions only within one series.
+"""
 
 from __future__ import annotations
 
@@ -22,26 +27,31 @@ _VERSION_TAG: Final = re.compile(
     """,
     re.VERBOSE | re.IGNORECASE | re.ASCII,
 )
+"""Splits `triage/v1.2.3-rc.1-alpine+build5` into `triage/v`, `1.2.3`, `rc.1` and `-alpine`."""
+
+
+@value_class
+class _Series:
+    """What a tag must share with another to succeed it."""
+
+    prefix: str
+    number_count: int
+    starts_with_year: bool
+    variant: str
 
 
 @value_class
 class ReleaseTag:
-    """A tag that names a version.
-
-    Attributes:
-        series: What a tag must share with another to succeed it: the text before the numbers, as in
-            `triage/v`; how many numbers there are; whether the first is a year; and an image's variant, such
-            as `-alpine`.
-    """
+    """A tag that names a version."""
 
     tag: str
-    series: tuple[str, int, bool, str]
+    series: _Series
     version: semantic_version.Version
 
     @property
     def is_exact(self) -> bool:
         """Whether the tag should never move. Tags such as `v1` and `1.2` follow their patches."""
-        return self.series[1] == 3
+        return self.series.number_count == 3
 
 
 def parse_release(tag: str) -> ReleaseTag | None:
@@ -59,19 +69,25 @@ def parse_release(tag: str) -> ReleaseTag | None:
     prerelease = tuple(str(int(word)) if word.isdigit() else word for word in words)
     version = semantic_version.Version(major=major, minor=minor, patch=patch, prerelease=prerelease, build=())
     return ReleaseTag(
-        tag, (match["prefix"].rstrip("vV"), len(numbers), major > 999, match["variant"] or ""), version
+        tag,
+        _Series(
+            prefix=match["prefix"].rstrip("vV"),
+            number_count=len(numbers),
+            starts_with_year=major > 999,
+            variant=match["variant"] or "",
+        ),
+        version,
     )
 
 
 def find_newer_release(current: ReleaseTag, tags: Iterable[str]) -> str | None:
-    """Return the tag of the newest release after `current`, or None. Only a prerelease leads to another."""
+    """Return the tag of the newest release after `current`, or None if there is none.
+
+    A prerelease such as `2.0.0-rc.1` counts only if `current` is a prerelease too.
+    """
     newest = current
-    for tag in sorted(tags):
-        release = parse_release(tag)
-        if release is None or release.series != current.series:
-            continue
-        if release.version > newest.version and (
-            current.version.prerelease or not release.version.prerelease
-        ):
+    for release in filter(None, map(parse_release, sorted(tags))):
+        is_stable_enough = current.version.prerelease or not release.version.prerelease
+        if release.series == current.series and is_stable_enough and release.version > newest.version:
             newest = release
     return None if newest is current else newest.tag

@@ -1,4 +1,12 @@
-"""Ask the publishers whether a project's pins are what its manifests say."""
+"""Ask the publishers whether a project's pins are what its manifests say, for `kagent-render verify`.
+
+A reviewer who sees `commit: 4f2a...  # v1.2.3` reads the comment, but the commit is what runs, and it could
+come from a fork. So for each pin that names an exact release, we check that the publisher's tag points to the
+pinned version. A branch, or a tag such as `1.2`, is expected to move, and proves nothing.
+
+Rendering never downloads a Harness's image, so we also check that it exists and has the expected runtime. A
+pin that we could not check is reported as such.
+"""
 
 from __future__ import annotations
 
@@ -11,18 +19,18 @@ from kagent_render.artifacts.fetch import run_parallel
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.warnings import settle_warnings
-from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.discovery import discover_sources
 from kagent_render.upgrade.lookups import Lookups
-from kagent_render.upgrade.pins import Pin, find_pins
-from kagent_render.upgrade.run import rebuild_objects
-from kagent_render.upgrade.runtimes import CreditedRuntimes, check_labels, report_unchecked
+from kagent_render.upgrade.pins import Pin, is_placeholder, report_pin
+from kagent_render.upgrade.runtimes import ExpectedEngines, check_labels, report_unchecked
+from kagent_render.upgrade.search import find_config_pins, find_manifest_pins
 
 _EXACT_VERSION: Final = re.compile(r"\d\.\d+\.\d")
+"""Finds a version with three numbers, as in `v1.2.3` or `triage/1.2.3-alpine`."""
 
 
 def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]:
@@ -32,7 +40,7 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
     diagnostics = []
     equal_pins = defaultdict(list)
     for pin in _list_pins(project, project.config):
-        if not pin.version.removeprefix("sha256:").strip("0"):
+        if is_placeholder(pin.version):
             diagnostics.append(report_unchecked(pin, "it is a placeholder", Severity.INFO))
         elif options.offline:
             diagnostics.append(report_unchecked(pin, "`--offline` asks no publisher", Severity.INFO))
@@ -41,15 +49,18 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
             diagnostics.append(report_unchecked(pin, "the comment names no tag", Severity.WARNING, hint))
         else:
             equal_pins[pin.value, pin.tracks, pin.is_container].append(pin)
+
+    # Many agents may have the same pin. We ask about it once, and report the answer at each of them.
     lookups = Lookups(project.config)
     checks = [partial(_ask_publisher, pins[0], lookups) for pins in equal_pins.values()]
     for pins, error in zip(equal_pins.values(), run_parallel(checks, options.jobs), strict=True):
         if error:
             diagnostics += (_report_error(pin, error) for pin in pins)
-    runtimes = CreditedRuntimes(project, project.config)
+
+    engines = ExpectedEngines(project, project.config)
     for pins in equal_pins.values():
         for pin in pins:
-            engine = runtimes.find_engine(pin, pin.value)
+            engine = engines.find_engine(pin, pin.value)
             # An image that could not be inspected has been reported as such.
             labels = lookups.find_labels(pin.value) if engine else None
             if isinstance(labels, dict) and (problem := check_labels(pin, engine, labels)):
@@ -59,14 +70,8 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
 
 def _list_pins(project: OpenedProject, config: RenderConfig) -> list[Pin]:
     """Return the pins that downloading the project's artifacts does not prove."""
-    checkout = project.checkout
-    sources = discover_sources(project.reader, config, checkout=checkout)
-    pins = [
-        *find_pins(checkout, checkout.documents(checkout.to_repository(CONFIG_FILE))),
-        *find_pins(
-            checkout, sources.documents, sources.entrypoints, partial(rebuild_objects, project, config)
-        ),
-    ]
+    sources = discover_sources(project.reader, config, checkout=project.checkout)
+    pins = [*find_config_pins(project), *find_manifest_pins(project, config, sources)]
     valid = (pin for pin in pins if pin.version and not pin.has_credentials)
     return [pin for pin in valid if pin.is_container or _names_release(pin) or _has_unclear_release(pin)]
 
@@ -77,12 +82,13 @@ def _names_release(pin: Pin) -> bool:
 
 
 def _has_unclear_release(pin: Pin) -> bool:
-    """Return whether a commit's comment mentions a version, but not in a form that names a tag."""
+    """Return whether a commit's comment mentions a version but names no tag, as in `# bumped to v1.2.3`."""
     comments = (place.rest_of_line.partition("#")[2] for place in pin.occurrences)
     return not pin.is_image and pin.tracks is None and any(map(_EXACT_VERSION.search, comments))
 
 
 def _ask_publisher(pin: Pin, lookups: Lookups) -> ArtifactError | None:
+    """Return why an image cannot be read or a pin is not its release, or None if the pin is right."""
     if pin.is_container and isinstance(labels := lookups.find_labels(pin.value), ArtifactError):
         return labels
     if pin.tracks is None or not _names_release(pin):
@@ -92,6 +98,7 @@ def _ask_publisher(pin: Pin, lookups: Lookups) -> ArtifactError | None:
         return published
     if published == pin.version.lower():
         return None
+    # The tag may name a multi-platform image, while the user pinned its image for one platform.
     builds = lookups.find_builds(pin.image_at(published)) if pin.is_image else []
     if isinstance(builds, ArtifactError):
         return builds
@@ -106,6 +113,7 @@ def _ask_publisher(pin: Pin, lookups: Lookups) -> ArtifactError | None:
 
 
 def _report_error(pin: Pin, error: ArtifactError) -> Diagnostic:
+    # A server that does not answer is no evidence against the pin.
     if error.reason is Reason.ARTIFACT_FETCH_FAILED:
         return report_unchecked(pin, error.message, Severity.WARNING, error.hint)
-    return pin.document.diagnostic(error.reason, pin.field, error.message, hint=error.hint, sensitive=True)
+    return report_pin(pin, error.reason, error.message, error.hint)

@@ -1,0 +1,114 @@
+"""Look at the Flux Kustomizations and Argo CD Applications that deploy a directory in which `init` runs.
+
+Suppose that the user runs `init` in `apps/agents`, and that `clusters/prod/agents.yaml` deploys that
+directory. This matters in two ways:
+
+- It may set a namespace, patches or variables. A project does not search outside its directory, so
+  `list_outside_deployers` finds such objects, and the new configuration lists them.
+- If the directory has no kustomization, every YAML file in it is applied. Our `kagent-render.yaml` would then
+  break the deployment, so `check_not_deployed` refuses to add it.
+"""
+
+from __future__ import annotations
+
+import itertools
+import posixpath
+from collections.abc import Iterable
+from pathlib import Path
+
+from kagent_render.adopt.environments import merge_nested
+from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.errors import RenderError
+from kagent_render.manifests.config import (
+    DEFAULT_OUTPUT,
+    EntryPointConfig,
+)
+from kagent_render.manifests.objects import (
+    is_primary,
+)
+from kagent_render.manifests.paths import LOCK
+from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.projects import OpenedProject, open_directory
+from kagent_render.sources.builds.deployers import list_resources
+from kagent_render.sources.builds.entrypoints import Candidate, Finder
+from kagent_render.sources.discovery import Sources
+from kagent_render.sources.files.checkout import is_within
+from kagent_render.sources.files.parsing import (
+    mentions_deployer,
+)
+
+
+def list_outside_deployers(project: OpenedProject, sources: Sources) -> tuple[EntryPointConfig, ...]:
+    """Return the `spec.entrypoints` for a directory that is deployed by Flux or Argo CD objects outside it.
+
+    The result has those Flux and Argo CD objects, plus any local entry points that they do not deploy.
+    """
+    checkout = project.checkout
+    if not checkout.project_path:
+        return ()
+    names = {document.path for document in sources.documents if is_primary(document)}
+    for entry in sources.entrypoints:
+        names.update(entry.inputs)
+    own = {path for path in map(checkout.to_repository, names) if is_within(path, checkout.project_path)}
+    finder = Finder(checkout, {}, lambda _: False)
+
+    def is_needed(candidate: Candidate) -> bool:
+        if candidate.deployer is None or finder.is_foreign(candidate):
+            return False
+        # A parent, such as a cluster's top-level Kustomization, is needed only if it can change its children.
+        changes_children = candidate.plan.transforms or candidate.deployer.options.get("postBuild")
+        return not own.isdisjoint(finder.reach(candidate) if changes_children else candidate.plan.inputs)
+
+    needed: list[Candidate] = []
+    for path in finder.manifests:
+        if not is_within(path, checkout.project_path) and mentions_deployer(checkout.peek(path)):
+            needed += filter(is_needed, finder.candidates(path))
+    if not (outermost := finder.outermost(needed)):
+        return ()
+    entries = [
+        EntryPointConfig(candidate.kind, checkout.to_project(candidate.path)) for candidate in outermost
+    ]
+    reached = {path for candidate in outermost for path in finder.reach(candidate)}
+    for entry in merge_nested(sources.entrypoints):
+        path = checkout.to_repository(entry.path)
+        if (checkout.find_kustomization(path) or path) not in reached:
+            entries.append(EntryPointConfig(entry.kind, entry.path))
+    return tuple(dict.fromkeys(entries))
+
+
+def check_not_deployed(path: Path, names: Iterable[str]) -> None:
+    """Raise `RenderError` if Flux or Argo CD would try to apply the files of a new project.
+
+    `names` has the paths of the new `kagent-render.yaml` files, relative to `path`.
+    """
+    checkout = open_directory(RunOptions(path)).checkout
+    finder = Finder(checkout, {}, lambda _: False)
+    for candidate, name in itertools.product(finder.all_candidates, map(checkout.to_repository, names)):
+        if candidate.deployer and _would_apply(finder, candidate, name):
+            ref, directory = candidate.deployer.document.ref, posixpath.dirname(candidate.plan.path)
+            message = (
+                f"{ref.kind} `{ref.name}` in `{candidate.path}` applies every YAML file in"
+                f" `{directory or '.'}`, and would fail on the non-Kubernetes files that kagent-render adds"
+            )
+            hint = "give that directory a `kustomization.yaml` that lists its manifests"
+            if directory:
+                hint += ", or run `kagent-render init` above it"
+            hint += (
+                "; if nothing deploys that object, write `kagent-render.yaml` yourself, and exclude its file"
+                f' with `sources: ["!{checkout.to_project(candidate.path)}"]` in `spec`'
+            )
+            raise RenderError(printable(message), printable(hint))
+
+
+def _would_apply(finder: Finder, candidate: Candidate, config: str) -> bool:
+    """Return whether a deployer would pick up a new `kagent-render.yaml` at `config`, or its locks."""
+    deployer, directory = candidate.deployer, posixpath.dirname(candidate.plan.path)
+    is_scanned = candidate.plan.scanned and is_within(config, directory)
+    if deployer is None or not is_scanned or finder.is_foreign(candidate):
+        return False
+    # The output has an empty kustomization, which only Flux heeds.
+    lock = posixpath.join(posixpath.dirname(config), DEFAULT_OUTPUT, LOCK)
+    new = [config] if deployer.kind == "flux" else [config, lock]
+    paths = itertools.filterfalse(finder.ignore_rules(deployer), (*finder.checkout.files(directory), *new))
+    applied = list_resources(finder.checkout, deployer, directory, paths)
+    return any(posixpath.join(directory, name) in new for name in applied)

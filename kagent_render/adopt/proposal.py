@@ -1,0 +1,120 @@
+"""Write the text of the `kagent-render.yaml` that `init` proposes for existing agents.
+
+The file has only the settings that these agents need. For example, it sets `namespace` only if some object
+may have none, and `images.claude` only if a `claude` Harness names no image. We cannot know the user's image,
+bucket or WorkerPool, so those get a placeholder, with a comment that says what to put there. Because of the
+comments, that part of the file is assembled as text.
+"""
+
+from __future__ import annotations
+
+import itertools
+import posixpath
+from collections.abc import Sequence
+from typing import Any, Final
+
+from kagent_render.adopt.environments import is_outside
+from kagent_render.adopt.survey import Survey
+from kagent_render.compiler.validate.runtimes import USE_OUR_IMAGE
+from kagent_render.manifests.config import (
+    CONTROLLER_TARGETS,
+    DEFAULT_BUCKET,
+    DEFAULT_OUTPUT,
+    SUBSTRATE_PLACEHOLDERS,
+    V0_TARGET,
+    EntryPoint,
+)
+from kagent_render.manifests.objects import (
+    get_field,
+)
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.sources.files.rewrite import format_document
+
+# The example project has these lines too, so that both forms of `init` write the same defaults.
+OWN_BUCKET_SETTING: Final = """\
+    # Use Substrate's own bucket. A Harness's snapshot location needs `PerTemplateSnapshotLocation` here.
+    previewGates: []
+"""
+WORKER_POOL_SETTING: Final = """\
+    # Before you deploy, set your WorkerPool. A Harness may name another one.
+    workerPool: default
+"""
+
+_VARIANTS: Final = ("kagent", "python", "claude", "codex")
+
+
+def propose_config(
+    survey: Survey, directory: str, target: str | None, entrypoints: Sequence[EntryPoint]
+) -> tuple[str, list[str]]:
+    """Return the RenderConfig for a project in `directory`, and the settings that are placeholders."""
+    spec: dict[str, Any] = {"target": target} if target else {}
+    if survey.has_plugins:
+        spec["pluginTarget"] = "operator"
+    if survey.namespace:
+        spec["namespace"] = survey.namespace
+    if (output := survey.output(directory)) != DEFAULT_OUTPUT:
+        spec["output"] = output
+    # Listing entry points turns discovery off, so they are listed only if discovery would not find them.
+    is_partial = entrypoints in survey.environments.values() and len(survey.environments) > 1
+    if is_partial or any(entry.kind == "helm" or is_outside(entry) for entry in entrypoints):
+        paths = dict.fromkeys(
+            (entry.kind, posixpath.relpath(entry.path, directory) if directory else entry.path)
+            for entry in entrypoints
+        )
+        spec["entrypoints"] = [{kind: {"chart": path} if kind == "helm" else path} for kind, path in paths]
+    text = format_document({"apiVersion": CONFIG_API_VERSION, "kind": CONFIG_KIND, "spec": spec})
+    defaults, placeholders = _propose_defaults(survey, target)
+    return text + defaults, placeholders
+
+
+def _propose_defaults(survey: Survey, target: str | None) -> tuple[str, list[str]]:
+    """Return the lines of `spec` that supply what the Harnesses leave out, and the settings to fill in."""
+    text = ""
+    harnesses = [document.value.get("spec") for document in survey.objects if document.ref.kind == "Harness"]
+    if survey.needs_migration and target != V0_TARGET:
+        harnesses.append({"kagent": {}})  # `migrate` will create one.
+    substrate, names = _propose_substrate(harnesses, target)
+    if substrate and survey.needs_migration:
+        text += "  # `migrate` copies `substrate` into each new Harness. After that, edit the Harnesses.\n"
+    if substrate:
+        text += f"  substrate:\n{substrate}"
+    if images := _propose_images(harnesses, survey, target):
+        text += f"  # Before you deploy, replace these placeholders: {USE_OUR_IMAGE}.\n"
+        text += format_document({"spec": {"images": images}}).removeprefix("spec:\n")
+    return text, [*names, *(f"spec.images.{variant}" for variant in images)]
+
+
+def _propose_substrate(harnesses: Sequence[Any], target: str | None) -> tuple[str, list[str]]:
+    """Return the lines of `spec.substrate` that these Harness specs need, and the settings to fill in."""
+    text, names = "", []
+    # "" stands for a Harness that names no location.
+    locations = {str(get_field(spec, "substrate", "snapshotPolicy", "location") or "") for spec in harnesses}
+    if target in CONTROLLER_TARGETS and "" in locations:
+        text += "    # Before you deploy, set your bucket.\n"
+        text += f"    snapshotLocation: {SUBSTRATE_PLACEHOLDERS['snapshotLocation']}\n"
+        names.append("spec.substrate.snapshotLocation")
+    elif target not in CONTROLLER_TARGETS and locations and locations <= {"", DEFAULT_BUCKET}:
+        text += OWN_BUCKET_SETTING
+    elif "" in locations:
+        # Substrate's own bucket would override the locations that the other Harnesses name.
+        text += "    # Set a location for the Harnesses that name none, such as s3://BUCKET/PREFIX.\n"
+        text += "    snapshotLocation:\n"
+        names.append("spec.substrate.snapshotLocation")
+    if not all(get_field(harness, "substrate") for harness in harnesses):
+        text += WORKER_POOL_SETTING
+        names.append("spec.substrate.workerPool")
+    return text, names
+
+
+def _propose_images(harnesses: Sequence[Any], survey: Survey, target: str | None) -> dict[str, str]:
+    """Return a placeholder image for each engine that has a Harness without an image."""
+    # kagent's Helm chart installs one Harness per variant, named `VARIANT-default`, without an image.
+    missing = {str(get_field(agent.value, "spec", "harnessRef", "name")) for agent in survey.agents}
+    missing -= {document.ref.name for document in survey.objects if document.ref.kind == "Harness"}
+    installed: list[Any] = [{variant: {}} for variant in _VARIANTS if f"{variant}-default" in missing]
+    images = {}
+    for variant, harness in itertools.product(_VARIANTS, [*harnesses, *installed]):
+        lacks_image = get_field(harness, variant) is not None and not get_field(harness, "workload", "image")
+        if lacks_image and target not in CONTROLLER_TARGETS:
+            images[variant] = f"registry.example.com/agent-runtime@sha256:{'0' * 64}"
+    return images

@@ -1,0 +1,293 @@
+"""Find out what a directory already has, before `init` writes a configuration for it.
+
+The user should not have to tell us which version of kagent they run, or how their manifests are built. So we
+read the directory as a project with default settings, and then add what that would miss: the Flux or Argo CD
+objects that deploy it from elsewhere, and its Helm charts. The resulting `Survey` answers the questions of
+`init`. For example, if it has a `kagent.dev/v1alpha2` Agent, it proposes the target `kagent/v0`.
+
+A build may fail, as when a chart requires values. We then read its files directly, so that a directory with
+agents is not mistaken for an empty one.
+"""
+
+from __future__ import annotations
+
+import itertools
+import posixpath
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
+from pathlib import Path
+from typing import Final
+
+from kagent_render.adopt.deployers import list_outside_deployers
+from kagent_render.adopt.environments import check_separable, group_environments
+from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.manifests.config import (
+    DEFAULT_OUTPUT,
+    V0_TARGET,
+    V1_TARGET,
+    EntryPoint,
+    EntryPointConfig,
+)
+from kagent_render.manifests.external import is_external
+from kagent_render.manifests.hub import KUBEAGENTS_GROUP
+from kagent_render.manifests.objects import (
+    is_foreign_agent,
+    is_primary,
+    walk_strings,
+)
+from kagent_render.manifests.syntax import is_dns_label
+from kagent_render.manifests.v0 import NEW_GROUP, OLD_GROUP, OLD_VERSION
+from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.projects import OpenedProject, open_directory
+from kagent_render.sources.discovery import Sources, discover_sources
+from kagent_render.sources.files.checkout import CHART_FILE, is_within, parent_paths
+from kagent_render.sources.files.parsing import (
+    mentions_agent,
+    mentions_compiled_version,
+    mentions_kagent_chart,
+)
+
+_DEFAULT_NAMESPACE: Final = "kagent"
+_DOCUMENTATION: Final = (".md", ".mdx", ".rst", ".adoc", ".txt", ".html")
+_COMMENT_LINE: Final = re.compile(rb"(?m)^[ \t]*(#|//).*")
+"""Matches a line such as `# helm install kagent ...`, or a `//` comment in a program."""
+_AGENT_IN_TEMPLATE: Final = re.compile(rb"""^kind: ["']?(Sandbox)?Agent\b""", re.MULTILINE)
+"""Matches an unindented `kind: Agent`. An indented one may be only a reference to an agent."""
+
+
+@dataclass(frozen=True)
+class Survey:
+    """What an existing directory contains.
+
+    Attributes:
+        objects: The kagent and kube-agents objects, as they are deployed. If a kustomization cannot be
+            built, its objects are read from the source files.
+        entrypoints: The entry points found in the directory, the Flux and Argo CD objects elsewhere in the
+            repository that deploy it, and the Helm charts that define agents.
+        diagnostics: The files and entry points that could not be read or built.
+        namespace: The namespace for objects that have none, or None if no default is needed.
+        chart_agents: The group and kind of the agents in Helm templates, even if they cannot be built.
+    """
+
+    project: OpenedProject
+    objects: Sequence[Document]
+    entrypoints: Sequence[EntryPoint]
+    diagnostics: Sequence[Diagnostic]
+    namespace: str | None
+    chart_agents: frozenset[tuple[str, str]] = frozenset()
+
+    @property
+    def agents(self) -> list[Document]:
+        """The objects that define or extend an agent."""
+        return list(filter(_is_agent, self.objects))
+
+    @property
+    def has_plugins(self) -> bool:
+        """Whether there is a PlatformAgent or an AgentPlugin."""
+        return any(document.ref.group == KUBEAGENTS_GROUP for document in self.objects)
+
+    @property
+    def has_only_plugins(self) -> bool:
+        """Whether all objects are those of kube-agents, for which `spec.target` does not matter."""
+        groups = {document.ref.group for document in self.objects}
+        return groups == {KUBEAGENTS_GROUP} and not self.chart_agents
+
+    @property
+    def needs_migration(self) -> bool:
+        """Whether there are kagent 0.x Agents that `migrate` converts."""
+        return any(
+            (document.ref.api_version, document.ref.kind) == (OLD_VERSION, "Agent")
+            for document in self.objects
+        )
+
+    @property
+    def target(self) -> str:
+        """The `spec.target` to propose: `kagent/v1` or `kagent/v0` to match the agents, or `ateapi/v1`.
+
+        A directory with a `kagent.dev` Harness gets `ateapi/v1`, because kagent's controller cannot run one.
+        """
+        kinds = {(document.ref.group, document.ref.kind) for document in self.objects} | self.chart_agents
+        if (OLD_GROUP, "Harness") in kinds:
+            return "ateapi/v1"
+        if (NEW_GROUP, "Agent") in kinds:
+            return V1_TARGET
+        return V0_TARGET if any(itertools.starmap(is_foreign_agent, kinds)) else "ateapi/v1"
+
+    @cached_property
+    def environments(self) -> dict[str, list[EntryPoint]]:
+        """The entry points of each project to create, by its directory. "" is the surveyed directory."""
+        return group_environments(self.entrypoints)
+
+    @property
+    def separate_directories(self) -> list[str]:
+        """The directories of plain manifests that need a project of their own.
+
+        A directory is listed if an object that an agent uses is defined both there and in another directory.
+        With several environments, a directory is also listed if it has an agent that no entry point builds.
+        """
+        built: set[str] = set()
+        for entry in self.entrypoints:
+            # A build that failed has no objects, but its files still belong to it.
+            built.update([document.path for document in entry.documents] or entry.inputs)
+        mentioned = {text for agent in self.agents for text in walk_strings(agent.value)}
+        directories: defaultdict[ObjectRef, set[str]] = defaultdict(set)
+        for document in self.objects:
+            directories[document.ref].add(posixpath.dirname(document.path))
+        names = set()
+        for document in self.objects:
+            is_ambiguous = len(directories[document.ref]) > 1 and document.ref.name in mentioned
+            lacks_project = "" not in self.environments and _is_agent(document)
+            if (is_ambiguous or lacks_project) and document.path not in built and not is_external(document):
+                names.add(posixpath.dirname(document.path))
+        return sorted(name or "." for name in names - self.environments.keys())
+
+    def output(self, directory: str) -> str:
+        """Return a name for a project's output directory that the repository does not use yet."""
+        listing = self.project.files.files(hidden=True, without=(".git",))
+        paths = (*listing.paths, *(skipped.path for skipped in listing.skipped))
+        numbered = (f"rendered-agents-{number}" for number in itertools.count(1))
+        names = itertools.chain([DEFAULT_OUTPUT, "rendered-agents"], numbered)
+        return next(
+            name
+            for name in names
+            if not any(is_within(path, posixpath.join(directory, name)) for path in paths)
+        )
+
+
+def survey_directory(path: Path, namespace: str | None) -> Survey | None:
+    """Read and build the manifests in a directory. Return None if nothing there belongs to kagent.
+
+    `namespace` is for objects that have none. By default, it is the one that most other objects use.
+
+    Raises:
+        RenderError: Flux or Argo CD objects conflict in a way that projects in this directory cannot resolve.
+    """
+    project = (
+        open_directory(RunOptions(path, namespace=namespace, use_cache=False)) if path.is_dir() else None
+    )
+    if project is None or project.config is None:
+        return None
+    # No output exists yet, so a directory named `rendered` may hold the user's own manifests.
+    config = replace(project.config, output=CONFIG_FILE)
+    discover = partial(discover_sources, project.reader, checkout=project.checkout)
+    sources = discover(config)
+    if listed := list_outside_deployers(project, sources):
+        sources = discover(replace(config, entrypoints=listed))
+
+    objects = [*filter(is_primary, sources.documents), *_read_unbuilt(project, sources)]
+    if sources.charts or not all(document.ref.namespace for document in objects):
+        namespace = namespace or _most_used_namespace(objects)
+    survey = Survey(project, objects, sources.entrypoints, sources.diagnostics, namespace)
+    if sources.charts:  # A chart is built only if it is listed as an entry point.
+        directories = dict.fromkeys(_outermost_chart(project, chart) for chart in sources.charts)
+        charts = tuple(EntryPointConfig("helm", directory) for directory in directories)
+        survey = _add_charts(survey, discover(replace(config, namespace=namespace, entrypoints=charts)))
+
+    if not survey.objects and not any(map(_may_hide_agent, survey.diagnostics)):
+        return None
+    check_separable(survey.entrypoints)
+    return survey
+
+
+def _add_charts(survey: Survey, built: Sources) -> Survey:
+    """Add the `built` charts that have kagent objects, and the errors of those that failed."""
+    with_objects = [entry for entry in built.entrypoints if any(map(is_primary, entry.documents))]
+    # A `file://` dependency is built as part of the chart that depends on it.
+    charts = [
+        chart for chart in with_objects if not any(chart.inputs < other.inputs for other in with_objects)
+    ]
+    objects = [document for chart in charts for document in filter(is_primary, chart.documents)]
+    return replace(
+        survey,
+        objects=[*survey.objects, *objects],
+        entrypoints=[*survey.entrypoints, *charts],
+        diagnostics=_merge_diagnostics(survey.diagnostics, built.diagnostics, charts),
+        chart_agents=frozenset(_list_template_agents(survey.project, built.entrypoints)),
+    )
+
+
+def _merge_diagnostics(
+    earlier: Sequence[Diagnostic], later: Sequence[Diagnostic], charts: Sequence[EntryPoint]
+) -> list[Diagnostic]:
+    """Add the new errors from `later`, and drop the warnings that `charts` were not built."""
+    errors = [problem for problem in later if problem.is_error and problem not in earlier]
+    built_files = {path for chart in charts for path in chart.inputs}
+    return [
+        problem
+        for problem in (*earlier, *errors)
+        if not (problem.source and problem.source.path in built_files)
+    ]
+
+
+def _may_hide_agent(problem: Diagnostic) -> bool:
+    return problem.is_error or problem.reason is Reason.AGENT_NOT_COMPILED
+
+
+def _most_used_namespace(objects: Sequence[Document]) -> str:
+    """Return the most common namespace, not counting an invalid one such as `${NAMESPACE}`."""
+    used = sorted(
+        document.ref.namespace
+        for document in objects
+        if document.ref.namespace and is_dns_label(document.ref.namespace)
+    )
+    return max(dict.fromkeys(used), key=used.count, default=_DEFAULT_NAMESPACE)
+
+
+def _list_template_agents(project: OpenedProject, charts: Iterable[EntryPoint]) -> Iterator[tuple[str, str]]:
+    """Yield the group and kind of the agents in Helm templates. This reads text, since a build may fail."""
+    for chart in charts:
+        for path in map(project.checkout.to_repository, chart.inputs):
+            text = project.checkout.peek(path) if project.checkout.find_chart(path) else b""
+            if mentions_agent(text) and _AGENT_IN_TEMPLATE.search(text):
+                yield NEW_GROUP if NEW_GROUP.encode() in text else OLD_GROUP, "Agent"
+
+
+def _read_unbuilt(project: OpenedProject, sources: Sources) -> Iterator[Document]:
+    """Yield the kagent objects of each failed build, read directly from their source files."""
+    paths: set[str] = set()
+    for entry in sources.entrypoints:
+        if not entry.documents:
+            paths |= entry.inputs.difference(entry.patches)
+    for path in sorted(paths - {document.path for document in sources.documents}):
+        yield from filter(is_primary, project.checkout.documents(project.checkout.to_repository(path)))
+
+
+def _outermost_chart(project: OpenedProject, chart: str) -> str:
+    """Return the directory of the chart that contains a subchart, or `chart` if it is not a subchart."""
+    parents = [
+        parent for parent in parent_paths(chart) if project.reader.exists(posixpath.join(parent, CHART_FILE))
+    ]
+    return (parents[-1] or ".") if parents else chart
+
+
+def _is_agent(document: Document) -> bool:
+    """Return whether an object is an Agent, an AgentTemplate, a PlatformAgent or the like."""
+    return "Agent" in document.ref.kind
+
+
+def find_unbuilt_agents(path: Path) -> str | None:
+    """Return a file that appears to deploy agents, in a directory where `survey_directory` found none.
+
+    Such a file installs kagent's chart, or has kagent's objects inside a program such as Terraform. The
+    renderer runs neither, so this only searches the text. The result is relative to `path`.
+    """
+    if not path.is_dir():
+        return None
+    project = open_directory(RunOptions(path, use_cache=False))
+    for name in project.files.files(hidden=True, without=(".git",)).paths:
+        # Documentation and comments often quote an installation command, but they deploy nothing.
+        if name.endswith(_DOCUMENTATION):
+            continue
+        data = project.checkout.peek(project.checkout.to_repository(name))
+        if b"kagent" not in data and b"kubeagents" not in data:
+            continue
+        data = _COMMENT_LINE.sub(b"", data)
+        if mentions_compiled_version(data) or mentions_kagent_chart(data.decode(errors="replace")):
+            return name
+    return None

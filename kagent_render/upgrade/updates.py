@@ -1,0 +1,271 @@
+"""Decide which version each pin of a project should move to. Nothing is edited here.
+
+A pin such as `runtime:1.2@sha256:aaa` is outdated if the tag `1.2` now points to another digest. If there is
+also a tag `1.3`, we mention it, and move there only with `--latest`. There are three exceptions:
+
+- A skill in the project's own repository that follows a branch moves to the checked-out commit, so that a
+  pull request can pin its own edit.
+- A Git pin stays if the new commit has the same files for its skill.
+- A runtime image stays if the labels of the new one show that it could not run the agents.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+from kagent_render.artifacts.own_repository import OwnRepository
+from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.fs import ReadError
+from kagent_render.common.values import value_class
+from kagent_render.compiler.resolve.skills import SkillDelivery, SkillRequest
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.hub import ArtifactSource, GitSource
+from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import LockedContent, Package
+from kagent_render.manifests.packages.plugin import select_plugin_files
+from kagent_render.manifests.packages.servers import MCP_FILE
+from kagent_render.pipeline.fetch import fetch_packages
+from kagent_render.pipeline.images import read_locked_digests
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.own_skills import report_unpinned_edit
+from kagent_render.pipeline.projects import (
+    OpenedProject,
+    open_commit,
+)
+from kagent_render.upgrade.lookups import Lookups
+from kagent_render.upgrade.pins import Pin, is_placeholder, report_pin
+from kagent_render.upgrade.releases import parse_release
+from kagent_render.upgrade.runtimes import ExpectedEngines, check_labels, report_unchecked
+
+
+@value_class
+class Update:
+    """An outdated pin. `current` is empty if the manifest has only a tag or branch so far.
+
+    `tag` is the newer release that `latest` belongs to, or empty if the pin keeps its tag.
+    """
+
+    project: OpenedProject
+    pin: Pin
+    current: str
+    latest: str
+    tag: str = ""
+
+    @property
+    def edits_manifest(self) -> bool:
+        """Whether a source file changes, and not only a digest in the lock."""
+        return bool(self.tag) or not self.pin.is_in_lock
+
+
+@value_class
+class NewerRelease:
+    """A release that a pin does not move to, because it follows an older tag."""
+
+    project: OpenedProject
+    pin: Pin
+    tag: str
+
+
+@value_class
+class PinFailure:
+    """A problem that keeps one pin at its current version, but lets the others be upgraded."""
+
+    diagnostic: Diagnostic
+
+
+PinOutcome = Update | NewerRelease | PinFailure | Diagnostic
+"""What we learn about a pin. A plain `Diagnostic` that is an error prevents all edits."""
+
+
+@value_class
+class PinChecker:
+    """Compares the pins of one project with what they track. `wants_newest_release` is `--latest`."""
+
+    project: OpenedProject
+    config: RenderConfig
+    lookups: Lookups
+    options: RunOptions
+    progress: Progress
+    wants_newest_release: bool
+
+    def check(self, pins: Sequence[Pin]) -> Iterator[PinOutcome]:
+        """Yield the updates and problems of some pins. A pin that is up to date yields nothing."""
+        own = OwnRepository(self.project.repository)
+        with_commits = [(pin, _find_local_commit(own, pin)) for pin in pins]
+        remote = [pin for pin, local_commit in with_commits if pin.tracks and not local_commit]
+        self.progress(f"Looking up {plural(len(remote), 'version')}")
+        self.lookups.prefetch(remote, self.options.jobs)
+
+        locked = read_locked_digests(self.project, self.config)
+        for pin, local_commit in with_commits:
+            current = locked.get(pin.value, "") if pin.is_in_lock else pin.version
+            if pin.tracks is None:
+                yield _report_untracked(pin)
+            elif local_commit:
+                if pin.directory and own.has_uncommitted(pin.directory):
+                    name = get_field(pin.entry, "name") or pin.document.ref.name
+                    yield report_unpinned_edit(pin.document, pin.field, pin.directory, str(name))
+                yield from self._propose(Update(self.project, pin, current, local_commit))
+            elif isinstance(version := self.lookups.find_version(pin.tracks), ArtifactError):
+                yield _report_failed_lookup(pin, current, version)
+            else:
+                yield from self._check_releases(Update(self.project, pin, current, version))
+
+    def _check_releases(self, update: Update) -> Iterator[PinOutcome]:
+        """Propose `update`, which keeps the pin's tag, or else a move to a newer release."""
+        pin = update.pin
+        if update.latest != update.current.lower() and _was_tag_moved(self.project, pin, update.current):
+            yield _report_moved_tag(pin)
+        newer = self.lookups.find_newer_tag(pin)
+        if isinstance(newer, ArtifactError):
+            severity = Severity.ERROR if self.wants_newest_release else Severity.WARNING
+            yield PinFailure(
+                report_pin(
+                    pin,
+                    newer.reason,
+                    f"cannot look for a newer release: {newer.message}",
+                    newer.hint,
+                    severity,
+                )
+            )
+        elif newer and self.wants_newest_release and not pin.has_tag_elsewhere:
+            tag = self.lookups.qualify_tag(pin, newer)
+            version = self.lookups.find_version(pin.following(tag))
+            if isinstance(version, ArtifactError):
+                yield PinFailure(report_pin(pin, version.reason, version.message, version.hint))
+                return
+            update = replace(update, latest=version, tag=tag)
+        elif newer:
+            yield NewerRelease(self.project, pin, newer)
+        yield from self._propose(update)
+
+    def _propose(self, update: Update) -> Iterator[PinOutcome]:
+        """Yield an update if it changes anything, or the reason why it cannot be made."""
+        pin = update.pin
+        stays = not update.tag and (update.latest == update.current or self._can_keep(pin, update.latest))
+        if pin.is_container and (problem := self._check_image(update, stays=stays)):
+            yield problem
+            stays = stays or isinstance(problem, PinFailure) or problem.is_error
+        if stays:
+            return
+        if pin.occurrences or not update.edits_manifest:
+            yield update
+        else:
+            yield report_pin(
+                pin,
+                Reason.PIN_NOT_UPGRADABLE,
+                "cannot find this pin's text in any file; it may be assembled from variables",
+                f"set the pin to `{update.latest}` by hand",
+            )
+
+    def _check_image(self, update: Update, *, stays: bool) -> PinFailure | Diagnostic | None:
+        """Return what is wrong with the image that a pin stays at or moves to, if anything."""
+        pin, image = update.pin, update.pin.image_at(update.latest)
+        engine = ExpectedEngines(self.project, self.config).find_engine(pin, image)
+        if stays and not engine:
+            return None
+        # Reading the labels also shows that a new image exists for the workers' platform.
+        labels = self.lookups.find_labels(image)
+        if isinstance(labels, ArtifactError):
+            if stays and labels.reason is Reason.ARTIFACT_FETCH_FAILED:
+                return report_unchecked(pin, labels.message, Severity.WARNING, labels.hint)
+            return _report_failed_lookup(pin, update.current, labels)
+        problem = check_labels(pin, engine, labels) if engine else None
+        return PinFailure(problem) if problem and problem.is_error and update.current else problem
+
+    def _can_keep(self, pin: Pin, commit: str) -> bool:
+        """Return whether a Git pin can stay, because its skills are the same in another commit.
+
+        Otherwise a skill in the project's own repository would always look outdated, because committing an
+        upgrade moves the branch that the skill follows.
+        """
+        if not isinstance(pin.tracks, GitSource) or pin.version.lower() in ("", commit):
+            return False
+        # kagent clones the commit, so the pin must leave one that a squash merge has discarded.
+        is_merged = partial(OwnRepository(self.project.repository).branch_contains, pin.tracks.commit)
+        if self.config.run_by_controller and is_merged(commit) and is_merged(pin.version.lower()) is False:
+            return False
+        names = get_field(pin.entry, "skills")
+        sources = [
+            ArtifactSource(GitSource(pin.tracks.url, version.lower()), pin.directory)
+            for version in (pin.version, commit)
+        ]
+        is_plugin = isinstance(names, list)
+        delivery = SkillDelivery.CONTROLLER if self.config.run_by_controller else SkillDelivery.COPY
+        request = SkillRequest(tuple(map(str, names)) if is_plugin else (), is_plugin, delivery)
+        packages = fetch_packages(
+            self.project, self.config, self.options, {source: [request] for source in sources}, self.progress
+        )
+        contents = []
+        for package in packages.values():
+            files = package.copy if isinstance(package, LockedContent) else package
+            if not isinstance(files, Package) or not files.files:
+                return False
+            # kagent also starts a plugin's MCP servers, which can run any of its files.
+            is_whole = not is_plugin or (self.config.run_by_controller and MCP_FILE in files.files)
+            contents.append((files if is_whole else select_plugin_files(files, request.names)).files)
+        return contents[0] == contents[1]
+
+
+def _find_local_commit(own: OwnRepository, pin: Pin) -> str | None:
+    """Return the commit to pin for a skill in the project's own repository, or None to ask its server."""
+    if isinstance(ref := pin.tracks, GitSource) and own.is_source_of(GitSource(ref.url, pin.version)):
+        return own.commit_to_pin(ref.commit, pin.directory)
+    return None
+
+
+def _was_tag_moved(project: OpenedProject, pin: Pin, pinned: str) -> bool:
+    """Return whether a release tag was moved, given that it does not point to the `pinned` version.
+
+    It was not if the user has written that tag since the last commit. Only the project can show this,
+    because the publisher controls all tags.
+    """
+    release = parse_release(pin.tag)
+    if release is None or not release.is_exact or not pinned or is_placeholder(pinned):
+        return False
+    head = open_commit(project.repository, "HEAD") if project.repository else None
+    if head is None:
+        return True
+    # This finds `1.2.3`, but not within `1.2.30`. If a file has it more often now, the user has written it.
+    tag = re.compile(rf"(?<![\w.-]){re.escape(pin.tag)}(?![\w.-])")
+    for place in pin.occurrences:
+        with suppress(ReadError):
+            committed = head.read(project.checkout.to_repository(place.path)).decode(errors="replace")
+            if pinned in committed and len(tag.findall(place.text)) > len(tag.findall(committed)):
+                return False
+    return True
+
+
+def _report_failed_lookup(pin: Pin, current: str, error: ArtifactError) -> PinFailure | Diagnostic:
+    """Report a pin that cannot move. One without a version blocks all edits, as it would not compile."""
+    problem = report_pin(pin, error.reason, error.message, error.hint)
+    return PinFailure(problem) if current else problem
+
+
+def _report_moved_tag(pin: Pin) -> Diagnostic:
+    return report_pin(
+        pin,
+        Reason.RELEASE_TAG_MOVED,
+        f"the release tag `{pin.tag}` no longer points to the pinned version",
+        hint="a release should never change; read the review, or ask the publisher why it did",
+        severity=Severity.WARNING,
+    )
+
+
+def _report_untracked(pin: Pin) -> Diagnostic:
+    if pin.is_image:
+        message = "the image was skipped because it has no tag to check for updates"
+        hint = "add the tag, as in `runtime:1.2@sha256:…`"
+    else:
+        message = "the commit was skipped because it has no branch or tag to check for updates"
+        hint = "name a branch or tag in a comment after the commit, such as `# main`"
+        if any(occurrence.path.endswith(".json") for occurrence in pin.occurrences):
+            hint = "JSON has no comments, so write the branch or tag in place of the commit"
+    return report_pin(pin, Reason.PIN_NOT_UPGRADABLE, message, hint=hint, severity=Severity.WARNING)
