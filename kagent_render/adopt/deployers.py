@@ -19,13 +19,8 @@ from pathlib import Path
 from kagent_render.adopt.environments import merge_nested
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
-from kagent_render.manifests.config import (
-    DEFAULT_OUTPUT,
-    EntryPointConfig,
-)
-from kagent_render.manifests.objects import (
-    is_primary,
-)
+from kagent_render.manifests.config import DEFAULT_OUTPUT, EntryPointConfig
+from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.paths import LOCK
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.projects import OpenedProject, open_directory
@@ -33,9 +28,7 @@ from kagent_render.sources.builds.deployers import list_resources
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.discovery import Sources
 from kagent_render.sources.files.checkout import is_within
-from kagent_render.sources.files.parsing import (
-    mentions_deployer,
-)
+from kagent_render.sources.files.parsing import mentions_deployer
 
 
 def list_outside_deployers(project: OpenedProject, sources: Sources) -> tuple[EntryPointConfig, ...]:

@@ -15,13 +15,8 @@ from dataclasses import replace
 
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
-from kagent_render.manifests.config import (
-    EntryPoint,
-)
-from kagent_render.manifests.objects import (
-    find_config_map_names,
-    is_primary,
-)
+from kagent_render.manifests.config import EntryPoint
+from kagent_render.manifests.objects import find_config_map_names, is_primary
 
 
 def group_environments(entrypoints: Sequence[EntryPoint]) -> dict[str, list[EntryPoint]]:

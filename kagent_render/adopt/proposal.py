@@ -24,9 +24,7 @@ from kagent_render.manifests.config import (
     V0_TARGET,
     EntryPoint,
 )
-from kagent_render.manifests.objects import (
-    get_field,
-)
+from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
 from kagent_render.sources.files.rewrite import format_document
 

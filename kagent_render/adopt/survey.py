@@ -27,20 +27,10 @@ from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.manifests.config import (
-    DEFAULT_OUTPUT,
-    V0_TARGET,
-    V1_TARGET,
-    EntryPoint,
-    EntryPointConfig,
-)
+from kagent_render.manifests.config import DEFAULT_OUTPUT, V0_TARGET, V1_TARGET, EntryPoint, EntryPointConfig
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import KUBEAGENTS_GROUP
-from kagent_render.manifests.objects import (
-    is_foreign_agent,
-    is_primary,
-    walk_strings,
-)
+from kagent_render.manifests.objects import is_foreign_agent, is_primary, walk_strings
 from kagent_render.manifests.syntax import is_dns_label
 from kagent_render.manifests.v0 import NEW_GROUP, OLD_GROUP, OLD_VERSION
 from kagent_render.pipeline.options import RunOptions

@@ -124,16 +124,26 @@ class Conversion:
         # skipped, so that the template exists when the caller is migrated later.
         self._sub_agents = set(list_used(catalog, catalog.list_old("Agent")))
         agents = dict.fromkeys(agent for agent in catalog.list_old("Agent") if agent not in skipped)
-
         # Models and servers come first, because an Agent needs a copy of each one that stays on 0.x.
+        self._convert_dependencies(agents, skipped)
+        self._convert_agents(agents)
+
+    def _convert_dependencies(
+        self, agents: Collection[SourceObject], skipped: Collection[SourceObject]
+    ) -> None:
+        """Convert the models and servers that no 0.x object will use once `agents` are converted."""
         staying = [
-            source for source in catalog.objects if source.ref.group == OLD_GROUP and source not in agents
+            source
+            for source in self._catalog.objects
+            if source.ref.group == OLD_GROUP and source not in agents
         ]
-        still_used = {used for used in list_used(catalog, staying) if not is_external(used.written)}
-        for source in catalog.list_old(*DEPENDENCY_KINDS):
+        still_used = {used for used in list_used(self._catalog, staying) if not is_external(used.written)}
+        for source in self._catalog.list_old(*DEPENDENCY_KINDS):
             if source not in skipped and source not in still_used:
                 self.converted[source] = self._convert_dependency(source)
 
+    def _convert_agents(self, agents: Collection[SourceObject]) -> None:
+        """Convert those of `agents` that have no errors, and record the problems of all."""
         for source in sorted(agents, key=self._names.rank):
             problems = list(self._check_agent(source, agents))
             self.problems += problems
@@ -253,10 +263,8 @@ class Conversion:
             headers = get_list(tool, "headersFrom")
             host = f"{reference.name}.{reference.namespace or agent.ref.namespace}{SERVICE_SUFFIX}"
             if reference.kind in DEPENDENCY_KINDS:
-                owner = self._catalog.find(build, reference.kind, reference.name, reference.namespace)[
-                    0
-                ].source
-                is_new = owner in self.converted or used.ref.group == NEW_GROUP
+                definitions = self._catalog.find(build, reference.kind, reference.name, reference.namespace)
+                is_new = definitions[0].source in self.converted or used.ref.group == NEW_GROUP
                 # The Agent can use the original if that is on 1.0 and in its own namespace. If the tool adds
                 # headers it needs a copy, because they move into the server's spec.
                 if is_new and not headers and used.ref.namespace == agent.ref.namespace:

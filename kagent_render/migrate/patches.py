@@ -22,7 +22,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from ruamel.yaml.scalarstring import LiteralScalarString
 
@@ -54,7 +54,7 @@ def convert_patches(
         if group.entry and not group.is_chart:
             for path in filter(pending.exists, group.inputs):
                 text = pending.original(path)
-                is_deployer = any(group in text for group in _DEPLOYER_GROUPS)
+                is_deployer = any(api_group in text for api_group in _DEPLOYER_GROUPS)
                 if (path.name in KUSTOMIZATION_NAMES or is_deployer) and _OVERLAY_KEYS.search(text):
                     affected_files[path] |= group.inputs
     for path, files in sorted(affected_files.items()):
@@ -78,7 +78,7 @@ def add_patches(pending: PendingEdits, group: ObjectGroup, patches: Sequence[Map
         options = value
         if entry.kind != "kustomize":
             is_deployer = str(get_field(value, "apiVersion")).startswith(_DEPLOYER_GROUPS)
-            if not is_deployer or not entry.label.endswith(f"({get_field(value, 'metadata', 'name')})"):
+            if not is_deployer or get_field(value, "metadata", "name") != entry.deployer_name:
                 return None
             options = value["spec"]
             if entry.kind != "flux":
@@ -126,7 +126,8 @@ class _Overlay:
         """Convert, in place, a kustomization or the kustomize options of a Flux or Argo CD object."""
         for key in ("patches", "patchesJson6902"):
             _replace_items(options, key, self._convert_entry)
-        for index, text in enumerate(entries := get_list(options, "patchesStrategicMerge")):
+        entries = get_list(options, "patchesStrategicMerge")
+        for index, text in enumerate(entries):
             # An entry of this older field is either a patch's text or the name of its file.
             key = "patch" if "\n" in str(text) else "path"
             entries[index] = self._convert_entry({key: text})[0][key]
@@ -230,10 +231,8 @@ class _Overlay:
         first, old_paths = converters[0], get_list(target, "fieldPaths") or ["metadata.name"]
         selector = {**selector, "group": OLD_GROUP}  # The converted target must not match 0.x objects again.
         new = {**target, "select": _convert_selector(selector, first.kind)}
-        if paths := [
-            _convert_path(first, path, ".") for path in old_paths if first.move(tuple(path.split(".")))
-        ]:
-            yield {**new, "fieldPaths": paths}
+        if kept := [path for path in old_paths if first.move(tuple(path.split(".")))]:
+            yield {**new, "fieldPaths": [_convert_path(first, path, ".") for path in kept]}
         if "metadata.namespace" in old_paths and isinstance(first, AgentConverter):
             # An Agent's Harness and other generated objects must move to its namespace too.
             for companion in _select_companions(converters, selector):
@@ -266,23 +265,28 @@ def _replace_items(parent: Any, key: str, convert: Callable[[Any], Iterable[Any]
         parent[key] = new
 
 
+class _Variant(NamedTuple):
+    """The text that a patch must have for the objects of one API group and kind."""
+
+    api_group: str
+    kind: str
+    text: str
+
+
 def _convert_for_each(
     text: str, selected: Mapping[SourceObject, Converter | None]
-) -> dict[tuple[str, str, str], list[str]]:
-    """Convert a patch for each object that it selects.
-
-    The result maps each (API group, kind, patch text) to the names of the objects that need it.
-    """
-    variants: defaultdict[tuple[str, str, str], list[str]] = defaultdict(list)
+) -> dict[_Variant, list[str]]:
+    """Convert a patch for each object that it selects. Return the objects' names for each variant."""
+    variants: defaultdict[_Variant, list[str]] = defaultdict(list)
     for source, converter in selected.items():
         if converter is None:
-            variants[OLD_GROUP, source.ref.kind, text].append(source.ref.name or "")
+            variants[_Variant(OLD_GROUP, source.ref.kind, text)].append(source.ref.name or "")
             continue
         # A sub-agent becomes both an AgentTemplate and an Agent, and a patch of its labels applies to both.
         for kind in dict.fromkeys((converter.kind, source.ref.kind)):
             new = rewrite_documents(text, partial(_convert_patch, converter, kind))
             if re.search(r"(?m)^ *(?!#|---)\S", new):  # More is left than comments and `---` lines.
-                variants[NEW_GROUP, kind, new].append(source.ref.name or "")
+                variants[_Variant(NEW_GROUP, kind, new)].append(source.ref.name or "")
     return variants
 
 
@@ -327,13 +331,8 @@ def _convert_patch(converter: Converter, kind: str, patch: Any) -> Replacement:
     if not has_spec:
         new.pop("spec", None)
     # A patch that has nothing left but the identity of its object is removed.
-    has_effect = {*new, *as_mapping(new.get("metadata"))} - {
-        "apiVersion",
-        "kind",
-        "metadata",
-        "name",
-        "namespace",
-    }
+    identity = {"apiVersion", "kind", "metadata", "name", "namespace"}
+    has_effect = not identity.issuperset([*new, *as_mapping(new.get("metadata"))])
     return Replacement([new] if has_effect else [], converter.move)
 
 

@@ -15,15 +15,8 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.external import report_missing
 from kagent_render.manifests.objects import get_field
-from kagent_render.manifests.v0 import (
-    NEW_GROUP,
-    NOT_FOUND,
-    ReferenceField,
-    list_references,
-)
-from kagent_render.migrate.fields import (
-    DEPENDENCY_KINDS,
-)
+from kagent_render.manifests.v0 import NEW_GROUP, NOT_FOUND, ReferenceField, list_references
+from kagent_render.migrate.fields import DEPENDENCY_KINDS
 from kagent_render.migrate.objects import Catalog, Definition, DeployedObject, SourceObject
 from kagent_render.migrate.problems import report_blocked
 

@@ -28,9 +28,7 @@ from kagent_render.manifests.objects import get_field
 from kagent_render.migrate.conversion import Conversion
 from kagent_render.migrate.objects import Catalog
 from kagent_render.migrate.problems import Problem
-from kagent_render.pipeline.projects import (
-    OpenedProject,
-)
+from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.files.rewrite import Replacement
 
 

@@ -30,9 +30,7 @@ from kagent_render.migrate.patches import add_patches, convert_patches
 from kagent_render.migrate.problems import Problem, report_blocked
 from kagent_render.pipeline.compile import prepare_project
 from kagent_render.pipeline.options import RunOptions, no_progress
-from kagent_render.pipeline.projects import (
-    OpenedProject,
-)
+from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.files.rewrite import format_document
 
 _OVERLAY_HINT: Final = "remove the kustomize patch or transformer for this object, migrate, then redo it"

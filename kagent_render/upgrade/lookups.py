@@ -63,11 +63,10 @@ class Lookups:
 
     def qualify_tag(self, pin: Pin, tag: str) -> str:
         """Return a name that means the tag, even if a Git branch, which would win, has the same name."""
-        qualified = f"refs/tags/{tag}"
-        if isinstance(pin.tracks, GitSource) and self.find_version(
-            pin.following(qualified)
-        ) != self.find_version(pin.following(tag)):
-            return qualified
+        if isinstance(pin.tracks, GitSource):
+            qualified = f"refs/tags/{tag}"
+            if self.find_version(pin.following(qualified)) != self.find_version(pin.following(tag)):
+                return qualified
         return tag
 
     def _resolve(self, origin: Origin) -> str:

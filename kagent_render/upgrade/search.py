@@ -18,11 +18,7 @@ from os.path import normpath
 from pathlib import Path
 from typing import Final
 
-from kagent_render.common.diagnostics.model import (
-    FieldPath,
-    SourcePosition,
-    format_field,
-)
+from kagent_render.common.diagnostics.model import FieldPath, SourcePosition, format_field
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.config import EntryPoint, RenderConfig
@@ -52,8 +48,8 @@ _AFTER_VALUE: Final = r"""(?=["']?(?:[\s,}\]]|$))"""
 
 def find_config_pins(project: OpenedProject) -> list[Pin]:
     """Return the images in a project's `kagent-render.yaml`, which need not be valid."""
-    checkout = project.checkout
-    return list(_PinFinder(checkout).find_pins(checkout.documents(checkout.to_repository(CONFIG_FILE))))
+    documents = project.checkout.documents(project.checkout.to_repository(CONFIG_FILE))
+    return list(_PinFinder(project.checkout).find_pins(documents))
 
 
 def find_manifest_pins(project: OpenedProject, config: RenderConfig, sources: Sources) -> list[Pin]:
@@ -144,9 +140,9 @@ class _PinFinder:
         """Yield each place in a file that has `key: VALUE` or `KEY=VALUE`, except in comments."""
         text = self._read(path)
         pattern = rf"^[^#\n]*?(?:{_BEFORE_VALUE}|=)({re.escape(value)}){_AFTER_VALUE}"
-        if value in text:
-            for match in re.finditer(pattern, text, re.MULTILINE):
-                yield Occurrence(path, text, *match.span(1))
+        if value in text:  # Most files lack it, and this test is much faster than the pattern.
+            matches = re.finditer(pattern, text, re.MULTILINE)
+            yield from (Occurrence(path, text, *match.span(1)) for match in matches)
 
 
 def _rebuild_objects(

@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from functools import partial
+from itertools import chain
 from typing import Final
 
 from kagent_render.artifacts.fetch import run_parallel
@@ -58,13 +59,12 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
             diagnostics += (_report_error(pin, error) for pin in pins)
 
     engines = ExpectedEngines(project, project.config)
-    for pins in equal_pins.values():
-        for pin in pins:
-            engine = engines.find_engine(pin, pin.value)
-            # An image that could not be inspected has been reported as such.
-            labels = lookups.find_labels(pin.value) if engine else None
-            if isinstance(labels, dict) and (problem := check_labels(pin, engine, labels)):
-                diagnostics.append(problem)
+    for pin in chain.from_iterable(equal_pins.values()):
+        engine = engines.find_engine(pin, pin.value)
+        # An image that could not be inspected has been reported as such.
+        labels = lookups.find_labels(pin.value) if engine else None
+        if isinstance(labels, dict) and (problem := check_labels(pin, engine, labels)):
+            diagnostics.append(problem)
     return settle_warnings(deduplicate(diagnostics), project.config.accept, strict=options.strict)
 
 

@@ -21,10 +21,7 @@ from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import fingerprint
 from kagent_render.manifests.config import EntryPoint
-from kagent_render.sources.builds.built import (
-    BuildError,
-    SourceTrace,
-)
+from kagent_render.sources.builds.built import BuildError, SourceTrace
 from kagent_render.sources.builds.deployers import check_scanned_files
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.helm import ChartBuild
@@ -151,6 +148,7 @@ class Builder:
                 patches=tuple(map(self._checkout.to_project, patch_files)),
                 substitutes=bool(deployer and any(as_mapping(deployer.options.get("postBuild")).values())),
                 variable_files=tuple(sources.chosen_files),
+                deployer_name=deployer.document.ref.name if deployer else None,
             )
         )
         return documents

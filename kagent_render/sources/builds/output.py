@@ -21,33 +21,14 @@ from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_valid_yaml
 from kagent_render.common.values import fingerprint
-from kagent_render.manifests.objects import (
-    get_field,
-    get_list,
-    is_collected,
-    is_primary,
-    walk_fields,
-)
-from kagent_render.sources.builds.built import (
-    SourceTrace,
-    build_warning,
-    parse_built,
-)
+from kagent_render.manifests.objects import get_field, get_list, is_collected, is_primary, walk_fields
+from kagent_render.sources.builds.built import SourceTrace, build_warning, parse_built
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.kustomize import BuildPlan
 from kagent_render.sources.builds.kustomize_build import KustomizeBuild, check_images
 from kagent_render.sources.builds.secrets import NAME_HASH
-from kagent_render.sources.builds.substitution import (
-    Variables,
-    list_variables,
-    mark_emptied,
-    read_markers,
-)
-from kagent_render.sources.files.parsing import (
-    may_contain_input,
-    may_contain_variable,
-    mentions_deployer,
-)
+from kagent_render.sources.builds.substitution import Variables, list_variables, mark_emptied, read_markers
+from kagent_render.sources.files.parsing import may_contain_input, may_contain_variable, mentions_deployer
 
 
 class OutputReader:

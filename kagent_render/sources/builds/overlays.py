@@ -17,15 +17,13 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_list, as_mapping
-from kagent_render.common.formats.yaml_reader import (
-    YAMLDocument,
-    read_valid_yaml,
-)
+from kagent_render.common.formats.yaml_reader import YAMLDocument, read_valid_yaml
 from kagent_render.common.fs import Reader, ReadError
 from kagent_render.common.values import fingerprint, value_class
 from kagent_render.manifests.objects import get_field, get_list, walk_strings
@@ -151,18 +149,11 @@ class Kustomizations:
                 for rendered in objects.get(path, ())
             ]
             # A Component transforms the resources of the kustomization that includes it.
-            for kustomization in filter(
-                None, map(self._by_directory.get, self._reach(directory, ("components",)))
-            ):
+            with_components = map(self._by_directory.get, self._reach(directory, ("components",)))
+            for kustomization in filter(None, with_components):
                 for field in kustomization.value:
-                    if changed := next(
-                        (
-                            rendered
-                            for rendered in reached
-                            if self._field_changes(kustomization, field, rendered)
-                        ),
-                        None,
-                    ):
+                    is_changed = partial(self._field_changes, kustomization, field)
+                    if changed := next(filter(is_changed, reached), None):
                         yield directory, kustomization, field, changed
 
     def _reach(self, directory: str, fields: Sequence[str]) -> list[str]:
@@ -238,9 +229,8 @@ class Kustomizations:
             in_file = self._read(_resolve(kustomization, entry))
             for document in in_file or read_valid_yaml(entry.encode(), strict=False):
                 # A document holds one object, a YAML list of them, or a List with `items`.
-                self._loaded[key] += as_list(get_field(document.value, "items") or document.value) or [
-                    document.value
-                ]
+                items = as_list(get_field(document.value, "items") or document.value)
+                self._loaded[key] += items or [document.value]
         return self._loaded[key]
 
     def _read(self, path: str) -> Sequence[YAMLDocument]:

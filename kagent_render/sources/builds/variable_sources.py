@@ -21,9 +21,7 @@ from dataclasses import dataclass, field
 
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
-from kagent_render.sources.builds.built import (
-    BuildError,
-)
+from kagent_render.sources.builds.built import BuildError
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.output import OutputReader
 from kagent_render.sources.files.checkout import parent_paths
@@ -66,9 +64,8 @@ class VariableSources:
         highest = max(closeness for closeness, _ in copies)
         chosen, *rivals = [document for closeness, document in copies if closeness == highest]
         for rival in rivals:
-            if rival.value.get("data") != chosen.value.get("data") and self.output.may_have_variables(
-                self.candidate.plan
-            ):
+            differs = rival.value.get("data") != chosen.value.get("data")
+            if differs and self.output.may_have_variables(self.candidate.plan):
                 raise BuildError.at(
                     self.finder.position(self.candidate),
                     f"{kind} `{name}` is defined differently in `{chosen.path}` and `{rival.path}`",

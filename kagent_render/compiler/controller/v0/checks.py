@@ -22,18 +22,9 @@ from kagent_render.common.diagnostics.wording import unknown_field_hint
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.controller.v0.model import CallNode, Use
 from kagent_render.manifests import v0
-from kagent_render.manifests.decoding import (
-    check_readable,
-    check_unknown_metadata,
-    check_variables,
-)
+from kagent_render.manifests.decoding import check_readable, check_unknown_metadata, check_variables
 from kagent_render.manifests.external import report_missing, tolerate_missing
-from kagent_render.manifests.objects import (
-    admits_other_namespaces,
-    check_tool_list,
-    get_field,
-    get_list,
-)
+from kagent_render.manifests.objects import admits_other_namespaces, check_tool_list, get_field, get_list
 from kagent_render.manifests.redaction.credentials import contains_credential
 from kagent_render.manifests.v0_fields import SPEC_FIELDS, find_unknown_fields
 
