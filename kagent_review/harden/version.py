@@ -27,7 +27,7 @@ from kagent_render.pipeline.projects import open_existing_projects, open_reposit
 from kagent_render.sources.files.checkout import BuildCache
 from kagent_render.sources.git.repository import find_work_tree_root
 from kagent_review.access.evaluation import evaluate
-from kagent_review.harden.places import FileEdit, FixError, is_encrypted
+from kagent_review.harden.places import FieldEdit, FixError, is_encrypted
 from kagent_review.harden.recipes import (
     RECIPES,
     HardenOptions,
@@ -106,7 +106,7 @@ class Version:
         """Return a file as it was evaluated, so that a later change on disk is noticed and not lost."""
         return self.view.inventory.checkout.read(path.relative_to(self.view.top.directory).as_posix())
 
-    def apply(self, edits: Sequence[FileEdit]) -> dict[Path, bytes]:
+    def apply(self, edits: Sequence[FieldEdit]) -> dict[Path, bytes]:
         """Return the new content of each file that `edits` change, without writing anything.
 
         Raises:
@@ -147,7 +147,7 @@ class Version:
             contents[path] = text.replace("\n", newline).encode(encoding)
         return contents
 
-    def edit(self, edits: Sequence[FileEdit]) -> Version:
+    def edit(self, edits: Sequence[FieldEdit]) -> Version:
         """Return the version that some edits lead to."""
         options = replace(self.options, edits={**(self.options.edits or {}), **self.apply(edits)})
         return Version(options, self.scope, self._builds, self._progress, self.view)

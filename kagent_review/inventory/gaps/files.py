@@ -44,10 +44,6 @@ from kagent_review.inventory.units import (
 _MANIFEST_LIKE: Final = (*MANIFEST_SUFFIXES, ".tpl", ".tmpl", ".template", ".j2")
 _HELM_ACTION: Final = re.compile(rb'\.(Values|Release)\.|\binclude "[^"]*" [.$]')
 """Matches what marks a Helm template, such as `.Values.image` or `include "labels" .`."""
-_SCAFFOLD: Final = re.compile(r"\$\{\{-? *(values|parameters)\.|\{\{-? *cookiecutter\.")
-"""Matches a placeholder of Backstage, `${{ values.name }}`, or of Cookiecutter, `{{ cookiecutter.name }}`."""
-_SCAFFOLD_PATH: Final = re.compile(r"(?i)template|skeleton|scaffold|cookiecutter|backstage|\.j2$")
-"""Matches a path at which we expect such placeholders, such as `templates/new-agent/skeleton/agent.yaml`."""
 
 
 def check_files(repository: SearchedRepository) -> Iterator[Gap]:
@@ -58,30 +54,8 @@ def check_files(repository: SearchedRepository) -> Iterator[Gap]:
             gap = check_program(repository, path, language, terraform_blocks)
         else:
             gap = _check_script_or_manifest(repository, path)
-        if gap and _is_scaffolding(repository, path):
-            # It is still listed, but without grants, so that editing it is no risk.
-            yield replace(
-                gap,
-                reason=Reason.SOURCE_SKIPPED,
-                message="this is a scaffolding template, which deploys nothing",
-                remedy="review what it generates",
-                grants=frozenset(),
-            )
-        elif gap:
+        if gap:
             yield gap
-
-
-def _is_scaffolding(repository: SearchedRepository, path: str) -> bool:
-    """Return whether a file is a template for Backstage or Cookiecutter.
-
-    Such a template deploys nothing, and the files that it generates are reviewed when somebody commits them.
-    """
-    # A placeholder must not excuse a script or a build's input, because those take effect as they are.
-    takes_effect = path in repository.relevant_files or SCRIPT_PATH.search(path)
-    # The path must fit too, or a pull request could exempt `main.tf` by adding a placeholder to a string.
-    return not takes_effect and bool(
-        _SCAFFOLD_PATH.search(path) and _SCAFFOLD.search(repository.read_text(path))
-    )
 
 
 def _check_script_or_manifest(repository: SearchedRepository, path: str) -> Gap | None:

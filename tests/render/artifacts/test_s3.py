@@ -432,3 +432,11 @@ def test_reports_invalid_endpoint() -> None:
     with pytest.raises(ArtifactError) as failure:
         S3Fetcher().fetch(S3Source("b", "a.zip", "v1", "not a url"), [""], FetchContext(timeouts=QUICK))
     assert failure.value.reason is Reason.ARTIFACT_FETCH_FAILED
+
+
+@pytest.mark.parametrize("version", ["null", "not a version", None])
+def test_object_without_a_version_cannot_be_pinned(server: ScriptedServer, version: str | None) -> None:
+    in_turn(server, response(version=version))
+    with pytest.raises(ArtifactError) as caught:
+        fetcher().resolve_version(origin_at(server), FetchContext(timeouts=QUICK))
+    assert caught.value.reason is Reason.SOURCE_NOT_IMMUTABLE

@@ -20,6 +20,7 @@ from kagent_render.manifests.config import OciConfig, S3Config
 from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.sources.git.access import GitConnection
+from kagent_render.sources.git.errors import GitFetchError
 from tests.servers import ScriptedServer, serving
 
 HOST = "foreign.example.net"
@@ -203,3 +204,31 @@ def test_cache_key_has_the_profile_settings_that_boto3_uses(
     meta = boto3.Session().client("s3").meta
     key = {"endpoint": "https://s3.eu-west-3.amazonaws.com", **S3Fetcher().settings(SKILL)}
     assert key == {"endpoint": meta.endpoint_url, "region": meta.region_name}
+
+
+def test_helper_is_not_asked_about_a_url_with_a_control_character(env: Environment, tmp_path: Path) -> None:
+    (tmp_path / "gitconfig").write_text('[credential]\nhelper = "!echo username=u; echo password=p; :"\n')
+    env.setenv(TRUST_VARIABLE, f"https://{HOST}")
+    assert GitConnection(f"https://{HOST}/a", []).log_in()
+    with pytest.raises(GitFetchError):
+        GitConnection(f"https://{HOST}/a%0dhost=git.example", []).log_in()
+
+
+@pytest.mark.parametrize("commit", ["main", "--upload-pack=evil", "1" * 39])
+def test_git_is_started_only_for_a_full_commit_id(
+    env: Environment, server: ScriptedServer, commit: str
+) -> None:
+    env.setenv(TRUST_VARIABLE, server.url)
+    with pytest.raises(ArtifactError, match="not a full commit ID"):
+        GitFetcher().fetch(GitSource(f"{server.url}/a", commit), [""], FetchContext())
+    assert not server.requests
+
+
+@pytest.mark.usefixtures("env")
+@pytest.mark.parametrize("body", [b"{", bytes(300_000)], ids=["invalid", "too large"])
+def test_error_does_not_quote_the_query_of_a_token_server(body: bytes) -> None:
+    with serving(lambda request: request.reply(body)) as tokens:
+        challenge = f'Bearer realm="{tokens.url}/token?key=tulip"'
+        with serving(lambda request: request.reply(status=401, WWW_Authenticate=challenge)) as registry:
+            message = fetch("oci", registry.host, tokens.host).message
+    assert f"the token server `{tokens.url}/token`" in message

@@ -88,3 +88,21 @@ def test_only_objects_that_kagent_installs_are_assumed() -> None:
         Reason.HARNESS_NOT_FOUND,
         Reason.MODEL_CONFIG_NOT_FOUND,
     }
+
+
+def test_servers_of_two_namespaces_may_have_one_name() -> None:
+    server = manifest(
+        "RemoteMCPServer",
+        "tools",
+        description="Tools",
+        url="https://ops.example.com",
+        allowedNamespaces={"from": "All"},
+    )
+    reference = {"kind": "RemoteMCPServer", "name": "tools"}
+    tools = [{"mcpServer": reference}, {"mcpServer": {**reference, "namespace": "lab"}}]
+    index = convert(server + server.replace("ops", "lab") + agent("medic", *tools))
+    names = [
+        tool.server_name for tool in index.templates["ops", "medic"].tools if isinstance(tool, McpBinding)
+    ]
+    urls = [index.mcp_servers["RemoteMCPServer", "ops", name].url for name in names]
+    assert urls == ["https://ops.example.com", "https://lab.example.com"]

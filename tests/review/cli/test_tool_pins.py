@@ -96,6 +96,22 @@ def test_damaged_pin_gets_one_error_and_keeps_the_output(tmp_path: Path) -> None
     assert git(tmp_path, "status", "--short", "rendered") == ""
 
 
+def test_misnamed_pin_is_not_ignored(tmp_path: Path) -> None:
+    pin = create_project(tmp_path) / PIN
+    pin.rename(pin.with_suffix(".yml"))
+    assert [error["reason"] for error in run("render", "-o", "json", cwd=tmp_path).errors] == [
+        "ToolPinInvalid"
+    ]
+
+
+def test_key_in_a_pin_is_refused() -> None:
+    definition = tool("a", "Use ghp_" + "q7Rw2Zx9LmB4tYc8Hn3VkD6sJf1GpA5eUo0i.")
+    text = ToolPin("team", "cluster", {"a": PinnedTool(definition)}).to_yaml()
+    error = parse_pin("team", "cluster", text.encode())
+    assert not isinstance(error, ToolPin)
+    assert error.reason == "CredentialLiteral"
+
+
 def test_written_pin_matches_the_editor_schema_and_reads_back(tmp_path: Path) -> None:
     limits = {"maximum": 1.7976931348623157e308, "default": None, "enum": ["y", "1e3"]}
     tools = [tool("a", "Two\n\n  lines\n"), {**tool("b", "Ünï\tcode \n"), "inputSchema": limits}]

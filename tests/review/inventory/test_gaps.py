@@ -56,7 +56,8 @@ RISKY: dict[str, dict[str, Any]] = {
         "a.tf": RELEASE_TF + 'locals { a = "{{ cookiecutter.a }}" }',
         "prod.tfvars": 'release = "before"',
     },
-    "placeholder in values": {"kagent-values.yaml": "a: before\nb: '${{ values.b }}'"},
+    "placeholder in values": {"backstage/kagent-values.yaml": "a: before\nb: '${{ values.b }}'"},
+    "scaffold": {"a.yaml.j2": CLERK.replace("clerk", "${{ values.name }}")},
     "tfvars": {"a.tf": RELEASE_TF, "env/prod.tfvars": 'release = "before"'},
     "argument of a module": {
         "m/a.tf": RELEASE_TF,
@@ -98,7 +99,6 @@ HARMLESS: dict[str, dict[str, Any]] = {
     "other block": {"a.tf": RELEASE_TF + 'resource "cluster" "kagent" { size = "before" }'},
     "other cloud role": {**client(), "a.tf": ROLE_TF.replace("clerk", "web")},
     "message of a script": {"a.sh": 'echo "run helm install kagent before"'},
-    "scaffold": {"a.yaml.j2": CLERK.replace("clerk", "${{ values.name }}")},
     "values that mention kagent": {"metrics/values.yaml": "scrape: [kagent, before]"},
     "other input provider": provider("b"),
     "monitoring agent": with_flux("oci://x", "1.0.0", {"a": "before"}, "log-agent", targetNamespace="logs"),

@@ -128,7 +128,7 @@ class _Builder:
         use = next(
             use for use in root.uses if use.field in ((*v0.DECLARATIVE, "modelConfig"), v0.DECLARATIVE)
         )
-        name = use.name.rpartition("/")[2]
+        name = _name_copy(use)
         spec = use.nearest.value.get("spec") if use.nearest else CHART_MODEL
         if isinstance(model := _decode(use, "ModelConfig", name, spec), ModelConfig):
             self.model_configs[model.namespace, name] = model
@@ -136,15 +136,14 @@ class _Builder:
             self._leave_out(
                 use.referrer,
                 use.field,
-                f"ModelConfig `{name}`, and assumes OpenAI's `{CHART_MODEL['model']}`",
+                f"ModelConfig `{use.name}`, and assumes OpenAI's `{CHART_MODEL['model']}`",
             )
         return name
 
     def _add_server(self, use: Use) -> str:
         """Copy the MCP server of a `tools` entry into the agent's namespace, and return the copy's name."""
         home, _, original = use.name.rpartition("/")
-        # The entry's own headers move into the server, so other agents must not share that copy.
-        name = f"{original}-{use.referrer.ref.name}" if get_list(use.tool, "headersFrom") else original
+        name = _name_copy(use)
         server: Any = None
         if use.nearest and (spec := read_server_spec(use.nearest, SERVICE_SUFFIX)):
             server = _decode(
@@ -177,6 +176,14 @@ class _Builder:
         self.diagnostics.append(
             warn(agent, Reason.CAPABILITY_UNSUPPORTED, field, f"this local run leaves out {feature}", hint)
         )
+
+
+def _name_copy(use: Use) -> str:
+    """Name the copy of a model or server in its agent's namespace, so that it replaces no other object."""
+    # `other/tools` becomes `other.tools`, because the agent's own namespace may have a `tools` too.
+    name = use.name.replace("/", ".")
+    # The entry's own headers move into the server, so other agents must not share that copy.
+    return f"{name}-{use.referrer.ref.name}" if get_list(use.tool, "headersFrom") else name
 
 
 def _needs_approval(agent: V0Agent) -> bool:
