@@ -76,8 +76,8 @@ OVERRIDABLE_ENV = frozenset({"ANTHROPIC_API_KEY"})
 """Variables that a Harness may set although they have a reserved prefix."""
 
 _PROVIDERS = ("Anthropic", "AnthropicVertexAI", "Bedrock")
-# Claude Code replaces an alias such as `sonnet` with a model of its own choice, and strips a suffix such as
-# `[1m]` and any surrounding whitespace. The model that runs would then not be the one in the lock.
+# Claude Code rewrites an alias such as `sonnet`, and a name with a suffix such as `[1m]` or with surrounding
+# whitespace. The provider would then not be asked for the model that is in the lock.
 _MODEL_ALIAS = re.compile(r"best|fable|haiku|inherit|opus|opusplan|sonnet", re.IGNORECASE)
 _MODEL_SUFFIX = re.compile(r"\[[12]m\]", re.IGNORECASE)
 _BLANK = re.compile(r"\s|\ufeff")
