@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shutil
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -14,7 +14,7 @@ from uuid import uuid4
 
 import grpc
 import pytest
-from a2a.types import a2a_pb2
+from a2a.types import a2a_pb2, a2a_pb2_grpc
 
 from kagent_apply.conversations.actors import ActorConnection, Actors
 from kagent_apply.conversations.conversations import Conversations
@@ -175,6 +175,19 @@ class Harness:
 
     async def suspend(self, _instance: Instance, path: str, _lease: object) -> None:
         self.suspended.append(path)
+
+
+async def reply_with(h: Harness, events: Iterable[a2a_pb2.StreamResponse]) -> None:
+    """Replace the actor by one that answers the next message with `events`, and then completes."""
+
+    class Agent(a2a_pb2_grpc.A2AServiceServicer):
+        async def SendStreamingMessage(self, *_: object) -> AsyncIterator[a2a_pb2.StreamResponse]:  # noqa: N802
+            for event in (*events, protocol.status_event("", "", a2a_pb2.TASK_STATE_COMPLETED)):
+                yield event
+
+    server = grpc.aio.server()
+    a2a_pb2_grpc.add_A2AServiceServicer_to_server(Agent(), server)  # type: ignore[no-untyped-call]
+    await h.listen(server)
 
 
 def with_harness(test: Callable[[Harness], Awaitable[None]]) -> Callable[[str, Path], None]:

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Iterable
 from unittest.mock import AsyncMock, patch
 
-import grpc
 import httpx
-from a2a.types import a2a_pb2_grpc
 from a2a.types.a2a_pb2 import (
     TASK_STATE_COMPLETED,
     AgentCard,
@@ -25,21 +22,16 @@ from starlette.types import Message
 from kagent_apply.conversations.tools import tools_app
 from kagent_runtime.protocol import reply_text, status_event, text_event
 from kagent_runtime.protocol.values import MAX_REQUEST_VALUES, MAX_TASK_VALUES
-from tests.apply.conversations.harness import CHILD, Harness, message, outcome, until, with_harness
+from tests.apply.conversations.harness import (
+    CHILD,
+    Harness,
+    message,
+    outcome,
+    reply_with,
+    until,
+    with_harness,
+)
 from tests.images import png
-
-
-async def reply_with(h: Harness, events: Iterable[StreamResponse]) -> None:
-    """Replace the actor by one that answers the next message with `events`, and then completes."""
-
-    class Agent(a2a_pb2_grpc.A2AServiceServicer):
-        async def SendStreamingMessage(self, *_: object) -> AsyncIterator[StreamResponse]:  # noqa: N802
-            for event in (*events, status_event("", "", TASK_STATE_COMPLETED)):
-                yield event
-
-    server = grpc.aio.server()
-    a2a_pb2_grpc.add_A2AServiceServicer_to_server(Agent(), server)  # type: ignore[no-untyped-call]
-    await h.listen(server)
 
 
 def empty_parts(count: int, *, append: bool = False) -> StreamResponse:

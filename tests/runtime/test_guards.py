@@ -1,0 +1,214 @@
+"""The runtime's safety rules that can be tested without a model."""
+
+from __future__ import annotations
+
+import asyncio
+import tomllib
+from pathlib import Path
+from typing import Any
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+from a2a.types import a2a_pb2
+from opentelemetry.sdk.trace import TracerProvider
+
+from kagent_apply.loop import run_on_loop
+from kagent_runtime import process, protocol, tracing
+from kagent_runtime.config import ModelConfig
+from kagent_runtime.engine import ApprovalRequiredError, Turn, TurnError, TurnState, redact
+from kagent_runtime.pins import find_invalid
+from kagent_runtime.protocol import approvals
+from kagent_runtime.protocol.approvals import Decision, InvalidAnswerError, ToolCall
+from kagent_runtime.requests import PromptContext
+from kagent_runtime.sdk import claude, codex
+from kagent_runtime.sdk.relay import Relay
+from kagent_runtime.tasks import MAX_REPLY_BYTES, StalePermitError, TaskRunner
+from tests.runtime.actors import TOKEN, message
+from tests.servers import serving
+
+CALLS = [ToolCall("1", "delete", {}), ToolCall("1", "delete", {}, agent="helper")]
+
+
+def run_turn(directory: Path, behavior: Any, task_id: str = "task") -> a2a_pb2.Task:
+    """Run one task on an engine that calls or raises `behavior`."""
+
+    async def run() -> a2a_pb2.Task:
+        runner = TaskRunner(Mock(run=AsyncMock(side_effect=behavior)), directory)
+        return await (await runner.start(message("hello", task_id), TOKEN)).result()
+
+    return run_on_loop(run())
+
+
+@pytest.mark.parametrize(
+    "name", ["A_KEY", "A_TOKEN", "A_SECRET", "PASSWORD", "KAGENT_CREDENTIAL_1", "A_KEYS"]
+)
+@pytest.mark.parametrize("value", ["rhubarbs", "rhubarbs\n", "Bearer rhubarbs"])
+def test_credential_of_eight_characters_is_redacted(
+    name: str, value: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv(name, value)
+    assert redact("rhubarbs, rhubarbs") == "[redacted], [redacted]"
+
+
+def test_credential_is_redacted_whole_even_if_it_is_escaped(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SHORT_KEY", "rhubarbs")
+    monkeypatch.setenv("LONG_KEY", "rhubarbs\nand custard")
+    assert redact("rhubarbs\nand custard") == redact(r"rhubarbs\nand custard") == "[redacted]"
+
+
+@pytest.mark.parametrize(
+    "error", [ValueError("rhubarbs"), OSError(5, "rhubarbs"), TurnError("X", "rhubarbs", "")]
+)
+def test_failure_has_no_credential(error: Exception, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("A_KEY", "rhubarbs")
+    assert "[redacted]" in str(run_turn(tmp_path, error).status)
+
+
+def test_span_has_no_text_of_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    provider, processor = TracerProvider(shutdown_on_exit=False), Mock()
+    provider.add_span_processor(processor)
+    monkeypatch.setattr(tracing, "is_exporting", lambda: True)
+    monkeypatch.setattr("opentelemetry.trace.get_tracer", provider.get_tracer)
+    with pytest.raises(ValueError, match="rhubarb"), tracing.span("execute_tool", "read"):
+        raise ValueError("rhubarb")
+    assert "rhubarb" not in processor.on_end.call_args.args[0].to_json()
+
+
+def test_ended_turn_has_no_token_and_adds_no_event(tmp_path: Path) -> None:
+    turns: list[Turn] = []
+    run_turn(tmp_path, turns.append)
+    (log,) = tmp_path.glob("tasks/*")
+    stored = log.read_bytes()
+    turns[0].notify("late")
+    assert (turns[0].token, log.read_bytes()) == ("", stored)
+
+
+def test_task_stays_in_a_private_directory_whatever_its_id(tmp_path: Path) -> None:
+    run_turn(tmp_path / "data", None, task_id="../../escaped")
+    assert [path.name for path in tmp_path.iterdir()] == ["data"]
+    assert (tmp_path / "data/tasks").stat().st_mode & 0o777 == 0o700
+
+
+def test_reply_and_request_for_approval_are_limited(tmp_path: Path) -> None:
+    text = "x" * (MAX_REPLY_BYTES + 1)
+    reply = run_turn(tmp_path, lambda turn: turn.write(text), "reply")
+    request = run_turn(tmp_path, ApprovalRequiredError([ToolCall("1", "delete", {"text": text})]), "request")
+    for task in reply, request:
+        failure = protocol.read_failure(task.status)
+        assert failure is not None
+        assert failure.reason == "REPLY_TOO_LARGE"
+
+
+def test_repeated_answer_does_not_approve_the_next_call(tmp_path: Path) -> None:
+    engine = Mock(run=AsyncMock(side_effect=ApprovalRequiredError(CALLS)))
+    runner, answer = TaskRunner(engine, tmp_path), message("approve")
+    answer.task_id = "task"
+    for sent in message("hello", "task"), answer, answer:
+        run_on_loop(run_on_loop(runner.start(sent, "")).result())
+    assert engine.run.call_count == 2
+
+
+def test_permit_admits_one_message(tmp_path: Path) -> None:
+    runner = TaskRunner(Mock(run=AsyncMock()), tmp_path)
+    permit = run_on_loop(runner.issue_permit())
+    run_on_loop(run_on_loop(runner.start(message("first"), "", permit=permit)).result())
+    with pytest.raises(StalePermitError):
+        run_on_loop(runner.start(message("second"), "", permit=permit))
+
+
+def test_restore_stops_an_abandoned_turn_but_a_late_copy_stops_nothing(tmp_path: Path) -> None:
+    async def hang(_turn: Turn) -> None:
+        await asyncio.Event().wait()
+
+    async def check() -> None:
+        lost = await TaskRunner(Mock(run=AsyncMock()), tmp_path / "lost").start(message("lost"), "")
+        await lost.result()
+        runner = TaskRunner(Mock(run=hang), tmp_path)
+        abandoned = await runner.start(message("abandoned"), "")
+        await runner.restore(lost.events)
+        assert abandoned.finished
+        current = await runner.start(message("current", "current"), "")
+        await runner.restore(lost.events)
+        assert current.running
+        await runner.cancel("current")
+
+    run_on_loop(check())
+
+
+@pytest.mark.parametrize("decided", [CALLS[:1], CALLS[:1] * 2, [*CALLS, ToolCall("2", "other", {})]])
+def test_answer_decides_each_waiting_call_exactly_once(decided: list[ToolCall]) -> None:
+    answer = approvals.answer_message([Decision(call, approved=True) for call in decided])
+    with pytest.raises(InvalidAnswerError):
+        approvals.read_decisions(answer, CALLS)
+
+
+def test_payload_of_another_type_approves_nothing() -> None:
+    answer = approvals.answer_message([Decision(call, approved=True) for call in CALLS])
+    answer.metadata.fields[approvals.EXTENSION].struct_value["type"] = "ask_user_response"
+    with pytest.raises(InvalidAnswerError):
+        approvals.read_decisions(answer, CALLS)
+
+
+def test_decision_is_used_once_and_only_by_the_agent_that_asked() -> None:
+    decisions = [Decision(call, approved=True) for call in CALLS]
+    progress = TurnState(Mock(), decisions)
+    assert progress.take_decisions("") == decisions[:1]
+    assert progress.take_decisions("") == []
+
+
+def test_schema_of_a_tool_cannot_cause_a_request() -> None:
+    with serving(lambda request: request.reply(b"{}")) as server:
+        find_invalid({"task": 1}, {"$ref": server.url})
+    assert not server.requests
+
+
+# Each CLI is restrained in several ways, so a conversation does not show the loss of one of them.
+def test_claude_code_gets_no_tools_or_settings_of_its_own(tmp_path: Path) -> None:
+    session = claude.ClaudeSession(Mock())
+    session._context = PromptContext(ModelConfig(type="anthropic", model="test", base_url="http://localhost"))
+    options = session._options(tmp_path, [])
+    assert (options.tools, options.setting_sources, options.permission_mode) == ([], [], "dontAsk")
+    assert options.strict_mcp_config
+    assert options.verbatim_prompts
+    assert options.env["CLAUDE_CODE_DISABLE_ATTACHMENTS"] == "1"
+    assert options.env["HOME"] == options.env["CLAUDE_CONFIG_DIR"] == str(tmp_path)
+    verdict = run_on_loop(session._allow_tool({"tool_name": "Bash"}))
+    assert verdict["hookSpecificOutput"]["permissionDecision"] == "deny"
+
+
+def test_codex_gets_no_shell_file_or_web_tools(tmp_path: Path) -> None:
+    model = ModelConfig(type="openai", model="test", base_url="http://localhost")
+    codex._configure(model, tmp_path, "")
+    settings = tomllib.loads((tmp_path / "config.toml").read_text())
+    assert (settings["sandbox_mode"], settings["web_search"]) == ("read-only", "disabled")
+    assert codex._catalog_entry(model)["shell_type"] == "disabled"
+    for feature in (
+        "shell_tool",
+        "unified_exec",
+        "view_image",
+        "browser_use",
+        "computer_use",
+        "hooks",
+        "plugins",
+    ):
+        assert settings["features"][feature] is False
+
+
+def test_relay_listens_only_on_loopback(monkeypatch: pytest.MonkeyPatch) -> None:
+    start_server = AsyncMock(wraps=asyncio.start_server)
+    monkeypatch.setattr(asyncio, "start_server", start_server)
+
+    async def listen() -> None:
+        async with Relay("https://example.com").listen():
+            assert start_server.call_args.args[1] == "127.0.0.1"
+
+    run_on_loop(listen())
+
+
+def test_probe_listens_only_where_the_agent_does(monkeypatch: pytest.MonkeyPatch) -> None:
+    start_server = AsyncMock()
+    monkeypatch.setattr(process, "asyncio", Mock(start_server=start_server))
+    monkeypatch.setattr(process, "create_server", lambda _: Mock(start=AsyncMock()))
+    monkeypatch.setenv("KAGENT_A2A_GRPC_ADDRESS", "127.0.0.1:0")
+    run_on_loop(process._serve(Mock()))
+    assert start_server.call_args.args[1] == "127.0.0.1"
