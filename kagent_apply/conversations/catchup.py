@@ -1,18 +1,89 @@
-"""Bring an actor the turns that it lost. See "Catching up" in docs/design/conversations.md."""
+"""Bring an actor the turns that it lost.
+
+After a crash, an actor restarts from its last snapshot, and has forgotten the turns since then. The store
+still has them, so they are uploaded before the next message. If the runtime does not support that, they are
+flagged as lost and the user is told. See "Catching up" in docs/design/conversations.md.
+"""
 
 from __future__ import annotations
 
 import asyncio
 from contextlib import aclosing
+from typing import Final
 
 from a2a.types.a2a_pb2 import TASK_STATE_COMPLETED, StreamResponse, Task
 from grpc import StatusCode
 from grpc.aio import AioRpcError
 
+from kagent_apply.conversations.output import InvalidOutputError
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.tasks import StoredTask, TaskStore
-from kagent_runtime.protocol import NUMBER_KEY, ActorClient, is_outcome_unknown
+from kagent_runtime.protocol import (
+    NUMBER_KEY,
+    OUTCOME_UNKNOWN,
+    ActorClient,
+    TaskFailure,
+    is_outcome_unknown,
+    read_failure,
+)
 from kagent_runtime.protocol.attachments import attach_files, has_detached_files
+
+TASK_LOST: Final = TaskFailure(
+    "TASK_LOST",
+    "the task was interrupted by a crash",
+    "its tools may already have run; send the message again if that is safe",
+)
+
+
+class CatchUp:
+    """Brings an actor up to date before it gets the message of one task.
+
+    Attributes:
+        previous: The actor's task before this one, once `find_previous` has run.
+        may_have_lost_turns: Whether there is a sign that the actor has returned to an earlier snapshot.
+        lost_turns: The number of turns that the actor has forgotten and cannot restore.
+    """
+
+    def __init__(self, tasks: TaskStore, instance: Instance, task: StoredTask) -> None:
+        self._tasks, self._instance, self._task = tasks, instance, task
+        self.previous: StoredTask | None = None
+        self.may_have_lost_turns = False
+        self.lost_turns = 0
+
+    async def find_previous(self) -> None:
+        """Look up the previous task, and note whether the actor may have crashed during or after it."""
+        self.previous = await asyncio.to_thread(self._tasks.find_previous, self._instance.id, self._task)
+        if self.previous is not None:
+            failure = read_failure(Task.FromString(self.previous.result or b"").status)
+            has_crashed = failure is not None and failure.reason == TASK_LOST.reason
+            # An update restores a crashed actor from its snapshot.
+            was_updated = self.previous.revision != self._task.revision
+            self.may_have_lost_turns = has_crashed or was_updated
+
+    async def run(self, client: ActorClient, earlier_events: int) -> None:
+        """Give the actor the turns that it lost, including a question that this task's message answers.
+
+        `earlier_events` is the number of this task's events before the message.
+
+        Raises:
+            InvalidOutputError: The actor already got an answer that the store has lost.
+            AioRpcError: A call to the actor failed.
+        """
+        try:
+            await restore_turns(client, self._tasks, self._instance, self.previous)
+            known_events = await client.count_events(self._task.id) if earlier_events else 0
+            if known_events > earlier_events:
+                raise InvalidOutputError(OUTCOME_UNKNOWN)
+            if known_events < earlier_events:
+                events = await asyncio.to_thread(read_with_files, self._tasks, self._task.key)
+                await client.restore(events[:earlier_events])
+        except AioRpcError as error:
+            if error.code() is not StatusCode.UNIMPLEMENTED:
+                raise
+            if self.may_have_lost_turns:
+                self.lost_turns += await mark_lost_turns(
+                    client, self._tasks, self._instance.id, self.previous
+                )
 
 
 async def restore_turns(
