@@ -177,6 +177,14 @@ def test_python_engine_follows_no_redirect_to_another_origin(provider: str, tmp_
     assert not other.requests
 
 
+def test_provider_is_asked_not_to_store_the_conversation(tmp_path: Path) -> None:
+    with scripted_model(obey) as model:
+        config = {"type": "openai", "model": "test", "base_url": model.url, "api_format": "responses"}
+        with running(agent_with("", model=config), tmp_path) as caller:
+            caller.reply()
+    assert model.requests[0].body["store"] is False
+
+
 def test_shortened_denial_of_a_gateway_has_no_part_of_a_credential(tmp_path: Path) -> None:
     with (
         scripted_model(obey) as model,

@@ -3,26 +3,26 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 from unittest.mock import AsyncMock, Mock
 
+import grpc
 import pytest
+from a2a.types.a2a_pb2 import TASK_STATE_CANCELED, Task, TaskStatus
+from google.protobuf.message import DecodeError
 
-from kagent_apply.backends.channels import CALL_CHECK
-from kagent_apply.backends.driver import Actor, ActorName, ActorState
+from kagent_apply.backends.channels import CALL_CHECK, open_async_channel
+from kagent_apply.backends.driver import Actor, ActorName, ActorState, ClientTLS
 from kagent_apply.conversations.actors import Actors, _require_actor
+from kagent_apply.conversations.endings import stop_actor
 from kagent_apply.conversations.replacement import ActorReplacement
+from kagent_apply.instances.actors import delete_spare
+from kagent_apply.instances.idle import IdleLimits, IdleSuspender
 from kagent_apply.instances.lease import HeldLease, LeaseLostError
 from kagent_apply.loop import run_on_loop
 from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError
-from kagent_apply.model.instance import State
+from kagent_apply.model.instance import SpareActor, State
 from tests.apply.store.builders import instance, revision, with_state
-
-
-def test_late_renewal_does_not_revive_an_expired_lease() -> None:
-    lease = HeldLease(15, started=0, now=lambda: 14.5)  # The last second is a margin for slow calls.
-    lease.extend(started=10)
-    with pytest.raises(LeaseLostError):
-        lease.check()
 
 
 def test_call_to_substrate_ends_with_its_lease() -> None:
@@ -50,11 +50,15 @@ def test_actor_is_not_used_if_the_lease_ends_while_it_wakes(monkeypatch: pytest.
         run_on_loop(Actors(Mock(), Mock()).connect(instance(), "", lease, None).__aenter__())
 
 
-def test_actor_with_another_template_gets_no_message() -> None:
+@pytest.mark.parametrize("field", ["uid", "template_namespace", "actor_template"])
+def test_actor_with_another_identity_or_template_gets_no_message(field: str) -> None:
     member = replace(instance().members[0], uid="uid")
-    actor = Actor(ActorName("payments", member.actor), "uid", "payments", "unreviewed", ActorState.RUNNING)
+    own = Actor(
+        ActorName("payments", member.actor), "uid", "payments", member.actor_template, ActorState.RUNNING
+    )
+    change: dict[str, Any] = {field: "other"}
     with pytest.raises(ActorGoneError):
-        _require_actor(Mock(actor=lambda *_: actor), instance(), member)
+        _require_actor(Mock(actor=lambda *_: replace(own, **change)), instance(), member)
 
 
 def test_sandbox_cannot_ask_for_the_skill_of_another() -> None:
@@ -72,3 +76,56 @@ def test_actor_is_not_replaced_if_another_replica_has_replaced_it() -> None:
     with pytest.raises(DriverUnavailableError):
         replacement.replace_lost()
     actors.driver.create.assert_not_called()
+
+
+def test_actor_that_took_the_name_of_a_spare_is_not_deleted() -> None:
+    driver = Mock(actor=lambda *_: Mock(uid="other"))
+    delete_spare(driver, instance(), replace(instance().members[0], spare=SpareActor("spare", "uid")), 1)
+    driver.delete.assert_not_called()
+
+
+def test_suspension_of_an_idle_instance_stops_when_its_lease_is_lost() -> None:
+    suspended = []
+
+    def suspend(_instance: object, path: str) -> None:
+        if check := CALL_CHECK.get():
+            check()
+        suspended.append(path)
+        suspender._renew_leases()
+
+    tasks = Mock(claim_idle=lambda *_: instance(), renew_idle=lambda *_: False)
+    suspender = IdleSuspender(tasks, Mock(suspend=suspend), IdleLimits(lease_seconds=120))
+    assert not suspender._pause(Mock())
+    assert suspended == [""]
+
+
+def test_connection_to_the_router_uses_its_tls_settings(monkeypatch: pytest.MonkeyPatch) -> None:
+    library = Mock()
+    monkeypatch.setattr("kagent_apply.backends.channels.grpc", library)
+    assert open_async_channel("router:443", ClientTLS()) is library.aio.secure_channel.return_value
+
+
+def rpc_error(code: str) -> Exception:
+    error: Exception = grpc.aio.AioRpcError(grpc.StatusCode[code], grpc.aio.Metadata(), grpc.aio.Metadata())
+    return error
+
+
+@pytest.mark.parametrize(
+    ("permit", "count", "cancel", "is_certain"),
+    [
+        ("new", 1, Task(status=TaskStatus(state=TASK_STATE_CANCELED)), True),
+        ("new", 0, rpc_error("NOT_FOUND"), True),
+        ("", 0, rpc_error("NOT_FOUND"), False),
+        ("old", rpc_error("UNAVAILABLE"), rpc_error("NOT_FOUND"), False),
+        ("new", 1, rpc_error("UNAVAILABLE"), False),
+        ("new", 1, DecodeError(), False),
+        ("new", 1, Task(), False),
+    ],
+)
+def test_actor_counts_as_stopped_only_with_evidence(
+    permit: str, count: object, cancel: object, is_certain: bool
+) -> None:
+    client = Mock(
+        permit=permit, count_events=AsyncMock(side_effect=[count]), cancel=AsyncMock(side_effect=[cancel])
+    )
+    assert run_on_loop(stop_actor(client, "task")) is is_certain

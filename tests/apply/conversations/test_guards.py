@@ -36,6 +36,7 @@ from tests.apply.conversations.harness import (
     until,
     with_harness,
 )
+from tests.apply.store.builders import insert_ready
 
 
 @pytest.fixture
@@ -196,10 +197,11 @@ async def test_caller_over_its_limit_cannot_continue_a_waiting_task(h: Harness) 
 
 
 @with_harness
-async def test_message_id_and_page_of_tasks_are_bounded_in_bytes(h: Harness) -> None:
+async def test_message_and_page_of_tasks_are_bounded_in_bytes(h: Harness) -> None:
     assert (
         await rejection(h.gateway.send(h.instance, message("hi", message_id="x" * 1025))) == "INVALID_REQUEST"
     )
+    assert await rejection(h.ask("x" * (1 << 20))) == "LIMIT_EXCEEDED"
     for text in "one", "two":
         await h.ask(text)
     with patch("kagent_apply.conversations.conversations._MAX_PAGE_BYTES", 1):
@@ -227,3 +229,21 @@ async def test_endpoint_for_sub_agents_takes_only_small_calls_of_its_tool(h: Har
                 address, json={"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params}
             )
     assert h.engine.started == ["wait"]
+
+
+@with_harness
+async def test_running_task_cannot_be_followed_through_another_instance(h: Harness) -> None:
+    events = h.gateway.follow(insert_ready(h.store, creator="bob"), await h.begin("wait"), after=0)
+    assert await rejection(anext(events)) == "TASK_NOT_FOUND"
+
+
+@with_harness
+async def test_reader_stops_unless_the_store_renews_its_lease(h: Harness) -> None:
+    await h.begin("wait")
+    scheduler = h.gateway._scheduler
+    (reader,) = scheduler._readers.values()
+    with patch.object(EventLog, "acquire", return_value=[]), patch.object(reader.lease, "extend") as extend:
+        reader.lease.end()
+        await scheduler._acquire()
+    extend.assert_not_called()
+    assert reader.running.done()

@@ -73,3 +73,8 @@ def test_first_bytes_decide_the_type_of_twenty_files() -> None:
 def test_attachment_approves_nothing(parts: list[Part]) -> None:
     with pytest.raises(InvalidAnswerError):
         read_decisions(convert(*parts, task_id="waiting"), [ToolCall("1", "wipe", {})])
+
+
+def test_files_of_a_message_share_one_limit() -> None:
+    message = convert(*[Part(raw=png() + bytes(2 << 20))] * 2)
+    assert [part.media_type for part in message.parts] == ["image/png", ""]

@@ -219,3 +219,8 @@ def test_burst_of_clients_is_accepted_together(url: str) -> None:
             return iterations
 
     assert run_on_loop(count_loop_iterations(40)) < 40
+
+
+def test_number_of_headers_is_limited(url: str) -> None:
+    response = HTTP.post(url + AGENT, json=LIST, headers={f"x-{number}": "1" for number in range(100)})
+    assert (response.status_code, "LIMIT_EXCEEDED" in response.text) == (400, True)

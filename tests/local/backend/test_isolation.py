@@ -88,6 +88,13 @@ def test_errors_and_warnings_about_a_server_have_no_credential(monkeypatch: pyte
     assert SECRET not in warnings[0] + caught.value.message
 
 
+def test_pinning_verifies_the_servers_certificate(monkeypatch: pytest.MonkeyPatch) -> None:
+    answer = AsyncMock(return_value=([], []))
+    monkeypatch.setattr("kagent_runtime.mcp.list_definitions", answer)
+    list_tools(ToolServer("team", "tools", "https://example.com"), None, Secrets(), pytest.fail)
+    assert not answer.call_args.args[1].tls_insecure_skip_verify
+
+
 @pytest.mark.process
 def test_relay_of_a_command_needs_its_token() -> None:
     script = """read -r line; echo '{"id": 1, "result": {}}'; while read -r line; do :; done"""

@@ -9,7 +9,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as some
 
-from kagent_apply.backends.substrate.v1 import rule_set
+from kagent_apply.backends.driver import ActorRoute
+from kagent_apply.backends.substrate.v1 import V1Driver, rule_set
 from kagent_apply.model.errors import DriverRejectedError
 from kagent_render.compiler.targets.messages import ateapi_v1_pb2 as api
 from tests.apply.backends.substrate.harness import KEY, RULES, DriverHarness, member, v1
@@ -144,3 +145,10 @@ def test_invalid_rules_are_rejected_before_any_call(v1: DriverHarness) -> None:
     with pytest.raises(DriverRejectedError, match=r"`rules\[0\]\.https\.hostname`"):
         v1.driver.restrict(actor, member(egress=({"https": {"hostname": ["a"]}},)), 1)
     assert not v1.control.calls
+
+
+def test_actor_gets_its_rules_before_it_wakes(v1: DriverHarness) -> None:
+    actor = v1.create_actor()
+    V1Driver(v1.transport, v1.clock, ActorRoute("router")).wake(actor, member(), 10)
+    calls = v1.control.take_calls()
+    assert calls.index("CreateActorEgressPolicy") < calls.index("ResumeActor")

@@ -1,0 +1,29 @@
+"""A person approves only a call that the terminal has shown."""
+
+from __future__ import annotations
+
+import os
+import select
+
+import pytest
+
+from kagent_apply.cli.approvals import ask, show_call
+from kagent_runtime.protocol.approvals import ToolCall
+
+
+def test_call_cannot_erase_itself_or_scroll_out_of_view(capsys: pytest.CaptureFixture[str]) -> None:
+    show_call(ToolCall("1", "delete\x1b[2K\rread", {"padding": " " * 100}))
+    shown = capsys.readouterr().err.removesuffix("\n")
+    assert shown.isprintable()
+    assert " " * 100 not in shown
+
+
+def test_text_that_was_typed_before_the_question_approves_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "wb", buffering=0) as keys, open(terminal) as stdin:
+        keys.write(b"y\n")
+        select.select([stdin], [], [], 60)
+        monkeypatch.setattr("sys.stdin", stdin)
+        monkeypatch.setattr("click.echo", lambda *_, **__: keys.write(b"n\n"))
+        (decision,) = ask([ToolCall("1", "delete", {})])
+    assert not decision.approved
