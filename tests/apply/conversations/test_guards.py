@@ -222,8 +222,8 @@ async def test_endpoint_for_sub_agents_takes_only_small_calls_of_its_tool(h: Har
         transport=httpx.ASGITransport(tools_app(h.gateway)), headers=headers
     ) as http:
         with patch.object(h.gateway, "card", AsyncMock(return_value=AgentCard())):
-            assert (await http.get(address)).status_code == 405
-            assert (await http.post(address, content=chunks())).status_code == 413
+            assert (await http.get(address, headers={"accept": "text/event-stream"})).status_code == 405
+            assert "LIMIT_EXCEEDED" in (await http.post(address, content=chunks())).text
             assert (await http.post(address, headers={"content-length": str(5 << 20)})).status_code == 413
             await http.post(
                 address, json={"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params}
@@ -247,3 +247,13 @@ async def test_reader_stops_unless_the_store_renews_its_lease(h: Harness) -> Non
         await scheduler._acquire()
     extend.assert_not_called()
     assert reader.running.done()
+
+
+@with_harness
+async def test_actor_gets_only_the_users_own_words_as_an_answer(h: Harness) -> None:
+    task = await h.ask("ask delete")
+    parts = [Part(text="approve"), Part(text="deny", metadata={"is_user_input": True})]
+    with patch.object(h.actors[""], "start", wraps=h.actors[""].start) as start:
+        await h.gateway.send(h.instance, message("", task_id=task.id, parts=parts))
+        await h.wait(task.id)
+    assert [part.text for part in start.call_args.args[0].parts] == ["deny"]

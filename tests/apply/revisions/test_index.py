@@ -273,6 +273,16 @@ def test_identical_files_are_not_verified_again(tmp_path: Path, monkeypatch: pyt
     assert set(parsed) == {"incident-coordinator", "incident-reviewer"}
 
 
+def test_edited_manifest_is_noticed_although_its_lock_is_unchanged(tmp_path: Path) -> None:
+    upstream, files = MemoryRepository(), edition(1)
+    upstream.commit(files)
+    running = IndexHarness(upstream, tmp_path).refresh()
+    upstream.commit(
+        {path: data + b"#\n" if "/actortemplates/" in path else data for path, data in files.items()}
+    )
+    assert [bool(pair.problem) for pair in running.refresh().index.pairs()] == [True] * 3
+
+
 def test_initial_sync_summarizes_failing_pairs(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     upstream = MemoryRepository()
     first = upstream.commit({**edition(1), **BROKEN})

@@ -124,3 +124,10 @@ def test_refused_message_creates_no_instance(agent: Agent, binding: str) -> None
         assert caller.reason("SendMessage", message=message(text)) == reason
     assert agent.caller(binding, "outsider").reason("GetExtendedAgentCard") == "NOT_ALLOWED"
     assert count_instances(agent) == before
+
+
+def test_audit_log_names_the_conversation_that_was_read(agent: Agent, binding: str) -> None:
+    ann = agent.caller(binding)
+    task = ann.call("SendMessage", message=message("hello"))["task"]
+    ann.call("GetTask", id=task["id"])
+    assert agent.records()[-1]["target"] == task["contextId"]

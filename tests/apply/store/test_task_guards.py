@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
@@ -143,3 +144,7 @@ def test_lease_on_an_idle_instance_has_one_holder(tasks: TaskStore, instance: In
     assert not tasks.renew_idle(instance.id, stale)
     tasks.release_idle(idle, stale.holder, suspended=True)
     assert tasks.is_suspending(instance.id)
+
+
+def test_message_for_an_earlier_revision_starts_no_task(tasks: TaskStore, instance: Instance) -> None:
+    assert tasks.admit(replace(new_task("task", instance), revision="earlier"), LEASE) is Conflict.UPDATED
