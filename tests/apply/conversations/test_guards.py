@@ -221,8 +221,9 @@ async def test_endpoint_for_sub_agents_takes_only_small_calls_of_its_tool(h: Har
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(tools_app(h.gateway)), headers=headers
     ) as http:
-        with patch.object(h.gateway, "card", AsyncMock(return_value=AgentCard())):
+        with patch.object(h.gateway, "card", AsyncMock(return_value=AgentCard())) as read_card:
             assert (await http.get(address, headers={"accept": "text/event-stream"})).status_code == 405
+            read_card.assert_not_called()
             assert "LIMIT_EXCEEDED" in (await http.post(address, content=chunks())).text
             assert (await http.post(address, headers={"content-length": str(5 << 20)})).status_code == 413
             await http.post(
