@@ -49,7 +49,10 @@ def is_external(document: Document) -> bool:
 
 
 def is_stand_in(document: Document) -> bool:
-    """Return whether an object is a placeholder for a missing manifest. See `compiler/stand_ins.py`."""
+    """Return whether an object is a placeholder for a missing manifest.
+
+    See `compiler/controller/stand_ins.py`.
+    """
     return document.path == STAND_IN_PATH
 
 
@@ -77,6 +80,7 @@ def report_missing(
         namespace: The namespace of the missing object. Defaults to that of `referrer`.
         similar: The name of an existing object that the user may have meant.
     """
+    # A reference to another namespace has the form `NAMESPACE/NAME`.
     home, _, name = name.rpartition("/")
     namespace = home or namespace or referrer.ref.namespace or ""
     message = f"no {kind} `{name}` in namespace `{namespace}`"

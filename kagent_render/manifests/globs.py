@@ -1,12 +1,16 @@
 """Match paths against the glob patterns of RenderConfig, such as `spec.sources`.
 
 `*` and `?` match within a name, and `**` matches across directories.
+
+For example, the patterns `agents/**/*.yaml` and `!agents/drafts` select `agents/shop/cart.yaml`, but nothing
+below `agents/drafts`. Matching is case-sensitive, and wildcards also match names that start with a dot.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import lru_cache
+from itertools import takewhile
 
 from wcmatch import glob
 
@@ -57,12 +61,9 @@ def compile_filter(patterns: Iterable[str]) -> PathFilter:
 
 
 def literal_prefix(pattern: str) -> str:
-    """Return the leading directories of a pattern, up to the first wildcard."""
+    """Return the directories before a pattern's first wildcard, such as `apps` for `apps/*/agent.yaml`."""
     directories = _split_pattern(pattern.removeprefix("!"))[:-1]
-    plain = next(
-        (index for index, step in enumerate(directories) if set(step) & set("*?[")), len(directories)
-    )
-    return "/".join(directories[:plain])
+    return "/".join(takewhile(lambda name: set(name).isdisjoint("*?["), directories))
 
 
 def _matches(path: str, patterns: tuple[str, ...]) -> bool:

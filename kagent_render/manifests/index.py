@@ -1,4 +1,8 @@
-"""The index of a project's validated objects."""
+"""The index of a project's validated objects.
+
+Manifests refer to each other by name: an AgentTemplate names its ModelConfig, which names its Secret.
+`decoding.py` builds this index, and the compiler looks those names up in it instead of asking a cluster.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +33,8 @@ if TYPE_CHECKING:
 class ObjectIndex:
     """All validated objects of a project, for resolving references between them.
 
-    Most attributes are keyed by `(namespace, name)`. The three below hold several kinds, so they are keyed
-    by `(kind, namespace, name)`.
+    Most attributes are keyed by `(namespace, name)`. `mcp_servers`, `broken` and `deferred_errors` hold
+    several kinds, so they are keyed by `(kind, namespace, name)`.
 
     Attributes:
         mcp_servers: RemoteMCPServers and MCPServers.

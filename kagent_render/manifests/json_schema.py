@@ -58,6 +58,7 @@ def build_schema(kind: str | None = None) -> Schema:
     The schema validates a manifest according to its `apiVersion` and `kind`, and accepts unknown kinds.
     """
     definitions: Schema = {}
+    # Each item of a `kind: List` is validated against this whole schema again.
     branches = [_if_then({"kind": "List"}, {"properties": {"items": {"items": {"$ref": "#"}}}})]
     for api_version, name in SPEC_MODELS:
         if kind in (None, name):
@@ -119,6 +120,7 @@ class _ManifestGenerator(GenerateJsonSchema):
 
     def model_schema(self, schema: core_schema.ModelSchema) -> Schema:
         result, model = super().model_schema(schema), schema["cls"]
+        # Base classes come first, so that a subclass can replace the description of an inherited field.
         for base in reversed(model.__mro__[: model.__mro__.index(StrictModel)]):
             for name, text in _read_field_docstrings(base.__module__).get(base.__name__, {}).items():
                 if field := model.model_fields.get(name):
@@ -148,14 +150,12 @@ def _read_field_docstrings(module: str) -> Mapping[str, Mapping[str, str]]:
     pydantic's `use_attribute_docstrings` is not used, because it would slow down every command's startup.
     """
     tree = ast.parse(inspect.getsource(importlib.import_module(module)))
-    return {
-        node.name: {
-            ast.unparse(field.target): " ".join(str(text.value.value).split())
-            for field, text in itertools.pairwise(node.body)
-            if isinstance(field, ast.AnnAssign)
-            and isinstance(text, ast.Expr)
-            and isinstance(text.value, ast.Constant)
-        }
-        for node in tree.body
-        if isinstance(node, ast.ClassDef)
-    }
+    docstrings: dict[str, dict[str, str]] = {}
+    for node in tree.body:
+        if isinstance(node, ast.ClassDef):
+            # A field's docstring is the string literal that directly follows the field.
+            for statements in itertools.pairwise(node.body):
+                match statements:
+                    case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(ast.Constant(str(text))):
+                        docstrings.setdefault(node.name, {})[name] = " ".join(text.split())
+    return docstrings

@@ -107,6 +107,7 @@ def find_field_shape(model: type[StrictModel], path: FieldPath) -> FieldShape | 
 
 
 def _build_field_shape(annotation: Any, metadata: list[Any]) -> FieldShape:
+    """Describe a type such as `list[Name] | None`. `metadata` has the markers that pydantic took off it."""
     kind, markers = unwrap_annotation(annotation)
     markers = [*metadata, *markers]
     origin, arguments = get_origin(kind), get_args(kind)
@@ -130,6 +131,7 @@ def _build_field_shape(annotation: Any, metadata: list[Any]) -> FieldShape:
 
 
 def _is_pydantic_only(node: FieldShape) -> bool:
+    """Return whether validation can skip a field, because none of our own rules applies in or below it."""
     if node.model is not None:
         shape = get_shape(node.model)
         return not node.model.rules and not shape.checked_fields and shape.extra is None
@@ -181,6 +183,7 @@ def _apply_field_defaults(node: FieldShape, value: Any) -> Any:
             list(value) if node.items.is_leaf else [_apply_field_defaults(node.items, item) for item in value]
         )
     if node.values is not None and isinstance(value, dict):
-        values = node.values
-        return {key: _apply_field_defaults(values, item) for key, item in value.items() if item is not None}
+        return {
+            key: _apply_field_defaults(node.values, item) for key, item in value.items() if item is not None
+        }
     return value

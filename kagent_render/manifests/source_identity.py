@@ -1,4 +1,9 @@
-"""Serialize artifact sources for locks and indexes, and format them for messages."""
+"""Serialize artifact sources for locks and indexes, and format them for messages.
+
+A lock records where each skill came from, as in `{git: {url: URL, commit: HASH}, path: skills/triage}`. We
+call this mapping the source's *identity*. Each source has exactly one such form, with empty fields left out,
+so two locks use the same source if their identities are equal.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +20,7 @@ from kagent_render.manifests.syntax import has_userinfo
 SourceIdentity = dict[str, Any]
 
 _LONG_HEX: Final = re.compile(r"\b([0-9a-f]{12})[0-9a-f]{20,}\b")
+"""Matches a hash of at least 32 digits, and captures the first 12."""
 _PINNED: Final = re.compile(r"@sha256:[0-9a-f]{64}\Z")
 
 
@@ -104,6 +110,7 @@ def abbreviate_hashes(text: str) -> str:
 
 
 def _address(origin: Origin) -> str:
+    """Return the part of a source that could hold a password, without the `@` of an image's digest."""
     if isinstance(origin, OciSource):
         return _PINNED.sub("", origin.reference)
     return origin.url if isinstance(origin, GitSource) else origin.endpoint or ""
@@ -114,16 +121,12 @@ def _origin_identity(origin: Origin) -> SourceIdentity:
         return {"oci": origin.reference}
     if isinstance(origin, GitSource):
         return {"git": {"url": origin.url, "commit": origin.commit}}
-    return {"s3": _s3_identity(origin)}
-
-
-def _s3_identity(origin: S3Source) -> dict[str, str]:
     identity = {"bucket": origin.bucket, "key": origin.key, "versionId": origin.version_id}
     if origin.endpoint:
         identity["endpoint"] = origin.endpoint
     if origin.region:
         identity["region"] = origin.region
-    return identity
+    return {"s3": identity}
 
 
 def _get_optional_string(fields: Mapping[object, object], name: str) -> str | None:

@@ -1,6 +1,9 @@
 """Tool pins: the reviewed definitions of an MCP server's tools, in `.kagent/tools/NAMESPACE/SERVER.yaml`.
 
 `kagent-apply tools pin` writes these files, and the renderer only reads them. See docs/guides/tools.md.
+
+A server can change its tools and their descriptions at any time, without a commit. A pin records them in Git,
+and the lock copies them, so that the model is offered the definitions that were reviewed.
 """
 
 import json
@@ -42,6 +45,7 @@ spec:
   tools:
 """
 _URL_WORD: Final = re.compile(r"(?<![a-z])(url|uri|iri|href|webhook|endpoint)s?(?![a-z])")
+"""Matches a word for an address, as in the argument `callback_url` or in `format: uri`."""
 _REPAIR: Final = "restore the file from Git, or write it again with `kagent-apply tools pin`"
 
 
@@ -118,8 +122,9 @@ class PinnedTool:
     def takes_url(self) -> bool:
         """Whether the name or format of an argument says that it is an address, which can carry data out."""
         for at, text in walk_fields(self.definition.get("inputSchema")):
+            # The path `properties.callbackUrl.type` belongs to the argument `callback_url`.
             names = [to_snake(str(name)) for parent, name in pairwise(at) if parent == "properties"]
-            if any(map(_URL_WORD.search, [*names, text] if at[-1:] == ("format",) else names)):
+            if any(map(_URL_WORD.search, names)) or (at[-1:] == ("format",) and _URL_WORD.search(text)):
                 return True
         return False
 
@@ -233,7 +238,8 @@ def read_pins(reader: Reader) -> ToolPins:
         except ReadError as error:
             pin = _error(path, str(error))
         pins[match[1], match[2]] = pin if isinstance(pin, ToolPin) else None
-        errors += [pin] if isinstance(pin, Diagnostic) else []
+        if isinstance(pin, Diagnostic):
+            errors.append(pin)
     return ToolPins(pins, tuple(errors))
 
 

@@ -1,4 +1,8 @@
-"""Downgrade errors in unused models and MCP servers to warnings, so that they do not block rendering."""
+"""Downgrade errors in unused models and MCP servers to warnings, so that they do not block rendering.
+
+For example, a repository may hold an invalid ModelConfig that no agent names. It cannot affect any lock, so
+the agents still render. Its problem becomes an error again as soon as an agent refers to it.
+"""
 
 from __future__ import annotations
 
@@ -20,31 +24,33 @@ def downgrade_unused(diagnostics: Iterable[Diagnostic], documents: Sequence[Docu
     An object without a namespace counts as used if an agent in any namespace refers to its name.
     """
     result = list(diagnostics)
-    errors = [
-        (index, item.object)
-        for index, item in enumerate(result)
-        if item.is_error and item.object is not None and item.object.kind in _OPTIONAL_KINDS
-    ]
-    if not errors:
+    if not any(item.is_error and item.object and item.object.kind in _OPTIONAL_KINDS for item in result):
         return result
-    used = {
-        (kind, namespace, name)
-        for document in documents
-        for kind, name in find_references(document.value.get("spec"))
-        for namespace in (document.ref.namespace, None)
-    }
-    # A reference may name another namespace.
-    for document in documents:
-        for field, text in walk_fields(document.value.get("spec")):
-            if field[-1:] == ("namespace",):
-                name = str(get_field(document.value, "spec", *field[:-1], "name"))
-                used.update(
-                    (kind, text, name) for kind in _OPTIONAL_KINDS if document.ref.group == "api.kagent.dev"
-                )
-    for index, ref in errors:
-        if (ref.kind, ref.namespace, ref.name) not in used:
-            result[index] = dataclasses.replace(result[index], severity=Severity.WARNING)
+    used = set(_list_used(documents))
+    for index, item in enumerate(result):
+        ref = item.object
+        if (
+            item.is_error
+            and ref
+            and ref.kind in _OPTIONAL_KINDS
+            and (ref.kind, ref.namespace, ref.name) not in used
+        ):
+            result[index] = dataclasses.replace(item, severity=Severity.WARNING)
     return result
+
+
+def _list_used(documents: Sequence[Document]) -> Iterator[tuple[str, str | None, str]]:
+    """Yield the kind, namespace and name of each model and MCP server that a manifest may refer to."""
+    for document in documents:
+        spec = document.value.get("spec")
+        for kind, name in find_references(spec):
+            yield kind, document.ref.namespace, name
+            yield kind, None, name
+        # In kagent 1.0, a reference may name another namespace: `{name: gpt, namespace: shared}`.
+        for field, namespace in walk_fields(spec):
+            if field[-1:] == ("namespace",) and document.ref.group == "api.kagent.dev":
+                name = str(get_field(spec, *field[:-1], "name"))
+                yield from ((kind, namespace, name) for kind in _OPTIONAL_KINDS)
 
 
 def find_references(spec: object) -> Iterator[tuple[str, str]]:

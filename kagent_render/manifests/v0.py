@@ -123,6 +123,7 @@ def as_v1alpha2(document: Document) -> Document:
         return replace(document, value={**document.value, "spec": spec})
     if ref.kind != "Agent" or "declarative" in spec or "byo" in spec:
         return document
+    # `v1alpha2` moved most fields below `declarative`. Diagnostics must still point at the original ones.
     moved = {key: content for key, content in spec.items() if key not in ("description", "memory")}
     kept = {key: content for key, content in spec.items() if key not in moved}
     if isinstance(tools := moved.get("tools"), list):
@@ -132,6 +133,7 @@ def as_v1alpha2(document: Document) -> Document:
 
 
 def _convert_tool(tool: Any) -> Any:
+    """Rewrite a `v1alpha1` reference such as `{toolServer: a}` as `{kind: ToolServer, name: a}`."""
     for key, field, kind in (("mcpServer", "toolServer", "ToolServer"), ("agent", "ref", "Agent")):
         if name := get_field(tool, key, field):
             rest = {other: content for other, content in tool[key].items() if other != field}
@@ -172,6 +174,8 @@ def list_data_references(document: Document) -> Iterator[ReferenceField]:
         if name and path[-1] in _SECRET_FIELDS:
             yield ReferenceField(path, "Secret", name, key=str(parent.get(_SECRET_FIELDS[names[-1]]) or ""))
         elif path[-1] in ("name", "secretName"):
+            # A Pod's syntax is `secretKeyRef: {name: a}`, and kagent's is
+            # `valueFrom: {type: Secret, name: a}`.
             kind = _SELECTORS.get(names[-2]) or parent.get("type")
             if kind == "Secret" or (kind == "ConfigMap" and not is_prompt_source(path)):
                 yield ReferenceField(path, kind, name, key=str(parent.get("key") or ""))
@@ -195,8 +199,9 @@ def list_skills(agent: Document) -> Iterator[tuple[FieldPath, str, Any]]:
     """Yield the field, name and entry of each skill. The agent's fields must have the expected types."""
     for key in ("refs", "gitRefs", "s3Refs"):
         for index, skill in enumerate(get_list(agent.value, "spec", "skills", key)):
-            parts = (str(get_field(skill, key) or "").strip("/") for key in ("path", "url", "uri"))
+            parts = (str(get_field(skill, part) or "").strip("/") for part in ("path", "url", "uri"))
             location = skill if key == "refs" else next(filter(None, parts), "")
+            # The default name is `triage` for both `ghcr.io/acme/triage:1` and `https://host/triage.git`.
             name = re.sub(r"[:@].*|\.(git|zip|tgz|tar\.gz)$", "", posixpath.basename(location))
             yield ("spec", "skills", key, index), get_field(skill, "name") or name, skill
 
@@ -221,6 +226,7 @@ def service_server_spec(server: Document, host: str) -> dict[str, Any] | None:
     if ref.kind == "MCPServer":
         port = get_field(spec, "deployment", "port") or 3000
     else:
+        # Without an annotation, use the Service's only port, or else the first with `appProtocol: mcp`.
         ports = get_list(spec, "ports")
         ports = [
             port for port in ports if len(ports) == 1 or str(get_field(port, "appProtocol")).lower() == "mcp"

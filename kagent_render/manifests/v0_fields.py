@@ -16,6 +16,7 @@ _Table = Mapping[str, Any]
 
 
 def _fields(unchecked: str = "", /, **checked: _Table) -> dict[str, _Table | None]:
+    """Build a table from space-separated names whose content is not checked, and from nested tables."""
     return {**dict.fromkeys(unchecked.split()), **checked}
 
 

@@ -1,4 +1,9 @@
-"""Errors for artifacts that cannot be fetched or are unsafe to use."""
+"""Errors for artifacts that cannot be fetched or are unsafe to use.
+
+An artifact is the OCI image, Git commit or S3 object from which an agent gets a skill or plugin. The code
+that fetches one does not know which manifest asked for it. It raises an `ArtifactError`, and the compiler
+later reports that error at the field that names the artifact.
+"""
 
 from __future__ import annotations
 

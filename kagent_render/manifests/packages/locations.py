@@ -1,4 +1,9 @@
-"""Tell the user where an artifact's skills are, when a manifest looks for them in the wrong place."""
+"""Tell the user where an artifact's skills are, when a manifest looks for them in the wrong place.
+
+For example, a manifest may ask for the skill `triage` at the top of a repository that keeps it in
+`skills/triage`. An `ArtifactSurvey` lists each directory that has a `SKILL.md` or `plugin.json`, so the hint
+can give the exact `path` to write.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +35,7 @@ def suggest_plugin_path(survey: ArtifactSurvey, selected: Sequence[str]) -> str:
     """Return a hint for a source without a usable `plugin.json`, from which `selected` skills are wanted."""
     if survey.plugins:
         return f"set `path` to a directory with a `plugin.json`: {format_directories(survey.plugins)}"
+    # If no skill is selected, the empty name gives a hint about the skills that there are.
     hints = (suggest_skill_path(survey, name) for name in selected[:_MAX_LISTED] or [""])
     return "; ".join(dict.fromkeys(hints))
 

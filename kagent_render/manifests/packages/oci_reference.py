@@ -1,4 +1,8 @@
-"""Parse image references, `[registry/]repository[:tag][@digest]`, and choose the endpoints to contact."""
+"""Parse image references, `[registry/]repository[:tag][@digest]`, and choose the endpoints to contact.
+
+Short names follow Docker's rules, so `alpine` means the repository `library/alpine` on Docker Hub with the
+tag `latest`. Each part is validated here, because it later becomes part of a request's URL.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +19,11 @@ DOCKER_HUB: Final = "registry-1.docker.io"
 """The API host of Docker Hub, the default registry."""
 
 _HOST: Final = re.compile(r"(?:[a-z0-9](?:[a-z0-9._-]*[a-z0-9])?|\[[0-9a-f:.]+\])(?::([0-9]{1,5}))?")
+"""Matches a host such as `ghcr.io`, `localhost:5000` or `[::1]:5000`, and captures the port."""
 _SEGMENT: Final = re.compile(r"[a-z0-9]+(?:(?:\.|__?|-+)[a-z0-9]+)*")
+"""Matches one part of a repository's name, such as `my-skills` in `acme/my-skills`."""
 _TAG: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}")
+"""Matches a tag, such as `v1.2.0-rc.1`."""
 _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 _DEFAULT_TAG: Final = "latest"
 _MAX_NAME_LENGTH: Final = 255
@@ -90,6 +97,10 @@ def pin_reference(image: DigestReference | TaggedReference, digest: str) -> str:
 
 
 def _split_registry(name: str) -> tuple[str, str]:
+    """Split a name into its registry and the rest.
+
+    `ghcr.io/app` names a registry, but `acme/app` does not.
+    """
     first, slash, rest = name.partition("/")
     if slash and ("." in first or ":" in first or first == "localhost"):
         return first, rest
@@ -98,8 +109,8 @@ def _split_registry(name: str) -> tuple[str, str]:
 
 def _parse_host(registry: str) -> str:
     host = canonical_host(registry.lower())
-    port = _HOST.fullmatch(host)
-    if not port or len(host) > _MAX_NAME_LENGTH or not 0 < int(port[1] or 1) < 1 << 16:
+    match = _HOST.fullmatch(host)
+    if not match or len(host) > _MAX_NAME_LENGTH or not 0 < int(match[1] or 443) <= 65535:
         raise _malformed_error(f"`{sanitize_text(registry)}` is not a registry")
     return host
 

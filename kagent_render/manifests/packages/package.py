@@ -1,4 +1,10 @@
-"""The in-memory files of an artifact, and the digests that pin them."""
+"""The in-memory files of an artifact, and the digests that pin them.
+
+A skill may come from an OCI image, a Git commit or an archive in S3. Each of these is read into a `Package`,
+so that validation and hashing do not depend on the source. `tree_digest` hashes a package, and a
+`PinnedSelection` holds the digests that go into a lock. If the source is not read, as when rendering offline,
+`LockedContent` holds what the existing locks say about it instead.
+"""
 
 from __future__ import annotations
 
@@ -106,22 +112,22 @@ class Package:
         path = unicodedata.normalize("NFC", path).strip("/")
         if not path:
             return self
-        root = self._real_path(path)
+        # The two prefixes differ if the directory itself is reached through a link.
+        prefix, real_prefix = f"{path}/", f"{self._real_path(path)}/"
         inside = self._paths_under(path)
-        outside = {name for name in inside if not self._real_path(name).startswith(f"{root}/")}
-        outside.update(name for name in self.outside if name.startswith(f"{path}/"))
+        outside = {name for name in inside if not self._real_path(name).startswith(real_prefix)}
+        outside.update(name for name in self.outside if name.startswith(prefix))
+        links = {
+            name.removeprefix(prefix): target.removeprefix(real_prefix)
+            for name, target in self.links.items()
+            if name.startswith(prefix) and target.startswith(real_prefix)
+        }
         return Package(
-            {name[len(path) + 1 :]: self.files[name] for name in inside if name not in outside},
-            {
-                name[len(path) + 1 :]: real[len(root) + 1 :]
-                for name, real in self.links.items()
-                if name.startswith(f"{path}/")
-                and real.startswith(f"{root}/")
-                and name[len(path) :] != real[len(root) :]
-            },
-            tuple(sorted(name[len(path) + 1 :] for name in outside)),
-            self.location,
-            self.survey,
+            files={name.removeprefix(prefix): self.files[name] for name in inside if name not in outside},
+            links={name: target for name, target in links.items() if name != target},
+            outside=tuple(sorted(name.removeprefix(prefix) for name in outside)),
+            location=self.location,
+            survey=self.survey,
         )
 
     def select(self, *paths: str) -> Package:
@@ -266,6 +272,8 @@ class LockedContent:
         for selection in self.selections:
             if (selection.manifest is not None) is not plugin:
                 continue
+            # The empty name stands for the digest of the whole selection, which is comparable only if the
+            # lock selects the same skills.
             whole = {"": selection.tree_digest} if selection.skills.keys() == wanted else {}
             shared = {name: digest for name, digest in selection.skills.items() if name in wanted}
             for name, digest in (whole | shared).items():

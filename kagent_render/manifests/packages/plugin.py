@@ -2,6 +2,10 @@
 
 kagent-runtime ignores everything else. In particular, loading `mcp.json` would let a plugin give an agent new
 tools and network access. kagent's own runtimes do load it, so for them its servers are pinned too.
+
+A plugin has `plugin.json` at its top, and each skill in `skills/NAME/SKILL.md`. `read_plugin` validates the
+manifest and then the skills, and returns the digests for the lock. Only the manifest and the selected skills
+go into the digest of its files, so a change to another skill does not affect that digest.
 """
 
 from __future__ import annotations
@@ -43,13 +47,16 @@ from kagent_render.manifests.packages.skill import (
 _SKILLS: Final = "skills"
 _MAX_UNSELECTED_CHECKED: Final = 100  # problems in unselected skills are only informational
 _EXTENSION_NAMESPACE: Final = re.compile(r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
+"""Matches the name of a directory that is meant for one client, such as `com.example.editor`."""
 
 MANIFEST_FILE: Final = "plugin.json"
 SCHEMA: Final = "https://agent-plugins.org/schemas/1.0.0/plugin.schema.json"
 _SCHEMA_VERSION: Final = re.compile(
     r"https://agent-plugins\.org/schemas/([0-9A-Za-z][0-9A-Za-z.+-]{0,31})/plugin\.schema\.json"
 )
+"""Matches `SCHEMA` with any version in place of `1.0.0`, and captures that version."""
 _NAME: Final = re.compile(r"\A(?!.*(--|\.\.))[a-z0-9](?:[a-z0-9.-]{0,62}[a-z0-9])?\Z")
+"""Matches a plugin's name, such as `acme.sre-tools`. `_EXPECTED_VALUES` gives the rule in words."""
 _MAX_MANIFEST_BYTES: Final = 1 << 20
 _EXPECTED_VALUES: Final = {
     "name": "1 to 64 lowercase letters, digits, `-` or `.`, starting and ending with a letter or digit, "
@@ -109,6 +116,7 @@ def select_plugin_files(package: Package, selected: Iterable[str]) -> Package:
 def _load_manifest(
     package: Package, selected: Sequence[str]
 ) -> tuple[PluginManifest | None, tuple[ContentProblem, ...]]:
+    """Read `plugin.json`. If it is missing, explain where the selected skills can be found instead."""
     file = package.files.get(MANIFEST_FILE)
     if file is not None:
         return read_manifest(file.data)
@@ -122,6 +130,7 @@ def _load_manifest(
 
 
 def _report_ignored_components(package: Package, *, loads_servers: bool) -> Iterator[ContentProblem]:
+    """Report the parts of a plugin that we do not read: `mcp.json`, and extensions for other clients."""
     if loads_servers and MCP_FILE in package.outside:
         message = f"`{MCP_FILE}` links to a path outside the plugin, so its servers cannot be reviewed"
         yield ContentProblem(Reason.PLUGIN_MANIFEST_INVALID, message, LINK_HINT)
@@ -151,7 +160,9 @@ def _check_skills_directory(package: Package) -> Iterator[ContentProblem]:
             "`skills` is not a directory, so no skill is loaded",
             severity=Severity.WARNING,
         )
-    elif not package.has_directory(_SKILLS) and any(_in_skills(path) for path in package.outside):
+    elif not package.has_directory(_SKILLS) and any(
+        path.partition("/")[0] == _SKILLS for path in package.outside
+    ):
         yield ContentProblem(
             Reason.SKILL_INVALID,
             "`skills` links to a path outside the plugin, so no skill is loaded",
@@ -183,6 +194,7 @@ def _check_selected_skills(package: Package, selected: Sequence[str]) -> Iterato
 
 
 def _report_missing_skill(package: Package, name: str, index: int) -> ContentProblem:
+    """Explain why a selected skill is missing. `index` is its position in the template's list."""
     if f"{skill_directory(name)}/{SKILL_FILE}" in package.outside:
         message = f"skill `{sanitize_text(name)}`: `{SKILL_FILE}` links to a path outside the plugin"
         return ContentProblem(Reason.SKILL_INVALID, message, hint=LINK_HINT, skill_index=index)
@@ -228,10 +240,6 @@ def _first_problem_per_skill(package: Package, chosen: set[str]) -> Iterator[tup
             yield name, f"`{SKILL_FILE}` links to a path outside the plugin"
 
 
-def _in_skills(path: str) -> bool:
-    return path == _SKILLS or path.startswith(f"{_SKILLS}/")
-
-
 def _is_skill(package: Package, name: str) -> bool:
     return bool(name) and "/" not in name and f"{skill_directory(name)}/{SKILL_FILE}" in package.files
 
@@ -264,6 +272,7 @@ def _parse_json(data: bytes) -> dict[str, Any] | ContentProblem:
 
 
 def _check_schema(fields: dict[str, Any]) -> ContentProblem | None:
+    """Return a problem unless `$schema` names the one version of the specification that we support."""
     schema = fields.get("$schema")
     if schema == SCHEMA:
         return None

@@ -2,6 +2,9 @@
 
 The format must show a reviewer which lines changed, and survive kustomize and the API server byte for byte.
 See "PreparedSkill" in docs/reference/lock.md.
+
+A file's content is stored as a list of *pieces*. A piece is plain text where possible, and `{base64: ...}`
+otherwise. A skill that is too large for one object is spread over several, which are called its *parts*.
 """
 
 from __future__ import annotations
@@ -32,9 +35,14 @@ _ENTRY_BYTES: Final = 50
 """What a file's entry takes in JSON besides its path and content."""
 
 _NEEDS_BASE64: Final = re.compile("[\x7f-\x9f\ufffe\uffff\udc80-\udcff]")
-"""kustomize turns U+0085 into a space, and rejects the next ones. The last stand for invalid bytes."""
+"""Matches the characters that would not survive as text.
+
+kustomize turns U+0085 into a space, and rejects the other control characters, U+FFFE and U+FFFF. The
+surrogates stand for bytes that are not valid UTF-8.
+"""
 
 _UNSAFE_PATH: Final = re.compile(r"(^|/)\.{0,2}(/|\Z)|[\0-\x1f\\]")
+"""Matches a path such as `/a`, `a//b` or `../a`, or one with a backslash or a control character."""
 
 Spec = dict[str, Any]
 _Piece = str | dict[str, str]
@@ -78,7 +86,8 @@ def _split_content(data: bytes) -> Iterator[_Piece]:
         for start in range(0, len(data), _MAX_PIECE_LENGTH):
             yield _to_base64(data[start : start + _MAX_PIECE_LENGTH])
         return
-    # Such a character is always in a piece of one line, so it cannot hide the rest of the file from review.
+    # A character that needs base64 is always in a piece of one line, so it cannot hide the rest of the file
+    # from review.
     for piece in split_text(data.decode(errors="surrogateescape"), _MAX_PIECE_LENGTH) or [""]:
         yield _to_base64(piece.encode(errors="surrogateescape")) if _NEEDS_BASE64.search(piece) else piece
 
@@ -90,6 +99,7 @@ def _to_base64(data: bytes) -> _Piece:
 def _measure(piece: _Piece) -> int:
     """Return the bytes that a value takes in the API server's JSON, which escapes `<`, `>` and `&`."""
     text = json.dumps(piece, ensure_ascii=False)
+    # An escape such as `\u003c` takes five more bytes than its character, and the comma takes one.
     return len(text.encode()) + 5 * sum(map(text.count, "<>&")) + 1
 
 

@@ -2,6 +2,9 @@
 
 Skills are written for clients that allow more than the Agent Skills specification, and whoever uses one
 usually cannot edit it.
+
+For example, `name: PDF Tools` and unknown fields are errors in `skill.py`, but are accepted here. The
+manifest must then call that skill `pdf-tools`.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ _IGNORED_RESTRICTIONS: Final = {
 """The fields by which an author restricts an agent, and what happens on kagent-runtime instead."""
 
 _ENTRY: Final = re.compile(r"^([\w-]+):(.*(?:\n(?:[ \t].*|- .*|$))*)", re.MULTILINE)
-"""A field at the top level, with its further lines."""
+"""Matches a top-level field such as `hooks:`, together with the indented lines or list items below it."""
 
 
 def read_published_skill(package: Package, name: str) -> ContentResult:
@@ -49,6 +52,7 @@ def read_published_skill(package: Package, name: str) -> ContentResult:
     fields, warnings = read_front_matter(package.files[SKILL_FILE].data), []
     for key, effect in _IGNORED_RESTRICTIONS.items():
         value = fields.get(key)
+        # Every scalar in the front matter is read as a string, including `false`.
         if value and not (isinstance(value, str) and value.lower() in ("false", "no", "off", "0")):
             message = f"kagent-runtime ignores `{key}` in the skill `{sanitize_text(name)}`: {effect}"
             hint = "read the skill, and require approval for the tools that it must not use freely"

@@ -2,6 +2,10 @@
 
 kagent-runtime is given copies, in which links are already resolved. Other runtimes download the artifact, and
 the rules of kagent's loader apply.
+
+The `is_downloaded` parameter tells these two cases apart. For example, a broken link elsewhere in the skill's
+repository is harmless for kagent-runtime, but makes kagent's loader refuse the whole commit. We report it
+while rendering, so that the agent does not fail later when it starts.
 """
 
 from __future__ import annotations
@@ -60,6 +64,7 @@ def _offer_standalone(
 
 
 def _add_errors(result: ContentResult, errors: Sequence[ContentProblem]) -> ContentResult:
+    """Make a valid result fail with `errors`. A result that has already failed keeps only its own errors."""
     return ContentResult(None, (*result.findings, *errors)) if errors and result.content else result
 
 
@@ -80,6 +85,7 @@ def _check_skill_links(package: Package, selected: Sequence[str]) -> Iterator[Co
     for index, name in enumerate(selected):
         directory = skill_directory(name)
         links = [f"{directory}/{path}" for path in package.subtree(directory).outside]
+        # If the skill's directory is itself a link, report that link instead of the files in it.
         if directory in package.links and "skills" not in package.links:
             links = [directory]
         for link in links[:5]:

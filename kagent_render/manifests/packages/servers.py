@@ -2,6 +2,10 @@
 
 The rules follow kagent's loader, `go/core/v2/agentplugins/materialize.go`. That loader skips a server with an
 invalid setting. Such a server is listed here anyway, because another release may accept it.
+
+A file such as `{"mcpServers": {"db": {"command": "npx", "args": ["db-server"]}}}` gives an agent tools that
+its manifest does not mention. The lock therefore shows the command or URL of each server, without
+credentials, and a digest of all its settings.
 """
 
 from __future__ import annotations
@@ -12,6 +16,7 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.diagnostics.text import printable
+from kagent_render.common.formats.document import as_list
 from kagent_render.common.formats.json import text_digest
 from kagent_render.manifests.packages.package import Package, PluginServer, tree_digest
 from kagent_render.manifests.redaction.credentials import (
@@ -72,7 +77,7 @@ def _read_server(name: str, entry: _Members, code_digest: str) -> PluginServer:
         return PluginServer(sanitize_text(name), url=public_url(url), digest=text_digest(json.dumps(entry)))
     words = [command or "(unknown)"]
     for arguments in entry.find("args")[-1:]:
-        words += (word for word in arguments if isinstance(word, str)) if isinstance(arguments, list) else ()
+        words += (word for word in as_list(arguments) if isinstance(word, str))
     return PluginServer(
         sanitize_text(name),
         command=_format_command(words),
@@ -88,10 +93,10 @@ def _format_command(words: list[str]) -> str:
         if "://" in word:
             text = _URL.sub(lambda url: public_url(url[0]), word)
             shown.append(redact_credentials(text, NOT_SHOWN))
-        elif equals and may_be_credential(option, value):
+        elif equals and may_be_credential(option, value):  # `--token=VALUE`
             shown.append(f"{option}={NOT_SHOWN}")
         elif previous.startswith("-") and "=" not in previous and may_be_credential(previous, word):
-            shown.append(NOT_SHOWN)
+            shown.append(NOT_SHOWN)  # `--token VALUE`
         else:
             shown.append(redact_credentials(word, NOT_SHOWN))
     command = " ".join(f"'{word}'" if " " in word and NOT_SHOWN not in word else word for word in shown)

@@ -1,5 +1,8 @@
 """Validate a skill directory against the Agent Skills specification (https://agentskills.io).
 
+A skill is a directory with a `SKILL.md`. That file starts with *front matter*: YAML between two `---` lines,
+which gives the `name` and `description` of the skill.
+
 Front matter must use the same YAML subset that the reference validator accepts. Every scalar is a string, and
 flow style, anchors, tags and duplicate keys are not allowed. `published.py` has the looser rules for a
 standalone skill on kagent-runtime.
@@ -216,6 +219,7 @@ def _yaml_error(problem: str, line: int | None = None) -> FrontMatterError:
 
 
 def _parse_yaml(text: str) -> object:
+    """Parse front matter from PyYAML's events, as a loaded value would not show anchors or flow style."""
     import yaml
 
     # The reference validator handles tabs like PyYAML's Python scanner, which differs from libyaml.
@@ -249,12 +253,14 @@ def _read_documents(events: Iterator[Any]) -> Iterator[object]:
 
 
 def _read_node(event: Any, events: Iterator[Any], depth: int) -> object:
+    """Read the value that starts with `event`, and consume the rest of its events."""
     import yaml
 
     line = event.start_mark.line + 1
     if isinstance(event, yaml.AliasEvent) or event.anchor is not None or event.tag is not None:
         raise _yaml_error("uses a YAML anchor, alias or tag", line)
     if isinstance(event, yaml.ScalarEvent):
+        # PyYAML sets `implicit[0]` for a scalar that has neither quotes nor a tag.
         if event.implicit[0] and event.value in _RESERVED_SCALARS:
             raise _yaml_error(f"has an unquoted `{event.value}`", line)
         return str(event.value)

@@ -36,6 +36,7 @@ from kagent_render.manifests.redaction.detection import (
 _KAGENTS_PLACEHOLDER: Final = "kagent-credential-injected"
 """What a program sends in a header, so that the egress gateway puts the real credential there."""
 
+# These patterns match names in snake case, such as `db_pass`, `auth_header` and `stripe_key`.
 _PASSWORD_NAME: Final = re.compile(r"passw(or)?d|passphrase|(^|_)(pass|pwd?)$")
 _AUTHORIZATION_NAME: Final = re.compile(r"(^|_)auth(orization)?(_header|_value)?$")
 _KEY_NAME: Final = re.compile(r"(^|_)(key|headers)$")
@@ -44,11 +45,14 @@ _PUBLIC_NAME: Final = re.compile(r"(^|_)(public|publishable|idempotency|partitio
 _ADDRESS_NAME: Final = re.compile(r"webhook|(^|_)dsn$")
 """Matches the name of a URL that is itself a credential, because it has a key in it."""
 _SCHEME: Final = re.compile(r"(?i)\b(bearer|basic|token|api-?key|bot|splunk|ssws)(?: |%20)([\w.~+/=:-]+)")
+"""Captures the scheme and the credential in `Bearer abc`, or in a URL's `Bearer%20abc`."""
 _SENTENCE: Final = re.compile(r"(?i)\b(?:key|token|password|secret)(?: is)? [`\"']?([\w+/=-]+)")
 """Matches how a prompt would hand over a credential, as in `The API key is ...`."""
 _HEXADECIMAL: Final = re.compile(r"(?i)(?!\d{16})[\da-f]{16}|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}")
+"""Matches a UUID, or 16 hexadecimal digits that are not just a decimal number."""
 _MIN_MIXED_LENGTH: Final = 10
 _COMMAND: Final = re.compile(r"\$\(.+\)|`.+`")
+"""Matches a shell's command substitution, such as `$(cat /run/token)`."""
 
 
 @lru_cache(maxsize=4096)  # The locks of a project repeat most of their strings.
@@ -141,6 +145,7 @@ def _is_scheme(word: str, rest: str, *, is_authorization: bool) -> bool:
 
 
 def _looks_generated(word: str) -> bool:
+    """Return whether a word is random enough to be a token. AWS's ARNs and sample keys do not count."""
     if word.startswith("arn:") or "EXAMPLE" in word:
         return False
     if _HEXADECIMAL.search(word) or any(find_random_words(word)):

@@ -1,6 +1,9 @@
 """Base classes, validation rules and field types shared by the manifest models.
 
 The small dataclasses are markers for `typing.Annotated`. The validator reads them.
+
+For example, `Annotated[str, Sensitive()]` declares a string that diagnostics must not quote. `shape.py`
+collects these markers, and `validation.py` applies them.
 """
 
 from __future__ import annotations
@@ -23,6 +26,7 @@ from kagent_render.manifests.syntax import has_userinfo
 Name = Annotated[str, Field(min_length=1)]
 
 _DIGEST: Final = re.compile(r"@sha256:[0-9A-Fa-f]*$")
+"""Matches the digest of an image, whose `@` must not be taken for the end of a password."""
 
 
 MAX_URL_LENGTH: Final = 2048
@@ -200,10 +204,6 @@ def must_be_object(name: str, hint: str) -> CrossFieldRule:
     )
 
 
-def _image_has_no_userinfo(reference: str) -> bool:
-    return not has_userinfo(_DIGEST.sub("", reference))
-
-
 NoUserinfo: Final = StringCheck(
     message="the URL must not contain a username or password",
     is_valid=lambda address: not has_userinfo(address),
@@ -212,7 +212,7 @@ NoUserinfo: Final = StringCheck(
 )
 NoUserinfoInImage: Final = StringCheck(
     message="the image reference must not contain a username or password",
-    is_valid=_image_has_no_userinfo,
+    is_valid=lambda reference: not has_userinfo(_DIGEST.sub("", reference)),
     hint="remove the part before `@` and configure registry credentials instead",
     sensitive=True,
 )

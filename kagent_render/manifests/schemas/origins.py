@@ -1,4 +1,9 @@
-"""The fields that say where the egress gateway sends a credential."""
+"""The fields that say where the egress gateway sends a credential.
+
+Substrate never gives a sandbox the value of a Secret. Its gateway adds the value to requests instead, so a
+manifest names an origin (`https://api.example.com`), a header (`Authorization`) and a prefix (`Bearer `).
+`Origin` allows a wildcard, as in `https://*.example.com`, while `ExactOrigin` allows only one host.
+"""
 
 import re
 from typing import Annotated, Final
@@ -10,6 +15,7 @@ from kagent_render.manifests.schemas.base import CustomMessage, NoUserinfo, Sens
 _LABEL_END: Final = "([-a-z0-9]{0,61}[a-z0-9])?"
 _SUBDOMAIN: Final = rf"[a-z0-9]{_LABEL_END}\."
 _HOST_AND_PORT: Final = rf"({_SUBDOMAIN})*[a-z]{_LABEL_END}(:[1-9][0-9]{{0,4}})?"
+"""Matches `api.example.com:8443`. The last label starts with a letter, which rules out an IP address."""
 _ORIGIN: Final = rf"^https?://(\*\.{_SUBDOMAIN})?{_HOST_AND_PORT}$"
 _EXACT_ORIGIN: Final = rf"^https?://{_HOST_AND_PORT}$"
 _MAX_PORT: Final = 65535

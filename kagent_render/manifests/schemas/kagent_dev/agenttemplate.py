@@ -1,4 +1,8 @@
-"""AgentTemplate fields that v1alpha2 and v1alpha3 share: prompts, sub-agents and artifact sources."""
+"""AgentTemplate fields that v1alpha2 and v1alpha3 share: prompts, sub-agents and artifact sources.
+
+Most rules here make sure that a skill cannot change after it was reviewed. An OCI source needs a digest, a
+Git source needs a full commit hash, and an S3 source needs an object version.
+"""
 
 import dataclasses
 import re
@@ -97,6 +101,8 @@ VersionId = Annotated[
     _UNVERSIONED,
     StringCheck(
         _UNVERSIONED.message,
+        # S3 gives the version `null` to an object that was written without versioning, and it can be
+        # overwritten.
         is_valid=lambda text: text != "null",
         hint=_UNVERSIONED.hint,
         reason=_UNVERSIONED.reason,
@@ -250,7 +256,7 @@ def convert_agent_tool(tool: AgentTool) -> hub.AgentBinding:
 
 def convert_prompt(text: str | None, key: ConfigMapKey | None) -> str | hub.ConfigMapKeyRef:
     """Return a reference to the ConfigMap key that holds an agent's prompt, or else the inline `text`."""
-    return text or "" if key is None else hub.ConfigMapKeyRef(key.name, key.key)
+    return hub.ConfigMapKeyRef(key.name, key.key) if key else (text or "")
 
 
 def convert_prompt_sources(template: PromptTemplate | None) -> tuple[hub.PromptSource, ...] | None:

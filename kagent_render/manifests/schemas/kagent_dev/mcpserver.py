@@ -1,6 +1,9 @@
 """Models for RemoteMCPServer and for kmcp's MCPServer.
 
 Most MCPServer deployment settings do not affect agents, so they are accepted without validation.
+
+A RemoteMCPServer gives the URL of a server, while an MCPServer asks kmcp to deploy one. Both are converted to
+`hub.McpServer`, so the compiler sees only an address and its connection settings.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,9 @@
-"""Harness and AgentTemplate models for `kagent.dev/v1alpha3`, matching the upstream CRDs."""
+"""Harness and AgentTemplate models for `kagent.dev/v1alpha3`, matching the upstream CRDs.
+
+This is the API of kagent's 1.0 pre-releases. Unlike in `v1alpha2`, a template does not list its Harnesses,
+and a Harness must name its image and Substrate settings. Do not confuse it with kagent 1.0's
+`api.kagent.dev/v1alpha3`, whose models are in `api_kagent_dev/`.
+"""
 
 from collections.abc import Mapping
 from typing import Annotated, Any, ClassVar, Final, Literal

@@ -1,4 +1,8 @@
-"""The AgentPlugin model (`kubeagents.x-k8s.io/v1alpha1`), including the core/v1 `EnvVar` type."""
+"""The AgentPlugin model (`kubeagents.x-k8s.io/v1alpha1`), including the core/v1 `EnvVar` type.
+
+An AgentPlugin asks the kube-agents operator to install an OCI image into a PlatformAgent. Its variables end
+up in that agent's Pod, so they are validated by the rules of Kubernetes.
+"""
 
 import re
 from collections.abc import Mapping
@@ -28,6 +32,7 @@ _QUANTITY: Final = (
     r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))"
     r"(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$"
 )
+"""Matches a Kubernetes quantity, such as `1Mi`, `500m` or `1e3`."""
 _ENV_NAME: Final = re.compile("[ -<>-~]+")
 
 ENV_SOURCES: Final = ("configMapKeyRef", "fieldRef", "fileKeyRef", "resourceFieldRef", "secretKeyRef")
@@ -180,7 +185,6 @@ class AgentPluginSpec(StrictModel):
 
 def convert_plugin(document: Document, spec: Mapping[str, Any], model: AgentPluginSpec) -> hub.AgentPlugin:
     """Convert a validated AgentPlugin to its version-independent type."""
-    sources = [entry.get("valueFrom") for entry in spec.get("env", ())]
     return hub.AgentPlugin(
         ref=document.ref,
         spec=spec,
@@ -190,13 +194,12 @@ def convert_plugin(document: Document, spec: Mapping[str, Any], model: AgentPlug
         pull_policy=model.image_pull_policy,
         profile=model.target_profile or "",
         config=model.config or "",
-        env=tuple(map(_convert_env_var, model.env or (), sources)),
+        env=tuple(
+            hub.PluginEnvVar(entry["name"], entry.get("value"), entry.get("valueFrom"))
+            for entry in spec.get("env", ())
+        ),
         metadata=_read_metadata(document.value["metadata"]),
     )
-
-
-def _convert_env_var(entry: EnvVar, source: Mapping[str, Any] | None) -> hub.PluginEnvVar:
-    return hub.PluginEnvVar(entry.name, entry.value, source)
 
 
 def _read_metadata(metadata: Mapping[str, Any]) -> dict[str, Any]:

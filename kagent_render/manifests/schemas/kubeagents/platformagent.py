@@ -249,6 +249,8 @@ def convert_agent(document: Document, spec: Mapping[str, Any], model: PlatformAg
     harness, deployment = model.harness, model.deployment or Deployment()
     hermes, memory = harness.hermes or Hermes(), harness.memory or Memory()
     tuning, experimental = harness.tuning or Tuning(), harness.experimental or Experimental()
+    integration = model.integration or Integration()
+    chat, slack = integration.google_chat, integration.slack
     return hub.PlatformAgent(
         ref=document.ref,
         spec=spec,
@@ -259,10 +261,10 @@ def convert_agent(document: Document, spec: Mapping[str, Any], model: PlatformAg
         max_in_progress=tuning.max_in_progress,
         memory_provider=memory.provider or "",
         front_door=bool(experimental.platform_front_door),
-        google_chat=_convert_google_chat(model.integration),
-        slack=_convert_slack(model.integration),
+        google_chat=hub.GoogleChat(bool(chat.enabled), chat.mode or "") if chat else None,
+        slack=hub.Slack(bool(slack.enabled)) if slack else None,
         replicas=_count_replicas(deployment),
-        variables=_list_literal_env_names(deployment),
+        variables=tuple(entry.name for entry in deployment.env or () if entry.value_from is None),
         volumes=_list_volume_names(deployment),
         mounts=_list_mount_paths(deployment),
         pod_annotations=deployment.pod_annotations or {},
@@ -278,26 +280,9 @@ def _convert_limits(tuning: Tuning) -> dict[str, hub.ProfileLimits]:
     }
 
 
-def _convert_google_chat(integration: Integration | None) -> hub.GoogleChat | None:
-    if integration is None or integration.google_chat is None:
-        return None
-    chat = integration.google_chat
-    return hub.GoogleChat(bool(chat.enabled), chat.mode or "")
-
-
-def _convert_slack(integration: Integration | None) -> hub.Slack | None:
-    if integration is None or integration.slack is None:
-        return None
-    return hub.Slack(bool(integration.slack.enabled))
-
-
 def _count_replicas(deployment: Deployment) -> int:
     availability = deployment.availability or Availability()
     return 1 if availability.replicas is None else availability.replicas
-
-
-def _list_literal_env_names(deployment: Deployment) -> tuple[str, ...]:
-    return tuple(entry.name for entry in deployment.env or () if entry.value_from is None)
 
 
 def _list_volume_names(deployment: Deployment) -> tuple[str, ...]:
