@@ -2,6 +2,9 @@
 
 If the server supports partial fetches, only the requested paths and their link targets are downloaded.
 The files must follow the same safety rules as archive entries.
+
+Nothing is checked out on disk. `_TreeWalker` reads Git's directory listings (trees) to find the entries that
+we need, `_fetch_package` downloads their contents (blobs), and `_checkout` assembles them in memory.
 """
 
 from __future__ import annotations
@@ -42,6 +45,7 @@ _MAX_LOOKUPS: Final = 1_000_000
 _MAX_SURVEY: Final = 200_000
 _MAX_LOCAL_SURVEY: Final = 10_000  # Not cached, so it must be quick. kagent refuses a larger commit anyway.
 _SUPPORTED_MODES: Final = frozenset({stat.S_IFDIR, stat.S_IFLNK, 0o100644, 0o100664, 0o100755})
+"""Directories, links and regular files. Early versions of Git also recorded the mode 664."""
 _SUMMARIES: Final = {
     Reason.ARTIFACT_FETCH_FAILED: "could not be fetched",
     Reason.ARTIFACT_NOT_FOUND: "cannot be found",
@@ -106,6 +110,7 @@ def _fetch_package(clone: Clone, paths: Sequence[str], limits: SizeLimits) -> Pa
     If the server allows it, directory listings are fetched first and then only the necessary files. Each
     symlink can require another request. After too many requests, the whole commit is fetched instead.
     """
+    # The empty path means the whole commit, so all of its files can come in the first request.
     clone.fetch(blobs="" in paths)
     with closing(clone.open_objects()) as objects:
         root = parse_commit(clone.target, objects.read(clone.target, "commit")[1]).tree
@@ -236,11 +241,13 @@ class _TreeWalker:
         return self._trees[tree]
 
     def _read_link(self, link: TreeEntry, path: str) -> list[str] | None:
+        """Return the segments of a link's target, or None if its blob has not been downloaded yet."""
         if link.id not in self._objects:
             return None
         return parse_link_target(self._objects.read(link.id, "blob")[1], path)
 
     def _add(self, parts: _PathParts, entry: TreeEntry) -> None:
+        """Validate the name and type of an entry that the artifact uses, and record it."""
         if "/".join(parts) in self._entries:
             return
         if parts[0] == ".":  # parse_entry_path would silently strip a leading `./`
@@ -259,6 +266,7 @@ class _TreeWalker:
             raise ArchiveError(Violation.TOO_MANY_ENTRIES)
 
     def _count(self, steps: int) -> None:
+        """Limit the total work, because a few Git trees that share subtrees can hold billions of paths."""
         self._steps += steps
         if self._steps > _MAX_LOOKUPS:
             raise ArchiveError(Violation.TOO_MANY_ENTRIES)

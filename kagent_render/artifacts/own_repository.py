@@ -1,4 +1,9 @@
-"""Recognize Git sources that point to the project's own repository, and read them without a download."""
+"""Recognize Git sources that point to the project's own repository, and read them without a download.
+
+A team may keep its skills beside its agents, and pin them to a commit of the same repository. That commit may
+not be pushed yet, but it is in the local clone, so we read it from there. This module also answers the
+questions that come up when pinning such a skill, such as whether a branch contains the pinned commit.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +60,7 @@ class OwnRepository:
         """Return the HTTP URL of the main remote, without credentials, or "" if it has none."""
         address = self._remotes.get("remote.origin.url") or next(iter(self._remotes.values()), "")
         if is_ssh_address(address):
+            # Both `ssh://git@host:22/team/repo` and `git@host:team/repo` become `https://host/team/repo`.
             location = re.sub(r"^ssh://([^/]*?)(:\d+)?/", r"\1:", address).rpartition("@")[2]
             return "https://" + re.sub(":/?", "/", location, count=1)
         return re.sub(r"://.*@", "://", address) if re.match("https?://", address) else ""
@@ -81,6 +87,7 @@ class OwnRepository:
         ancestors = [self._git("merge-base", "--", commit, ref) for ref in refs]
         if any(ancestors):
             return commit in ancestors
+        # Finding no common ancestor proves something only if the clone has the whole history.
         return False if refs and self._git("rev-parse", "--is-shallow-repository") == "false" else None
 
     def has_uncommitted(self, directory: str) -> bool:
@@ -131,11 +138,12 @@ class OwnRepository:
 
     @cached_property
     def _remotes(self) -> dict[str, str]:
+        """The URL of each remote, by its configuration key, such as `remote.origin.url`."""
         lines = self._git("config", "--get-regexp", r"^remote\..*\.url$").splitlines()
         return dict(line.partition(" ")[::2] for line in lines)
 
 
 def _normalize(url: str) -> str:
-    """Reduce an HTTP or SSH address to `host/path`."""
+    """Reduce an address such as `git@host:team/repo.git` or `https://host/team/repo` to `host/team/repo`."""
     address = re.sub(r"^(\w+://)?([^/@]*@)?", "", url.lower())
     return re.sub(r"(\.git)?/*$", "", address).replace(":", "/", 1)

@@ -1,4 +1,8 @@
-"""Look up what an image tag, a Git ref or an S3 key currently points to."""
+"""Look up what an image tag, a Git ref or an S3 key currently points to.
+
+Manifests must name immutable versions, but people think in names such as `main` or `1.2`. Commands such as
+`kagent-render upgrade` use this module to turn those names into a commit, a digest or a version ID.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Survey a whole Git commit from its directory listings, without reading any file but its links."""
+"""Survey a whole Git commit from its directory listings, without reading any file but its links.
+
+We download only the directory that a manifest names, but need two facts about the rest of the commit. If the
+directory is wrong, the hint should say where the skills are. And if any link is broken, kagent's own loader
+refuses the whole commit, which the user should learn before deploying.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +25,7 @@ class CommitListing:
         self._objects = objects
         self._entries: dict[str, TreeEntry] = {}
         self._is_complete = False
+        # The search is breadth-first, so that the limit cuts off the deepest paths.
         pending = deque([("", root)])
         # A damaged directory must not fail a skill that lies elsewhere.
         with suppress(ObjectError):
@@ -46,9 +52,11 @@ class CommitListing:
         return survey_paths((path for path, entry in self._entries.items() if not entry.is_directory), broken)
 
     def _list_links(self) -> dict[str, TreeEntry]:
+        """Return the links by path, or none if the listing is incomplete and so may lack their targets."""
         return {path: entry for path, entry in self._entries.items() if entry.is_link and self._is_complete}
 
     def _can_resolve(self, link: str, targets: Mapping[str, str]) -> bool:
+        """Return whether a link leads to a path in the commit. `targets` has the target of each link."""
         parts: list[str] = []
         todo, links = link.split("/")[::-1], 0
         while todo:

@@ -1,4 +1,8 @@
-"""Decompress gzip and zstd streams, within size limits."""
+"""Decompress gzip and zstd streams, within size limits.
+
+A few kilobytes of hostile input can expand to gigabytes. We therefore decompress in small chunks, and report
+each chunk to a `SizeMeter`, which stops us before memory runs out.
+"""
 
 from __future__ import annotations
 

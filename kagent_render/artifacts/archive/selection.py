@@ -16,7 +16,9 @@ from kagent_render.artifacts.archive.tree import MAX_LINK_DEPTH
 from kagent_render.manifests.packages.errors import ArchiveError, Violation
 
 WHITEOUT: Final = ".wh."
+"""The prefix of a marker file. `.wh.notes` deletes `notes` from the earlier layers."""
 OPAQUE: Final = ".wh..wh..opq"
+"""The marker file that deletes everything that earlier layers put in its directory."""
 
 _MAX_STEPS: Final = 2_000_000
 """How many path segments may be visited in one image. A base image needs a few for each of its entries."""
@@ -86,6 +88,7 @@ class ImageListing:
         return selected
 
     def _affects(self, place: str, trees: set[str], passed: set[str]) -> bool:
+        """Return whether the entry at `place` writes or deletes a path in `passed` or below `trees`."""
         parent, _, name = place.rpartition("/")
         path = parent if name == OPAQUE else posixpath.join(parent, name.removeprefix(WHITEOUT))
         if path in passed:
@@ -96,6 +99,7 @@ class ImageListing:
         return path in trees
 
     def _add(self, member: TarInfo) -> None:
+        """Apply one entry to the file system, following any links among its parent directories."""
         written_parent, _, name = _normalize(member.name).rpartition("/")
         parent = self._trace(written_parent)[-1]
         self._places[member] = posixpath.join(parent, name)

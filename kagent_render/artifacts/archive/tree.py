@@ -2,6 +2,10 @@
 
 Paths must be safe on Linux, macOS and Windows, links must stay inside the archive, and sizes must stay
 within limits. Archives, OCI layers, Git commits and cached content all share these rules.
+
+A caller validates each name with `parse_entry_path`, adds the entry to a `FileTree`, and counts its size with
+a `SizeMeter`. `FileTree.to_package` then replaces each link with a copy of its target, so that no later code
+has to handle links.
 """
 
 from __future__ import annotations
@@ -27,6 +31,7 @@ _IGNORED_BY_HFS: Final = dict.fromkeys(
     [*range(0x200C, 0x2010), *range(0x202A, 0x202F), *range(0x206A, 0x2070), 0xFEFF]
 )
 _GIT_ON_NTFS: Final = re.compile(r"(?:\.git|git~[0-9]+)[ .]*(?::.*)?", re.IGNORECASE)
+"""Matches the names that Windows reads as `.git`, such as `.git.`, `GIT~1` and `.git::$INDEX_ALLOCATION`."""
 
 MAX_LINK_DEPTH: Final = 40  # the limit at which Linux returns ELOOP
 _MAX_LOOKUPS: Final = 1_000_000  # total path segments visited while resolving an archive's links
@@ -75,7 +80,12 @@ def parse_entry_path(raw: bytes) -> str:
         ArchiveError: The name is unsafe or not portable.
     """
     text = decode_name(raw)
-    _check_characters(text)
+    if not text:
+        raise ArchiveError(Violation.EMPTY_NAME, text)
+    if _CONTROL_CHARACTER.search(text):
+        raise ArchiveError(Violation.CONTROL_CHARACTER, text)
+    if "\\" in text:
+        raise ArchiveError(Violation.BACKSLASH, text)
     if text.startswith("/"):
         raise ArchiveError(Violation.ABSOLUTE, text)
     if text in {".", "./"}:
@@ -113,15 +123,6 @@ def parse_link_target(raw: bytes, link: str) -> list[str]:
 def fold_path(path: str) -> str:
     """Return a comparison key that ignores case and Unicode normalization."""
     return unicodedata.normalize("NFC", unicodedata.normalize("NFD", path).casefold())
-
-
-def _check_characters(text: str) -> None:
-    if not text:
-        raise ArchiveError(Violation.EMPTY_NAME, text)
-    if _CONTROL_CHARACTER.search(text):
-        raise ArchiveError(Violation.CONTROL_CHARACTER, text)
-    if "\\" in text:
-        raise ArchiveError(Violation.BACKSLASH, text)
 
 
 def _check_segment(segment: str, name: str) -> None:
@@ -240,6 +241,7 @@ class FileTree:
             self._insert(directory, Directory())
 
     def _insert(self, path: str, node: TreeNode) -> None:
+        # `README.md` and `readme.md` would overwrite each other on macOS and Windows.
         if self._paths_by_folded.setdefault(fold_path(path), path) != path:
             raise ArchiveError(Violation.NAME_COLLISION, path)
         if len(self._nodes) > self._limits.entries:
@@ -260,6 +262,7 @@ class FileTree:
                 node = self._nodes[resolved]
                 yield child, resolved, node
                 if isinstance(node, Directory):
+                    # A link to one of its own parents, such as `a/up -> ..`, would be copied forever.
                     if resolved in ancestors:
                         raise ArchiveError(Violation.LINK_CYCLE, child)
                     if len(child.encode()) > _MAX_PATH_BYTES:

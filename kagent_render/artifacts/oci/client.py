@@ -2,6 +2,9 @@
 
 The `oras` library logs in to the registry, and the `requests` library follows redirects. Neither library
 limits time or size, or refuses plain HTTP. `_GuardedAdapter` adds those checks to every request.
+
+The first request is anonymous. A registry that wants a login answers 401 with a *challenge*, which asks for a
+password or names a token server (its *realm*). `authorize` answers it, and the caller repeats the request.
 """
 
 from __future__ import annotations
@@ -41,10 +44,12 @@ from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
 from kagent_render.manifests.packages.oci_reference import RegistryEndpoint
 
 _BEARER: Final = re.compile(r"\bBearer (.*?)(?:,\s*Basic\b|$)", re.IGNORECASE)
+"""Captures the parameters of `Bearer realm="https://auth.example.com"`, up to any `Basic` challenge."""
 _MAX_HEADER_LENGTH: Final = 8192
 _MAX_REDIRECTS: Final = 5
 _MAX_TOKEN_RESPONSE_BYTES: Final = 1 << 18
 _TOKEN: Final = re.compile(r"[\x21-\x7e]+")
+"""Matches visible ASCII characters only, so that a token cannot add lines to a request's headers."""
 
 _OPENSSL_VARIABLES: Final = ("SSL_CERT_FILE", "SSL_CERT_DIR")
 _BUNDLE_VARIABLES: Final = ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
@@ -118,6 +123,8 @@ class RegistryClient:
         challenge = parse_auth_header(bearer[1] if bearer else "")
         if bearer:
             _check_url(self.endpoint, challenge.realm or "", "uses the token server")
+        # If it is unsafe to send the credentials, go on without them, because the image may be public. The
+        # reason is kept in case the registry then denies access.
         withheld = _check_recipients(login, self.endpoint, challenge.realm) if login else None
         self._denied = withheld or _denied_error(host, login)
         login = None if withheld else login

@@ -1,4 +1,9 @@
-"""Look up registry credentials in Docker and Podman configuration files and credential helpers."""
+"""Look up registry credentials in Docker and Podman configuration files and credential helpers.
+
+If `docker pull` works for the user, fetching a private skill should work too. However, a manifest can name
+any registry, and some helpers return the same password for every host. We detect such a helper by asking it
+about a host that does not exist, and mark its answer as not scoped, so that `client.py` withholds it.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +30,7 @@ _HELPER_TIMEOUT_SECONDS: Final = 10
 _HUB_SERVER: Final = "https://index.docker.io/v1/"
 
 _SCHEME_AND_VERSION: Final = re.compile(r"^https?://|(?:/v[12])?/?$")
+"""Matches what surrounds the host in a key such as `https://index.docker.io/v1/`."""
 _NOT_FOUND_OUTPUT: Final = b"credentials not found"
 
 
@@ -65,7 +71,7 @@ class Keychain:
         As in Docker, the order is the registry's own helper (`credHelpers`), the default helper
         (`credsStore`), then the credentials stored in the file (`auths`).
         """
-        hosts = _host_aliases(endpoint)
+        hosts = sorted(HUB_NAMES) if endpoint.host == DOCKER_HUB else [endpoint.host]
         suffix = next((config.helpers[host] for host in hosts if host in config.helpers), config.store)
         if suffix and (login := self._query_helper(suffix, endpoint.host)):
             is_scoped = any(host in config.helpers for host in hosts) or not self._is_catch_all(suffix)
@@ -74,6 +80,7 @@ class Keychain:
         return next(filter(None, (entry.to_login() for entry in entries if entry)), None)
 
     def _is_catch_all(self, suffix: str) -> bool:
+        """Return whether `docker-credential-<suffix>` gives out credentials even for a made-up host."""
         try:
             login = self._query_helper(suffix, PROBE_HOST)
         except OciError:
@@ -87,10 +94,6 @@ class Keychain:
                 login = query_helper(suffix, server, self._environment, self._timeout)
                 self._helper_cache[suffix, host] = login
             return self._helper_cache[suffix, host]
-
-
-def _host_aliases(endpoint: RegistryEndpoint) -> tuple[str, ...]:
-    return tuple(sorted(HUB_NAMES)) if endpoint.host == DOCKER_HUB else (endpoint.host,)
 
 
 def _lookup_keys(host: str, repository: str) -> tuple[str, ...]:
@@ -153,11 +156,14 @@ def config_files(environment: Mapping[str, str]) -> tuple[Path, ...]:
     """Return the files to search: `REGISTRY_AUTH_FILE` if it is set, or else Docker's and Podman's."""
     if named := environment.get("REGISTRY_AUTH_FILE"):
         return (Path(named),)
-    home = environment.get("HOME") or ""
-    docker = environment.get("DOCKER_CONFIG") or (home and f"{home}/.docker")
-    runtime = environment.get("XDG_RUNTIME_DIR")
-    found = (docker and f"{docker}/config.json", runtime and f"{runtime}/containers/auth.json")
-    return tuple(Path(path) for path in found if path)
+    files = []
+    if docker := environment.get("DOCKER_CONFIG"):
+        files.append(Path(docker, "config.json"))
+    elif home := environment.get("HOME"):
+        files.append(Path(home, ".docker/config.json"))
+    if runtime := environment.get("XDG_RUNTIME_DIR"):
+        files.append(Path(runtime, "containers/auth.json"))
+    return tuple(files)
 
 
 def query_helper(suffix: str, server: str, environment: Mapping[str, str], timeout: float) -> Login | None:
@@ -184,6 +190,7 @@ def query_helper(suffix: str, server: str, environment: Mapping[str, str], timeo
         username, secret = str(fields["Username"]), str(fields["Secret"])
     except (ValueError, KeyError, TypeError):
         raise _helper_error(program, "returned invalid credentials") from None
+    # In Docker's protocol for helpers, this username marks an identity token.
     return Login("", secret, is_token=True) if username == "<token>" else Login(username, secret)
 
 

@@ -1,5 +1,9 @@
 """Parse OCI and Docker schema 2 manifests, select a platform and classify layers.
 
+Here, a *manifest* is a registry's JSON document that lists the layers of one image, and an *index* lists one
+manifest for each platform. Both refer to content with *descriptors*, which give its digest and size. A pinned
+digest therefore lets us verify everything that we download below it.
+
 See https://github.com/opencontainers/image-spec.
 """
 
@@ -28,6 +32,7 @@ EMPTY: Final = "application/vnd.oci.empty.v1+json"
 IMAGE_LAYER: Final = "application/vnd.oci.image.layer.v1.tar+gzip"
 
 _TAR: Final = re.compile(r"(?:.*[./+_-])?tar(?:[.+](gzip|gz|zstd))?")
+"""Matches a media type that ends in `tar`, `tar+gzip` or `tar.gzip`, and captures the compression."""
 _COMPRESSIONS: Final = {
     None: Compression.NONE,
     "gzip": Compression.GZIP,
@@ -48,6 +53,7 @@ _MAX_LISTED_PLATFORMS: Final = 8
 
 TITLE: Final = "org.opencontainers.image.title"
 UNPACK: Final = "io.deis.oras.content.unpack"
+"""The annotation with which the ORAS CLI marks a layer that is a packed directory."""
 
 
 _INDEX_TYPES: Final = (

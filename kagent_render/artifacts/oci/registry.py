@@ -1,4 +1,9 @@
-"""Download verified manifests and layers from a registry and its mirrors, with retries."""
+"""Download verified manifests and layers from a registry and its mirrors, with retries.
+
+Every download passes through three steps: `_fetch` tries each host in turn, `_download_with_retries` repeats
+a request that may succeed later, and `_download` sends it and verifies the answer. Content that is requested
+by digest is checked against that digest, so a mirror cannot change a pinned artifact.
+"""
 
 from __future__ import annotations
 
@@ -51,6 +56,7 @@ _IMAGE_CONFIG_TYPES: Final = (
     "application/vnd.docker.container.image.v1+json",
 )
 _WELL_KNOWN_BLOBS: Final = {compute_digest(data): data for data in (b"", b"{}")}
+"""The empty blobs that artifacts use as placeholders. We know their content, so they need no request."""
 _DIGEST_HEADER: Final = re.compile(r"(sha256|sha512):[0-9a-f]+")
 
 
@@ -228,6 +234,7 @@ class Registry:
         return Download(data, host, response.headers.get("Docker-Content-Digest"))
 
     def _run(self, seconds: float, work: Callable[..., T], *arguments: object) -> T:
+        """Call `work`, and raise TimeoutError after `seconds` or at the overall deadline."""
         return run_with_timeout(min(seconds, self._deadline.remaining()), partial(work, *arguments))
 
 
@@ -245,6 +252,7 @@ def _combine_errors(errors: Sequence[OciError]) -> OciError:
 
 
 def _check_digest_header(download: Download) -> None:
+    """Raise OciError if the registry sent a `Docker-Content-Digest` that does not match the content."""
     claimed = download.digest
     if claimed is None:
         return
