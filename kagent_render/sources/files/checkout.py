@@ -27,6 +27,7 @@ from kagent_render.sources.files.readers import WorkTree
 KUSTOMIZATION_NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 CHART_FILE: Final = "Chart.yaml"
 _MAX_KEPT_BYTES: Final = 64 * 1024
+"""Files up to this size stay in memory after they are read."""
 
 
 def is_kustomization(path: str) -> bool:
@@ -85,7 +86,9 @@ class Checkout:
 
     def to_repository(self, path: str) -> str:
         """Convert a path that is relative to the project into one that is relative to the repository."""
-        return resolve_path(self.project_path, path) or "" if self.project_path or path == "." else path
+        if not self.project_path and path != ".":
+            return path
+        return resolve_path(self.project_path, path) or ""
 
     def to_project(self, path: str) -> str:
         """Convert a path that is relative to the repository into one that is relative to the project."""
@@ -198,15 +201,11 @@ class Checkout:
         """Return the directory of the Helm chart that has this file among its templates, if any."""
         if "templates/" not in path:
             return None
-        charts = (
-            posixpath.dirname(parent)
-            for parent in parent_paths(path)
-            if posixpath.basename(parent) == "templates"
-        )
         markers = (CHART_FILE, "templates/_helpers.tpl")  # Some projects generate Chart.yaml for a release.
-        return next(
-            (chart for chart in charts for name in markers if self.exists(posixpath.join(chart, name))), None
-        )
+        for chart, name in map(posixpath.split, parent_paths(path)):
+            if name == "templates" and any(self.exists(posixpath.join(chart, file)) for file in markers):
+                return chart
+        return None
 
     def _list_directory(self, reader: Reader, directory: str) -> Listing:
         key = reader is self._project, directory
@@ -215,6 +214,7 @@ class Checkout:
         return self._listings[key]
 
     def _locate(self, path: str) -> tuple[Reader, str]:
+        """Return the reader that has a path of the repository, and the path relative to that reader."""
         if is_within(path, self.project_path):
             return self._project, path[len(self.project_path) :].lstrip("/")
         return self._repository, path
@@ -227,5 +227,6 @@ def read_shared(data: bytes) -> list[YAMLDocument]:
 
 
 def _parse_leniently(path: str, data: bytes) -> list[Document]:
+    """Return the objects in a file, allowing duplicate keys. A file that is not valid YAML has none."""
     parsed = read_valid_yaml(as_yaml(path, data), strict=False)
     return [item for document in parsed for item in unwrap_lists(path, document.value, document.locator)]

@@ -1,4 +1,9 @@
-"""Read the three versions of a repository that an unfinished Git merge is combining."""
+"""Read the three versions of a repository that an unfinished Git merge is combining.
+
+When two branches change the same agent, its lock may have conflict markers, and cannot be read from disk. The
+intact versions are still in Git. Each operation records them differently, for example in `MERGE_HEAD` or
+`CHERRY_PICK_HEAD`, and `open_merge` returns the same three readers for all of them.
+"""
 
 from __future__ import annotations
 
@@ -40,6 +45,7 @@ def _find_commits(repository: Path) -> tuple[str, str] | None:
     """Return the names of the commits for `Merge.base` and `Merge.theirs`."""
     if merged := read_commit_ids(repository, "MERGE_HEAD"):
         return query(repository, "merge-base", "HEAD", merged[0]), merged[0]
+    # A revert applies the change from a commit back to its parent. A cherry-pick does the opposite.
     if reverted := read_commit_ids(repository, "REVERT_HEAD"):
         return reverted[0], f"{reverted[0]}^"
     picked = read_commit_ids(repository, "CHERRY_PICK_HEAD")

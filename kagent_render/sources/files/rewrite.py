@@ -25,7 +25,9 @@ from kagent_render.manifests.objects import get_field, walk_fields
 _DOCUMENT_START: Final = re.compile(
     r"(^(?:%YAML .*\n)?(?:---|\.\.\.)[ \t]*(?:#.*)?(?:\r?\n|\Z))", re.MULTILINE
 )
+"""Captures a line that separates documents, such as `--- # comment`, so that `split` keeps it."""
 _INDENTED_LIST: Final = re.compile(r"^( *)\w+:\n\1 +- ", re.MULTILINE)
+"""Matches a list whose `-` is indented further than its key. A rewritten document keeps that style."""
 _SAFE_UNQUOTED: Final = re.compile(r"(?!(?i:y|n|yes|no|on|off)$)[A-Za-z/].*")
 """Matches text that is read the same without quotes in YAML 1.1 (Kubernetes) and YAML 1.2 (ruamel.yaml)."""
 
@@ -62,6 +64,7 @@ def rewrite_documents(text: str, replace: Callable[[Any], Replacement | None]) -
     """
     parts = _DOCUMENT_START.split(text.removeprefix("\ufeff"))
     changed = False
+    # The parts alternate between documents and their separators.
     for index in range(0, len(parts), 2):
         bare, comments = _remove_comments(parts[index].replace("\r\n", "\n"))
         editor = _create_editor(indent_lists=bool(_INDENTED_LIST.search(bare)))
@@ -101,13 +104,14 @@ def add_styles(value: Any) -> Any:
 def _create_editor(*, indent_lists: bool) -> YAML:
     editor = YAML()
     editor.preserve_quotes = True
-    editor.width = 1 << 20
+    editor.width = 1 << 20  # Never wrap a long line.
     if indent_lists:
         editor.indent(mapping=2, sequence=4, offset=2)
     return editor
 
 
 def _dump(editor: YAML, value: Any) -> str:
+    """Format one document, without the `...` line that ruamel.yaml may put at its end."""
     stream = io.StringIO()
     editor.dump(value, stream)
     return re.sub(r"(?m)^\.\.\.\n\Z", "", stream.getvalue())
@@ -190,10 +194,11 @@ def _locate_fields(text: str) -> Iterator[tuple[FieldPath, int, bool]]:
         if node in seen:  # an alias
             return
         seen.add(node)
-        for index, item in enumerate(node.value):
-            if isinstance(node, yaml.MappingNode):
-                yield from visit(item[1], (*path, str(item[0].value)), item[0].start_mark.line)
-            else:
+        if isinstance(node, yaml.MappingNode):
+            for key, child in node.value:
+                yield from visit(child, (*path, str(key.value)), key.start_mark.line)
+        else:
+            for index, item in enumerate(node.value):
                 yield from visit(item, (*path, index), item.start_mark.line)
 
     if (root := yaml.compose(text, yaml.SafeLoader)) is not None:

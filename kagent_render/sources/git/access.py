@@ -27,17 +27,21 @@ Settings = Sequence[tuple[str, str]]
 _CONFIG_SECONDS: Final = 60
 _HELPER_SECONDS: Final = 30
 _HTTP_URL: Final = re.compile(r"(https?://)(?:([^/]*)@)?(.*)", re.DOTALL)
+"""Splits `https://user:password@host/path` into its scheme, its login and the rest."""
 _HTTP_KEY: Final = re.compile(r"http\.(?:(?P<url>.*)\.)?(?P<name>\w+)")
+"""Matches `http.extraheader`, and its form for one server, `http.https://host/.extraheader`."""
 _CONNECTION_KEY: Final = re.compile(
     r"core\.sshcommand|ssh\.variant|protocol\.version"
     r"|http\.(.*\.)?(proxy\w*|ssl(ca\w+|verify|version|backend|cipherlist)|pinnedpubkey|version|useragent)"
 )
+"""Matches the settings that apply to every server, such as `http.proxy` and `http.sslcainfo`."""
 _CREDENTIAL_NAMES: Final = ("extraheader", "cookiefile", "sslcert", "sslkey", "emptyauth")
 _CONNECTION_VARIABLES: Final = ("GIT_SSH", "GIT_SSL_CA", "GIT_SSL_NO_VERIFY", "GIT_PROXY_SSL_")
 _CREDENTIAL_VARIABLES: Final = ("GIT_SSL_CERT", "GIT_SSL_KEY")
 # The list also limits redirects, so HTTPS cannot be downgraded.
 _PROTOCOLS: Final = {"https": "https", "http": "http:https"}
 _HELPER: Final = """!f() { printf 'username=%s\\npassword=%s\\n' "$KAGENT_USER" "$KAGENT_PASSWORD"; }; f"""
+"""A credential helper that answers from the environment, which keeps the password off command lines."""
 
 
 def is_http_url(url: str) -> bool:
@@ -119,6 +123,7 @@ class GitConnection:
             denied = "the server requires credentials, but none were sent because"
             if not is_confidential(self._url, proxied=self._may_use_proxy()):
                 raise GitFetchError(f"{denied} the connection does not use TLS", trust_hint(self._url))
+            # A helper that answers for a made-up host would give its password to any server.
             if _ask_helpers(parts._replace(netloc=PROBE_HOST).geturl()):
                 raise GitFetchError(
                     f"{denied} your credential helper is not configured specifically for this host",
@@ -139,6 +144,10 @@ class GitConnection:
         return [(key, os.path.expanduser(value)) for key, value in selected]  # noqa: PTH111  (not all are paths)
 
     def _is_allowed_credential(self, key: str) -> bool:
+        """Return whether a setting is a credential that this server may receive.
+
+        It must either name this server, or name none while the user trusts this one.
+        """
         match = _HTTP_KEY.fullmatch(key)
         if match is None or match["name"] not in _CREDENTIAL_NAMES or self._origin is None:
             return False
@@ -179,6 +188,7 @@ def _rewrite(url: str, settings: Settings) -> tuple[str, str, tuple[str, str] | 
         )
     match = _HTTP_URL.fullmatch(base)
     if match is None:
+        # A base such as `ssh://git@host` ends in its host, which a rest such as `.attacker.net` would extend.
         if re.fullmatch(r"\w+://[^/]*[^/@]|[^:/]*[^:/@]", base) and not rest.startswith("/"):
             raise GitFetchError(
                 "a Git `insteadOf` rule would append part of this URL to the new host name",

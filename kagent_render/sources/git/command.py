@@ -1,4 +1,9 @@
-"""Run `git` for tasks that depend on the user's configuration, such as reading a clone or pushing."""
+"""Run `git` for tasks that depend on the user's configuration, such as reading a clone or pushing.
+
+`GitRunner` keeps a hook's environment from redirecting a command, and asks for English messages so that
+callers can recognize them. Git may quote a URL with its password, so its errors are cleaned before we show
+them. To contact a server that a manifest names, use `fetch.py` instead, which withholds that configuration.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +36,7 @@ _REPOSITORY_VARIABLES: Final = (
 _USERINFO_IN_TEXT: Final = re.compile(r"(\b[A-Za-z][A-Za-z0-9+.-]*://)[^\s'\"]*@")
 _USERINFO_IN_URL: Final = re.compile(r"\A([A-Za-z][A-Za-z0-9+.-]*://).*@", re.DOTALL)
 _REFUSAL: Final = re.compile(r"^\t(git config --global --add safe\.directory .*)", re.MULTILINE)
+"""Captures the command that Git suggests when it finds that another user owns a repository."""
 _MAX_LINES: Final = 12
 _MAX_LINE_LENGTH: Final = 500
 

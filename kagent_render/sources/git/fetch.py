@@ -26,6 +26,10 @@ _MIN_ALLOCATION_BYTES: Final = 8 * MIB  # for Git's own buffers
 _ATTEMPTS: Final = 3
 # `preexec_fn` is unsafe in a program with threads, so a shell sets the limits.
 _LIMITED_GIT: Final = 'trap "" XFSZ; ulimit -f {blocks}; ulimit -d {kibibytes}; exec git "$@"'
+"""Runs Git with a maximum file size, in blocks of 512 bytes, and a maximum amount of memory.
+
+SIGXFSZ is ignored, so that Git reports `File too large` instead of being killed.
+"""
 _FETCH: Final = ("fetch", "--progress", "--no-tags", "--no-write-fetch-head", "--no-auto-gc", "--stdin")
 _SETTINGS: Final = (
     ("fetch.unpackLimit", "1"),  # keep the download in one file, to which the size limit applies
@@ -34,7 +38,10 @@ _SETTINGS: Final = (
     ("pack.threads", "1"),
 )
 _PARTIAL: Final = (("remote.origin.promisor", "true"), ("remote.origin.partialCloneFilter", "blob:none"))
+"""The settings of a partial clone, which fetches commits and trees but not the contents of files."""
 
+# Git's exit status does not say why it failed, so we recognize its messages, such as
+# `fatal: could not read Username` or `The requested URL returned error: 503`.
 _NEEDS_LOGIN: Final = re.compile(r"could not read (Username|Password)")
 _TRANSIENT: Final = re.compile(r"returned error: (429|5\d\d)|Empty reply|Connection reset|transfer closed")
 _NOISE: Final = re.compile(r"remote:|[Ww]arning:|hint:|Receiving objects|Resolving deltas|Checking ")
@@ -76,6 +83,7 @@ _CAUSES: Final = (
         "use the URL that the server redirects to, because credentials do not follow redirects",
     ),
 )
+"""For each known failure: a pattern in Git's output, a reason code and a hint. The first match wins."""
 
 
 def list_refs(access: GitConnection, names: Sequence[str], context: FetchContext) -> Mapping[str, str]:

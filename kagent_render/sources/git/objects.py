@@ -1,4 +1,9 @@
-"""Git object IDs, commits and trees, and the `Repository` interface for reading them."""
+"""Git object IDs, commits and trees, and the `Repository` interface for reading them.
+
+Git stores a file's content as a *blob* and a directory as a *tree*, and names each object by its hash. A
+commit points to the tree of the top directory. `local.py` and `remote.py` implement `Repository`, so their
+callers can follow a branch without knowing where it is.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +27,7 @@ MAX_TREE_BYTES: Final = 8 << 20
 """Maximum size of one tree object."""
 
 _REF: Final = re.compile(r"[^\x00-\x20\x7f~^:?*\[\\/.@-][^\x00-\x20\x7f~^:?*\[\\]{0,250}")
+"""Matches a name such as `release/1.2`, but not an option (`-f`) or an expression (`main~1`)."""
 
 _OBJECT_ID: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _SUBMODULE_MODE: Final = 0o160000
@@ -89,6 +95,7 @@ def expand_ref(ref: str) -> Sequence[str]:
 
 def parse_commit(object_id: str, data: bytes) -> Commit:
     """Parse a commit's tree and first parent. Raises ObjectError if the commit is malformed."""
+    # A commit starts with `tree ID` and a `parent ID` line for each parent. A blank line ends the headers.
     head = data.partition(b"\n\n")[0].decode(errors="replace").split("\n")
     fields = [line.partition(" ") for line in head]
     tree = next((value for word, _, value in fields[:1] if word == "tree"), "")

@@ -77,6 +77,7 @@ def list_index(repository: Path, index: Path | None = None, *, offline: bool = T
 
 
 def _split_listing(listing: bytes) -> Iterator[tuple[list[str], str]]:
+    """Yield the fields and path of each NUL-terminated record, such as `100644 blob ID<tab>PATH`."""
     for record in listing.split(b"\0")[:-1]:
         fields, _, path = record.decode(errors="surrogateescape").partition("\t")
         yield fields.split(), path
@@ -122,6 +123,7 @@ class ObjectReader:
         return data
 
     def _request(self, path: str, object_id: str, limit: int) -> bytes | None:
+        """Read one blob from `git cat-file`, or return None if it is missing or incomplete."""
         process = _idle_processes.pop(self._key, None)
         if process is None:
             # Git would download each missing object with a request of its own.
@@ -131,6 +133,7 @@ class ObjectReader:
         with suppress(OSError):
             process.stdin.write(f"{object_id}\n".encode())
             process.stdin.flush()
+        # Git answers `ID blob SIZE`, followed by the content and a line break, or else `ID missing`.
         header = process.stdout.readline().split()
         size = int(header[2]) if header[1:2] == [b"blob"] else -1
         if 0 <= size <= limit and len(data := process.stdout.read(size + 1)) > size:

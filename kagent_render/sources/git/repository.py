@@ -1,4 +1,9 @@
-"""Find and open local Git repositories, and resolve Git revisions such as `HEAD~1` to commits."""
+"""Find and open local Git repositories, and resolve Git revisions such as `HEAD~1` to commits.
+
+Most functions here ask `git` through `query`, which tells a negative answer from a failure. A branch that
+does not exist gives an empty result, while a repository that Git cannot read raises an error. Callers
+therefore do not mistake a broken clone for one that has nothing to compare.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +18,7 @@ if TYPE_CHECKING:
     from dulwich.repo import Repo
 
 _FATAL = 128
+"""The exit status with which Git reports a fatal error."""
 
 
 class RepositoryError(RenderError):
@@ -133,10 +139,7 @@ def read_commit_ids(repository: Path, file: str) -> tuple[str, ...]:
 def git_directory(repository: Path) -> Path:
     """Return the Git directory of a work tree, linked work tree or bare repository."""
     git = repository / ".git"
+    # In a linked work tree or a submodule, `.git` is a file that contains `gitdir: PATH`.
     if git.is_file():
-        return repository / _read_line(git).removeprefix("gitdir: ")
+        return repository / git.read_text().strip().removeprefix("gitdir: ")
     return git if git.is_dir() else repository
-
-
-def _read_line(path: Path) -> str:
-    return path.read_text().strip()

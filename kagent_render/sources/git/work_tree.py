@@ -1,4 +1,9 @@
-"""Ask Git what a commit of the working tree would hold."""
+"""Ask Git what a commit of the working tree would hold.
+
+A lock that is rendered on a laptop must match the one that CI computes from the commit. The files on disk can
+differ from that commit in three ways: Git ignores some of them, converts the line endings of others, and may
+not trust their executable bits. The functions here find each of those differences.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +32,18 @@ def list_files(repository: Path, directory: str = "") -> tuple[set[str], set[str
     """
     git, tracked, new = GitRunner(repository), set[str](), set[str]()
     listing = git.run(
-        *_LIST_FILES, "-tzco", "--exclude-standard", "--", directory or ".", failure="`git ls-files` failed"
+        *_LIST_FILES,
+        "-t",
+        "-z",
+        "--cached",
+        "--others",
+        "--exclude-standard",
+        "--",
+        directory or ".",
+        failure="`git ls-files` failed",
     ).text
     for line in listing.split("\0")[:-1]:
+        # `-t` puts a status before each path, which is `?` for an untracked file.
         state, _, path = line.partition(" ")
         (new if state == "?" else tracked).add(path)
     # A branch could edit `.gitignore` to get at the user's `prod.env`, so the default branch's counts too.
@@ -47,7 +61,9 @@ def list_ignored(repository: Path) -> frozenset[str]:
     one. Both of those fail instead.
     """
     try:
-        listing = GitRunner(repository).run(*_LIST_FILES, "-zoi", "--directory", "--exclude-standard")
+        listing = GitRunner(repository).run(
+            *_LIST_FILES, "-z", "--others", "--ignored", "--directory", "--exclude-standard"
+        )
     except GitCommandError:
         return frozenset()
     return frozenset(path.removesuffix("/") for path in os.fsdecode(listing.stdout).split("\0")[:-1])
@@ -115,6 +131,7 @@ def list_converted_files(repository: Path, directory: str) -> set[str]:
     converted = set()
     for line in listing.split("\0")[:-1]:
         state, _, path = line.partition("\t")
+        # A record looks like `i/lf w/crlf attr/text=auto`. `w/-text` marks a binary file.
         in_index, on_disk, attribute, *_ = state.split()
         if in_index in ("i/crlf", "i/mixed"):  # The commit has CRLF, so an unedited clone must keep it.
             continue

@@ -1,4 +1,9 @@
-"""Write a modified Git tree with `git fast-import`."""
+"""Write a modified Git tree with `git fast-import`.
+
+This lets us commit rendered output without touching the user's working tree or index. `fast-import` can only
+create a tree as part of a commit, so we write a temporary commit that no ref points to, and return its tree.
+The commands are described in git-fast-import(1).
+"""
 
 from __future__ import annotations
 
@@ -21,6 +26,7 @@ def write_tree(git: GitRunner, base: str | None, changes: Mapping[str, bytes | N
     if base is not None:
         stream.append(b"from %s\n" % base.encode())
     for path, content in changes.items():
+        # Quotes, backslashes and line breaks become octal escapes, so that a path cannot inject a command.
         quoted = re.sub(rb'["\\\n]', lambda found: b"\\%03o" % ord(found[0]), path.encode())
         if content is None:
             stream.append(b'D "%s"\n' % quoted)
