@@ -1,6 +1,7 @@
 """Interfaces for reading project files and writing output, independent of where the files are stored.
 
-This module does no I/O. Readers for the working tree, the Git index and commits are in `sources.readers`.
+This module does no I/O. Readers for the working tree, the Git index and commits are in
+`sources/files/readers.py`.
 """
 
 from __future__ import annotations
@@ -113,7 +114,7 @@ def split_path(path: str) -> tuple[str, ...]:
         ReadError: The path is not normalized or could lead outside the top directory.
     """
     parts = tuple(path.split("/")) if path else ()
-    if "\0" in path or not {"", ".", ".."}.isdisjoint(parts):
+    if "\0" in path or not UNSAFE_SEGMENTS.isdisjoint(parts):
         raise ReadError(path, "is not a valid path inside the project")
     return parts
 

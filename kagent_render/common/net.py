@@ -120,6 +120,7 @@ class Backoff:
 
     def next_delay(self) -> float:
         """Record a failure and return the number of seconds to wait before retrying."""
+        # The exponent is capped so that a long outage cannot overflow the float.
         delay = min(self.maximum, self.initial * 2.0 ** min(self._failures, 30))
         self._failures += 1
         low, high = self.jitter

@@ -1,4 +1,9 @@
-"""Run a program that talks to a server or looks up credentials, so that it cannot prompt or hang."""
+"""Run a program that talks to a server or looks up credentials, so that it cannot prompt or hang.
+
+Git, SSH and credential helpers may ask for a password on the terminal, which would stall a hook or a CI job.
+We start them in a new session, where they have no terminal. That also puts their children in one process
+group, which we can kill as a whole when time runs out.
+"""
 
 from __future__ import annotations
 
@@ -58,6 +63,7 @@ def run_unattended(
 def _collect(
     process: subprocess.Popen[bytes], deadline: Deadline, idle_timeout: float
 ) -> subprocess.CompletedProcess[bytes]:
+    """Read both output pipes until the program ends, or raise TimeoutError at one of the limits."""
     stdout, stderr = bytearray(), bytearray()
     idle = Deadline.after(idle_timeout)
     with selectors.DefaultSelector() as selector:

@@ -1,4 +1,9 @@
-"""Format diagnostics as GitHub Actions annotations, GitLab Code Quality reports and SARIF."""
+"""Format diagnostics as GitHub Actions annotations, GitLab Code Quality reports and SARIF.
+
+A CI system can show a problem beside the line that caused it, if it gets the problem in its own format. Each
+`format_` function writes one such format. Errors come first, so that a system's limits cut off the least
+important findings. Messages can quote a pull request's manifests, so their text is escaped.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +15,7 @@ from importlib.resources import files
 from typing import Any, Final
 from urllib.parse import quote
 
-from kagent_render.common.diagnostics.model import Diagnostic, Severity
+from kagent_render.common.diagnostics.model import SEVERITY_ORDER, Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import format_counts, printable
 from kagent_render.common.values import value_class
@@ -18,7 +23,6 @@ from kagent_render.common.values import value_class
 MAX_MESSAGE_LENGTH: Final = 2_000
 """Maximum characters of a message or hint in a report. Messages can quote arbitrarily long input."""
 
-_RANKS: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
 MAX_GITHUB_ANNOTATIONS: Final = 10
 """The most annotations of one severity that GitHub shows for a workflow step. It drops the rest."""
@@ -76,7 +80,8 @@ def truncate(text: str, max_length: int = MAX_MESSAGE_LENGTH) -> str:
 def sort_by_severity(findings: Iterable[LocatedDiagnostic]) -> list[LocatedDiagnostic]:
     """Sort findings by severity, errors first, and then by location."""
     return sorted(
-        findings, key=lambda finding: (_RANKS.index(finding.diagnostic.severity), *_position_key(finding))
+        findings,
+        key=lambda finding: (SEVERITY_ORDER.index(finding.diagnostic.severity), *_position_key(finding)),
     )
 
 
@@ -130,10 +135,12 @@ def format_github(findings: Iterable[LocatedDiagnostic]) -> str:
 
 def escape_workflow_commands(text: str) -> str:
     """Sanitize a log line so that GitHub Actions cannot interpret it as a workflow command."""
+    # Commands start with `::`, or with `##[` in the older syntax. U+200B is a zero-width space.
     return printable(text).replace("##[", "##\N{REPLACEMENT CHARACTER}[").replace("::", ":\u200b:")
 
 
 def _format_workflow_command(finding: LocatedDiagnostic) -> str:
+    """Format one annotation, such as `::error file=a.yaml,line=3,col=5,title=UnknownField::MESSAGE`."""
     diagnostic = finding.diagnostic
     properties = {
         "file": printable(finding.path),

@@ -8,6 +8,7 @@ from __future__ import annotations
 import itertools
 import re
 from collections.abc import Iterable, Sequence
+from operator import attrgetter
 from typing import Final
 
 from kagent_render.common.diagnostics.ci import LocatedDiagnostic, sort_by_severity, truncate
@@ -30,6 +31,7 @@ _FENCES: Final = re.compile("`+")
 _PLAIN: Final = re.compile(
     r"""["'(]*(?:[^\W\d_]+(?:['’-][^\W\d_]+)*|\d{1,6}|[-–—…✓✗])?[)"',.;:?]*""",
 )
+"""Matches `agent's`, `(read-only)` or `42,`, but not `@team`, `#12` or `example.com`."""
 
 
 def format_markdown_report(
@@ -41,12 +43,13 @@ def format_markdown_report(
     """
     lines = [_format_summary(text) for text in summaries]
     remaining = size - _count_bytes([_TITLE, ""]) - _FOOTER_BYTES
+    # The summaries may take half of the space, so that many projects cannot crowd out the findings.
     listed = lines[: _count_fitting_lines(lines, remaining // 2)]
     remaining -= _count_bytes([*listed, *_TABLE_HEADER])
     ordered = sort_by_severity(findings)
     count = _count_fitting_lines([_format_row(finding) for finding in ordered], remaining)
     shown, omitted = ordered[:count], ordered[count:]
-    rows = [_format_row(finding) for finding in sorted(shown, key=_by_file)]
+    rows = [_format_row(finding) for finding in sorted(shown, key=attrgetter("path", "line", "column"))]
     table = [*_TABLE_HEADER, *rows] if rows else []
     footer = [*_format_omitted_findings(omitted), *_format_omitted_projects(len(lines) - len(listed))]
     return "\n".join([_TITLE, "", *listed, *table, *footer]) + "\n"
@@ -66,10 +69,12 @@ def escape_prose(text: str) -> str:
     parts = printable(text).split("`")
     pieces = []
     for index, part in enumerate(parts):
+        # Every second part is between backticks, unless the last backtick is never closed.
         quoted = index % 2 == 1 and index < len(parts) - 1
-        pieces += [code_span(part)] if quoted else [_escape_words(part)]
+        pieces.append(code_span(part) if quoted else _escape_words(part))
     joined = ""
     for piece in filter(None, pieces):
+        # Without a space, the backticks of two adjacent code spans would merge into one delimiter.
         joined += f" {piece}" if joined.endswith("`") and piece.startswith("`") else piece
     return joined
 
@@ -128,7 +133,3 @@ def _count_fitting_lines(lines: Sequence[str], remaining: int) -> int:
 
 def _count_bytes(lines: Iterable[str]) -> int:
     return sum(len(line.encode()) + 1 for line in lines)
-
-
-def _by_file(finding: LocatedDiagnostic) -> tuple[str, int, int]:
-    return finding.path, finding.line, finding.column

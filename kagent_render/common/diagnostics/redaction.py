@@ -1,4 +1,9 @@
-"""Make text and addresses from outside the project safe to show in a message."""
+"""Make text and addresses from outside the project safe to show in a message.
+
+A file name in a downloaded archive can contain terminal escape sequences, and a URL can contain a password.
+Messages end up in CI logs and pull request comments, so such values pass through these functions first. To
+find credentials in the values of manifests, see `manifests/redaction/`.
+"""
 
 from __future__ import annotations
 

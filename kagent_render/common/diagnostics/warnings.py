@@ -62,11 +62,9 @@ class AcceptedWarning:
         """Return whether this entry is about a diagnostic, whatever that diagnostic's severity is."""
         if diagnostic.reason != self.reason or self.field not in (None, diagnostic.field):
             return False
-        return (
-            self.object == _name_object(diagnostic)
-            if self.object
-            else (self.file or "").removeprefix("./") == _name_file(diagnostic)
-        )
+        if self.object:
+            return self.object == _name_object(diagnostic)
+        return (self.file or "").removeprefix("./") == _name_file(diagnostic)
 
 
 def settle_warnings(
@@ -108,4 +106,5 @@ def _name_file(diagnostic: Diagnostic) -> str:
 
 
 def _quote(text: str) -> str:
+    """Quote a value for a YAML `{...}` mapping if it has special characters, as `spec.env[0]` does."""
     return text if re.fullmatch(r"[A-Za-z][\w./-]*", text) else json.dumps(text)

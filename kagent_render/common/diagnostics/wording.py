@@ -32,6 +32,7 @@ def join_words(words: Sequence[str], conjunction: str) -> str:
 def format_list(names: Iterable[str], limit: int) -> str:
     """Join up to `limit` names, and count the rest."""
     distinct = list(dict.fromkeys(names))
+    # Show a single extra name instead of writing "and 1 more".
     if len(distinct) <= limit + 1:
         return ", ".join(distinct)
     return f"{', '.join(distinct[:limit])} and {len(distinct) - limit} more"
@@ -44,6 +45,7 @@ def format_choices(names: Sequence[str]) -> str:
 
 def format_size(size: int) -> str:
     """Format a byte count with a binary unit, such as `12.3 MiB`."""
+    # Each unit is ten bits larger than the one before. Only a count of bytes is shown without a decimal.
     power = min(max(size.bit_length() - 1, 0) // 10, len(_SIZE_UNITS) - 1)
     return f"{size / (1 << 10 * power):,.{min(power, 1)}f} {_SIZE_UNITS[power]}"
 

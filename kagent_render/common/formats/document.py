@@ -1,4 +1,10 @@
-"""Parsed manifests that can report the source position of any field."""
+"""Parsed manifests that can report the source position of any field.
+
+Most problems are found long after a file was parsed, but their messages should still point at the right line.
+A `Document` therefore pairs an object's plain data with a `Locator`. A check names only a field, as in
+`document.diagnostic(reason, ("spec", "model"), message)`, and the locator finds its position. This also works
+for an object that kustomize or Helm built, whose fields may come from several files.
+"""
 
 from __future__ import annotations
 
@@ -116,7 +122,8 @@ class Document:
         literal = self.locator.locate_literal(self.prefix + field)
         if literal is None:
             return self.position(field)
-        return SourcePosition(self.path, literal[0] + line - 1, literal[1] + column)
+        first_line, indentation = literal
+        return SourcePosition(self.path, first_line + line - 1, indentation + column)
 
     def diagnostic(
         self,

@@ -23,8 +23,9 @@ MAX_SAFE_INTEGER: Final = 2**53
 
 _SORTED: Final = json.JSONEncoder(ensure_ascii=False, sort_keys=True, separators=(",", ":"))
 _UNSORTED: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
-# Matches floats and long integers. A false match inside a string only costs time.
-# One pattern per prefix is several times faster than a combined one, because `re` scans for literal prefixes.
+# Matches `0.5`, `1e+30`, `NaN`, `Infinity` and integers of 16 or more digits. A false match inside a string
+# only costs time. One pattern per prefix is several times faster than a combined one, because `re` scans for
+# literal prefixes.
 _SLOW_PATH_NUMBERS: Final = tuple(
     re.compile(prefix + r"-?[0-9NI](?:[0-9]{15}|[0-9]*(?:\.[0-9]|e[-+])|aN|nfinity)")
     for prefix in ('":', ",", r"\[")
@@ -92,6 +93,7 @@ def shortest_decimal(value: float) -> Decimal:
 
 
 def _encode(value: Any, encoder: json.JSONEncoder) -> str:
+    # A bare number has none of the prefixes that `_SLOW_PATH_NUMBERS` looks for.
     if isinstance(value, int | float):
         return _encode_in_python(value, encoder)
     try:
@@ -127,14 +129,11 @@ def _format_mapping(value: dict[Any, Any], path: FieldPath, canonical: bool) -> 
         if UNPAIRED_SURROGATE.search(key):
             raise CanonicalFormError(path, "has a key with an unpaired surrogate")
     members = []
-    keys = sorted(value, key=_utf16_units) if canonical else list(value)
+    # RFC 8785 sorts keys by their UTF-16 code units, while Python sorts by code points.
+    keys = sorted(value, key=lambda name: name.encode("utf-16-be")) if canonical else list(value)
     for key in keys:
         members.append(f"{encode_basestring(key)}:{_format_value(value[key], (*path, key), canonical)}")
     return "{" + ",".join(members) + "}"
-
-
-def _utf16_units(key: str) -> bytes:
-    return key.encode("utf-16-be")
 
 
 def _format_scalar(value: Any, path: FieldPath, canonical: bool) -> str:

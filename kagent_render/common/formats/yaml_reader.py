@@ -2,6 +2,10 @@
 
 Positions are normally computed on demand by parsing the document again. If a file contains a Secret, they are
 computed immediately so that the source text can be discarded along with the Secret's values.
+
+The module has two halves. `read_yaml` gets the values from `yaml_composer.py`, rewords libyaml's errors so
+that they do not quote the input, and removes the values of Secrets. `trace_document` and the locators then
+answer where a field is, which a run without diagnostics rarely asks.
 """
 
 from __future__ import annotations
@@ -26,12 +30,13 @@ from kagent_render.common.formats.yaml_composer import (
     CompositionError,
     event_offset,
     is_merge_key,
+    is_simple_string,
     open_events,
     reject_incompatible_syntax,
     scalar_value,
     text_with_lone_tags,
 )
-from kagent_render.common.formats.yaml_scalars import KEYWORDS, NUMBER_STARTS, Scalar, to_json_key
+from kagent_render.common.formats.yaml_scalars import Scalar, to_json_key
 from kagent_render.common.values import value_class
 
 MAX_BYTES: Final = 32 * 1024 * 1024
@@ -106,8 +111,13 @@ _REPORTED_LATE: Final = (
     "unexpected end of stream",
     "unexpected document indicator",
 )
+"""The errors that libyaml notices only after the mistake, such as an unclosed quote.
+
+For these, we report where the unfinished construct began.
+"""
 
 _BLOCK_HEADER: Final = re.compile(r"(?:[&!]\S*+(?:\s|(?<=\s)#[^\r\n]*+)++)*+\|[^\r\n]*+(?:\r\n?|\n)")
+"""Matches the line that opens a `|` block, with any anchor or tag, as in `&prompt |- # comment`."""
 _FIRST_INDENTED: Final = re.compile(r"(?: *+(?:\r\n?|\n))*+( *+)")
 _OTHER_BREAK: Final = re.compile("[\x85\u2028\u2029]")
 
@@ -225,7 +235,7 @@ def _error_offset(error: YAMLError, data: bytes) -> int:
     if not isinstance(error, MarkedYAMLError):
         return 0
     marks = [error.problem_mark, error.context_mark]
-    if _is_reported_late(error.problem):
+    if any(words in (error.problem or "") for words in _REPORTED_LATE):
         marks.reverse()
     return next((mark.index for mark in marks if mark is not None), 0)
 
@@ -279,11 +289,6 @@ def _translate_problem(problem: str | None) -> tuple[str, str | None]:
     return "invalid YAML syntax", None
 
 
-def _is_reported_late(problem: str | None) -> bool:
-    """Return whether libyaml reports this kind of syntax error at a position after the actual mistake."""
-    return problem is not None and any(words in problem for words in _REPORTED_LATE)
-
-
 @value_class
 class LiteralBlock:
     """The character offset and indentation of the content of a `|` block."""
@@ -322,6 +327,8 @@ def trace_document(text: str) -> PositionNode:
 
 
 class _Tracer:
+    """Follows the same events as `Composer`, but builds a tree of offsets instead of values."""
+
     def __init__(self, text: str) -> None:
         self._text = text
         self._tagged_text = text_with_lone_tags(text)
@@ -373,18 +380,13 @@ class _Tracer:
         return node
 
     def _key(self, event: Any) -> Any:
-        text = getattr(event, "value", "")
-        if (
-            event.anchor is None
-            and event.tag is None
-            and text not in KEYWORDS
-            and text[0] not in NUMBER_STARTS
-        ):
-            return _MERGE if is_merge_key(event) else text
+        """Return a key as `Composer` would store it, such as `true` for `yes`, or `_MERGE` for `<<`."""
         if isinstance(event, AliasEvent):
             return to_json_key(self._anchors[event.anchor or ""][1])
+        if is_simple_string(event):
+            return _MERGE if is_merge_key(event) else event.value
         if event.anchor is not None:
-            self._leaf(event)
+            self._leaf(event)  # This records the anchor.
         return _MERGE if is_merge_key(event) else to_json_key(scalar_value(event, self._tagged_text))
 
 

@@ -1,4 +1,12 @@
-"""Resolve YAML 1.1 scalars and convert them to JSON values, exactly as `sigs.k8s.io/yaml` does."""
+"""Resolve YAML 1.1 scalars and convert them to JSON values, exactly as `sigs.k8s.io/yaml` does.
+
+YAML libraries disagree about what an unquoted value means, and a lock must record what the cluster will see.
+For Kubernetes, `y` and `on` are true, `017` is 15 and `1e3` is 1000, while `1:30` and `2024-01-01` are
+strings.
+
+Kubernetes reads a value in two steps, and so do we. `resolve_plain` and `resolve_tagged` give it a type as
+Go's yaml.v2 does. `to_json_value` and `to_json_key` then convert it for JSON, in which every key is a string.
+"""
 
 from __future__ import annotations
 
@@ -35,16 +43,20 @@ _INTEGER: Final = re.compile(
     r"(?P<sign>[-+]?)(?:0[xX](?P<hex>[0-9a-fA-F]+)|0[bB](?P<binary>[01]+)|0[oO]?(?P<octal>[0-7]+)"
     r"|(?P<decimal>0|[1-9][0-9]*))"
 )
+"""Matches `15`, `0xF`, `0b1111`, `017` and `0o17`. The last group that matches names the base."""
 _BASES: Final = {"hex": 16, "binary": 2, "octal": 8, "decimal": 10}
 _SIGNED_BINARY: Final = re.compile(r"0b(?P<sign>[-+])(?P<digits>[01]+)")
 _FLOAT: Final = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?")
+"""Matches `1.5`, `-.5` and `1e3`, after underscores have been removed."""
 _POINT_FLOAT: Final = re.compile(r"\.[0-9]+(?:_[0-9]+)*(?:[eE][-+]?[0-9]+(?:_[0-9]+)*)?")
+"""Matches a number that starts with a point, such as `.5`. Here, `_` is valid only between digits."""
 _BASE64: Final = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
 _TIMESTAMP: Final = re.compile(
     r"(?P<year>[0-9]{4})-(?P<month>[0-9]{1,2})-(?P<day>[0-9]{1,2})"
     r"(?:(?:(?P<zoned>[Tt])| +)(?P<hour>[0-9]{1,2}):(?P<minute>[0-9]{1,2}):(?P<second>[0-9]{1,2})"
-    r"(?:[.,][0-9]+)?(?(zoned)(?:Z|[-+](?P<ahead>[0-9]{2}):(?P<past>[0-9]{2}))))?"
+    r"(?:[.,][0-9]+)?(?(zoned)(?:Z|[-+](?P<zone_hour>[0-9]{2}):(?P<zone_minute>[0-9]{2}))))?"
 )
+"""Matches `2024-1-2`, `2024-01-02 10:00:00` and `2024-01-02T10:00:00+01:00`. A `T` requires a zone."""
 
 
 class ScalarError(RenderError, ValueError):
@@ -125,8 +137,8 @@ def is_timestamp(text: str) -> bool:
         and part["hour"] < 24
         and part["minute"] < 60
         and part["second"] < 60
-        and part["ahead"] <= 24
-        and part["past"] <= 60
+        and part["zone_hour"] <= 24
+        and part["zone_minute"] <= 60
     )
 
 
@@ -153,6 +165,7 @@ def _parse_integer(plain: str) -> int | None:
 def _parse_int64(sign: str, digits: str, base: int) -> int | None:
     """Parse an int64, or a uint64 if there is no sign. Return None on overflow."""
     significant = digits.lstrip("0")
+    # This overflows in any base, and Python refuses to convert a very long decimal string.
     if len(significant) > 64:
         return None
     value = int(significant or "0", base)

@@ -1,4 +1,9 @@
-"""Template errors and the resource limits that protect against hostile templates."""
+"""Template errors and the resource limits that protect against hostile templates.
+
+A prompt template comes from a pull request, and `{{ range 1000000000000 }}{{ end }}` must not hang its check.
+Each render therefore has a `Budget`. It counts steps and bytes instead of seconds, so that a template passes
+or fails in the same way on every machine.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,15 @@
-"""Execute Go templates. `parse_template` is the entry point of the engine."""
+"""Execute Go templates. `parse_template` is the entry point of the engine.
+
+kagent renders a prompt such as `You are {{ .AgentName }}. {{ include "rules/safety" }}` with Go's
+text/template. A lock must hold the same text, so this package implements that language in Python.
+
+`_Frame` runs the statements of a template, such as `if` and `range`. `Evaluator` computes the expressions in
+them, which Go calls pipelines. `Execution` holds the output and the budget that all of them share. The
+parameter `dot` is always the current value of `.`.
+
+Read `value = yield self._operand(...)` as an ordinary call. The methods are generators only to avoid Python's
+recursion limit; see `run_steps` in `parse.py`.
+"""
 
 from __future__ import annotations
 
@@ -233,6 +244,7 @@ class _Frame:
         return _Flow.NORMAL
 
     def _invoke(self, dot: Value, node: Invoke) -> Step[None]:
+        """Run `{{ template "name" argument }}` in a new frame, which has its own variables."""
         if node.name not in self._definitions:
             raise EvaluationError(f"the template {quote_snippet(node.name)} is not defined")
         max_depth = self._execution.budget.limits.depth
@@ -246,6 +258,7 @@ class _Frame:
         yield frame.walk(inner, self._definitions[node.name])
 
     def _branch(self, dot: Value, node: Branch) -> Step[_Flow]:
+        """Run an `if`, `with` or `range`, and then drop the variables that it declared."""
         scope = self._evaluator.scope
         mark = scope.mark()
         value: Value = yield self._evaluator.pipeline(dot, node.pipeline)
@@ -260,6 +273,7 @@ class _Frame:
         return flow
 
     def _range(self, dot: Value, value: Value, node: Branch) -> Step[_Flow]:
+        """Run the body of a `range` for each item, or its `else` if there are no items."""
         mark = self._evaluator.scope.mark()
         is_empty = True
         for index, item in _range_items(value, len(node.pipeline.variables)):
@@ -278,6 +292,7 @@ class _Frame:
         return _Flow.NORMAL if flow is _Flow.BREAK else flow
 
     def _assign_range_variables(self, node: Branch, index: Value, item: Value) -> None:
+        """Set the variables of `range $index, $item := ...`. A single variable gets the item."""
         names = node.pipeline.variables
         if node.pipeline.assigns:
             cells = [self._evaluator.find(name) for name in names]
@@ -295,6 +310,7 @@ def _print_value(value: Value, budget: Budget) -> bytes:
 
 
 def _range_items(value: Value, variables: int) -> Iterable[tuple[Value, Value]]:
+    """Return the indexes and items of a loop. As in Go, `range 3` counts from 0 to 2."""
     if value is None:
         return ()
     if isinstance(value, Strings):
@@ -347,6 +363,7 @@ class Evaluator:
         return result
 
     def _command(self, dot: Value, command: CommandNode, piped: _Piped) -> Step[Value]:
+        """Evaluate one stage of a pipeline. `piped` is the result of the stage before it."""
         word = command.operands[0]
         if isinstance(word, Function):
             return self._call(dot, word, command.operands[1:], piped)
@@ -368,6 +385,7 @@ class Evaluator:
         return self._term(dot, node)
 
     def _term(self, dot: Value, node: _Term, *, has_arguments: bool = False) -> Step[Value]:
+        """Evaluate a value and the fields that follow it, as in `$agent.Description`."""
         value: Value
         if isinstance(node, Chain):
             value = yield self._operand(dot, node.operand)
@@ -393,6 +411,7 @@ class Evaluator:
         return node.value
 
     def _call(self, dot: Value, word: Function, operands: tuple[Operand, ...], piped: _Piped) -> Step[Value]:
+        """Check the number of arguments and call a function. A piped value is its last argument."""
         count = len(operands) + (piped is not _MISSING)
         if word.name in SHORT_CIRCUITS:
             if not count:

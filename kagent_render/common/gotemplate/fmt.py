@@ -1,4 +1,13 @@
-"""Format template values like Go's fmt package, including its `%!verb(...)` error markers."""
+"""Format template values like Go's fmt package, including its `%!verb(...)` error markers.
+
+This implements `print`, `println` and `printf` for prompt templates. Python's own formatting would give a
+different prompt than kagent does. For example, Go prints a list as `[a b]`, and `printf "%d" "hi"` gives
+`%!d(string=hi)` instead of failing. See https://pkg.go.dev/fmt.
+
+In a directive such as `%-8.2f`, `-` is a flag, 8 is the width, 2 is the precision and `f` is the *verb*.
+`_Formatter` parses directives, `Printer` chooses a format by the verb and the type of the value, and the
+`_fmt_` functions produce the text.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +38,7 @@ _FLOAT_VERBS: Final[dict[str, tuple[str, int | None]]] = {
 """Maps each fmt verb to a `strconv.FormatFloat` verb and a default precision."""
 
 _TOO_LARGE: Final = 1_000_000
+"""Go's limit for a width, a precision or an argument index."""
 _FLAGS: Final = frozenset(b"#0+- ")
 
 _BASE_PREFIXES: Final = {2: "0b", 16: "0x"}
@@ -87,6 +97,13 @@ class Flags:
     plus_v: bool = False
     width: int = 0
     precision: int | None = None
+
+    @property
+    def positive_sign(self) -> str:
+        """The text before a number that is not negative: `+` for `%+d`, and a space for `% d`."""
+        if self.plus:
+            return "+"
+        return " " if self.space else ""
 
 
 class Printer:
@@ -157,6 +174,7 @@ class Printer:
 
     def _show_struct(self, value: Struct, verb: str) -> None:
         if self.flags.sharp_v:
+            # `%#v` starts with the name of the type, for which `type_name` raises an error.
             self.write(type_name(value))
         self.write(b"{")
         for index, (name, item) in enumerate(value.fields.items()):
@@ -231,11 +249,13 @@ class _Formatter:
                 self.budget.spend(1)
                 self.pos += 1
                 self._directive()
+        # Go reports unused arguments only if no directive has an index such as `%[2]d`.
         if not self.reordered and self.next < len(self.values):
             self._write_extra()
         return self.printer.text()
 
     def _directive(self) -> None:
+        """Parse and apply what follows a `%`: flags, width, precision and verb, in that order."""
         self.good_index = True
         flags = self.printer.flags = self._flags()
         after_index = self._width(flags, self._index())
@@ -297,6 +317,7 @@ class _Formatter:
         return False
 
     def _precision(self, flags: Flags, after_index: bool) -> bool:
+        """Parse the `.2` in `%.2f` or the `.*` in `%.*f`. See `_width` for `after_index` and the result."""
         # Go treats a trailing `.` as an unknown verb.
         if self._peek() != ord(".") or self.pos + 1 >= len(self.text):
             return after_index
@@ -360,6 +381,7 @@ class _Formatter:
         return value
 
     def _verb(self) -> str:
+        """Consume one UTF-8 character, or one invalid byte, as the verb."""
         character = runes.decode(self.text[self.pos : self.pos + 4])[0]
         if runes.invalid_byte(character) is not None:
             self.pos += 1
@@ -371,6 +393,7 @@ class _Formatter:
         return self.text[self.pos] if self.pos < len(self.text) else -1
 
     def _write_extra(self) -> None:
+        """List the arguments that no directive used, as in `%!(EXTRA int=1)`."""
         self.printer.flags = Flags()
         self.printer.write(b"%!(EXTRA ")
         for index, value in enumerate(self.values[self.next :]):
@@ -393,13 +416,15 @@ def pad(text: bytes, flags: Flags, *, zeros: bool = True) -> bytes:
 
 
 def _fmt_integer(value: int, base: int, verb: str, flags: Flags) -> bytes:
+    # Go prints no digit for zero with `%.0d`.
     if flags.precision == 0 and value == 0:
         return b" " * flags.width
+    sign = "-" if value < 0 else flags.positive_sign
     digits = format(abs(value), _BASE_FORMATS[base])
     min_digits = flags.precision
     if min_digits is None:
         pads = flags.zero and not flags.minus
-        min_digits = flags.width - (value < 0 or flags.plus or flags.space) if pads else 0
+        min_digits = flags.width - len(sign) if pads else 0
     digits = digits.rjust(min_digits, "0")
     if flags.sharp:
         digits = _BASE_PREFIXES.get(base, "0" if base == 8 and digits[0] != "0" else "") + digits
@@ -407,7 +432,6 @@ def _fmt_integer(value: int, base: int, verb: str, flags: Flags) -> bytes:
         digits = digits.upper()
     if verb == "O":
         digits = "0o" + digits
-    sign = "-" if value < 0 else "+" if flags.plus else " " if flags.space else ""
     return pad((sign + digits).encode(), flags, zeros=False)
 
 
@@ -432,6 +456,7 @@ def _fmt_quoted(text: bytes, flags: Flags) -> bytes:
 
 
 def _fmt_hex(text: bytes, verb: str, flags: Flags) -> bytes:
+    """Format a string's bytes: `hi` is `6869` with `%x`, and `0x68 0x69` with `%# x`."""
     if flags.precision is not None:
         text = text[: flags.precision]
     prefix = "0x" if flags.sharp and text else ""
@@ -442,11 +467,10 @@ def _fmt_hex(text: bytes, verb: str, flags: Flags) -> bytes:
 def _fmt_float(value: float, verb: str, precision: int | None, flags: Flags) -> bytes:
     precision = flags.precision if flags.precision is not None else precision
     text = format_float(value, verb, precision)
-    negative = text[0] == "-"
     digits = text.removeprefix("-")
     if flags.sharp and verb != "b":
         digits = _alternate_float_form(digits, verb, precision)
-    sign = "-" if negative else "+" if flags.plus else " " if flags.space else ""
+    sign = "-" if text.startswith("-") else flags.positive_sign
     if sign and flags.zero and not flags.minus:
         digits = digits.rjust(flags.width - 1, "0")
     return pad((sign + digits).encode(), flags)

@@ -1,6 +1,10 @@
 """The built-in template functions, except `and` and `or`, which `exec.py` evaluates lazily.
 
 Functions raise `EvaluationError` for arguments that Go would reject.
+
+These are the functions of https://pkg.go.dev/text/template#hdr-Functions, as in `{{ len .ToolNames }}`. They
+follow Go where Python differs: `len` counts bytes, and `eq 1 1.0` is an error. `BUILTINS`, at the end, gives
+the signature of each one, which `exec.py` checks before the call.
 """
 
 from __future__ import annotations
@@ -94,7 +98,8 @@ def slice_value(values: Sequence[Value]) -> Value:
         raise EvaluationError(f"{describe_type(item)} cannot be sliced with {len(indexes)} indexes")
     capacity = len(item) if isinstance(item, bytes) else item.capacity
     bounds = [_check_index(position, capacity) for position in indexes]
-    first, end, limit = (bounds + [0, len(item), capacity][len(bounds) :])[:3]
+    # The indexes that are left out default to those of `x[0:len(x):cap(x)]`.
+    first, end, limit = bounds + [0, len(item), capacity][len(bounds) :]
     if not first <= end <= limit:
         raise EvaluationError("the indexes of `slice` are not in ascending order")
     return item[first:end] if isinstance(item, bytes) else item.window(first, end, limit)
@@ -110,10 +115,12 @@ def _check_index(value: Value, last: int) -> int:
 
 
 def _reject_call(values: Sequence[Value]) -> Value:
+    """Implement `call`, which always fails, because a prompt's data contains no functions."""
     raise EvaluationError(f"`call` requires a function, not {describe_type(values[0])}")
 
 
 def _simple_builtin(call: Callable[[Sequence[Value]], Value], arguments: int, **more: bool) -> Builtin:
+    """Describe a function that does not need the budget."""
     return Builtin(lambda values, _: call(values), arguments, **more)
 
 

@@ -1,4 +1,11 @@
-"""Split a Go template into tokens in linear time."""
+"""Split a Go template into tokens in linear time.
+
+For example, `Hi {{ .AgentName }}` becomes TEXT, OPEN, SPACE, FIELD, SPACE and CLOSE. Spaces are tokens
+because they matter: `.A.B` is one value, while `.A .B` is two.
+
+`tokenize` finds each *action*, which is Go's term for the part between `{{` and `}}`, and `_ActionLexer`
+splits it. The parser reads the result through a `TokenStream`.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +22,9 @@ _SPACES: Final = " \t\r\n"
 _OPEN: Final = re.compile(r"\{\{(?P<trim>-[ \t\r\n])?")
 _CLOSE: Final = re.compile(r"\}\}|[ \t\r\n]-\}\}[ \t\r\n]*")
 _SPACE: Final = re.compile(r"[ \t\r\n]+(?!-\}\})")
+"""Matches whitespace, except the space that belongs to a closing ` -}}`."""
 _AFTER_NAME: Final = re.compile(r"[ \t\r\n.,|:()]|\}\}|\Z")
+"""Matches what may follow a name. `.Name|len` is valid, but `.my-name` is not."""
 _NUMBER_START: Final = re.compile(r"[-+0-9]|\.[0-9]")
 # Like Go's lexer, this accepts too much. `parse_number` rejects the rest.
 _NUMBER: Final = re.compile(
@@ -162,6 +171,7 @@ class _ActionLexer:
             raise self._error("expected `}}` directly after `*/`")
 
     def _scan(self) -> TokenKind:
+        """Consume one token and return its kind."""
         character = self._peek()
         if not character:
             raise self._error("a `{{` is not closed with `}}`")
@@ -172,6 +182,7 @@ class _ActionLexer:
             if not self._accept(pattern):
                 self.pos += 1
                 raise self._error(problem)
+            # In Go, a character constant such as `'a'` is a number.
             return TokenKind.NUMBER if character == "'" else TokenKind.STRING
         if _NUMBER_START.match(self.text, self.pos):
             return self._number()
@@ -196,6 +207,7 @@ class _ActionLexer:
         raise self._error(f"unexpected character U+{ord(character):04X} in an action")
 
     def _name(self) -> TokenKind:
+        """Consume a keyword, a function's name, a `$variable` or a `.Field`."""
         start = self.pos
         self.pos += 1
         while is_alphanumeric(self._peek()):

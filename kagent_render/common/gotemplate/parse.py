@@ -2,6 +2,10 @@
 
 Go allows deeper nesting than Python's recursion limit. The recursive functions here and in `exec` are
 therefore generators. Each yields its nested calls to `run_steps`, which sends back the results.
+
+The types of the nodes come first. `_Parser` then handles the structure of a template, such as
+`{{ if ... }} ... {{ end }}`, and `PipelineParser` handles the expressions in it. In the *pipeline*
+`index .ToolNames 0 | len`, each side of the `|` is a *command*, and each word is an *operand*.
 """
 
 from __future__ import annotations
@@ -213,11 +217,13 @@ def parse_definitions(text: str, name: bytes, functions: Collection[str]) -> Map
 
 
 class _Parser:
+    """Parses text and blocks, and collects each named template in `definitions`."""
+
     def __init__(self, text: str, functions: Collection[str]) -> None:
         self.definitions: dict[bytes, tuple[Node, ...]] = {}
         self._stream = TokenStream(text)
         self._pipelines = PipelineParser(self._stream, functions)
-        self._ranges = 0
+        self._ranges = 0  # The number of enclosing loops. `break` and `continue` need one.
         self._depth = 0
 
     def top(self, name: bytes) -> Step[None]:
@@ -297,6 +303,7 @@ class _Parser:
         return node
 
     def _flow(self, word: Token) -> Node | Token:
+        """Parse `break` or `continue` into a node, or return the token of an `else` or `end`."""
         if word.kind is TokenKind.ELSE and self._stream.peek_word().kind in (TokenKind.IF, TokenKind.WITH):
             # The enclosing branch checks whether `else if` or `else with` is allowed.
             return word
@@ -308,6 +315,7 @@ class _Parser:
         return word
 
     def _branch(self, word: Token) -> Step[Branch]:
+        """Parse an `if`, `with` or `range` up to its `end`."""
         mark = self._pipelines.scope.mark()
         pipeline: Pipeline = yield self._pipelines.pipeline(str(word))
         self._ranges += word.kind is TokenKind.RANGE
@@ -326,13 +334,14 @@ class _Parser:
             nested: Branch = yield self._branch(self._stream.next())
             self._depth -= 1
             return (nested,)
+        nodes: tuple[Node, ...]
         nodes, closer = yield self._body(token)
         if closer.kind is not TokenKind.END:
             self._stream.unexpected(closer, f"after the `else` of {word}")
-        found: tuple[Node, ...] = nodes
-        return found
+        return nodes
 
     def _block(self, word: Token) -> Step[Invoke]:
+        """Parse `{{ block "name" . }}`, which both defines a template and calls it."""
         name = self._template_name("`block`")
         pipeline: Pipeline = yield self._pipelines.pipeline("`block`")
         yield self._template_body(name, word)
@@ -395,6 +404,7 @@ class PipelineParser:
             after = self._stream.next()
             token = self._stream.next_word() if after.kind is TokenKind.SPACE else after
             if token.kind not in (TokenKind.ASSIGN, TokenKind.DECLARE, TokenKind.COMMA):
+                # The variable is only read, as in `$x | len`, so put back everything that we consumed.
                 self._stream.push_back(token, *([after] if after.kind is TokenKind.SPACE else []), variable)
                 break
             names.append(variable.text)
@@ -412,6 +422,7 @@ class PipelineParser:
         return tuple(names), False
 
     def _command(self) -> Step[CommandNode]:
+        """Parse operands up to the next `|`, which is consumed, or up to the end of the pipeline."""
         first = self._stream.peek_word()
         operands: list[Operand] = []
         while True:
@@ -429,6 +440,7 @@ class PipelineParser:
         return CommandNode(tuple(operands), first.offset)
 
     def _operand(self) -> Step[Operand | None]:
+        """Parse a value and any fields after it, or return None if no value comes next."""
         token = self._stream.next_word()
         node: Operand | None
         if token.kind is TokenKind.LEFT_PAREN:

@@ -1,4 +1,10 @@
-"""Parse and format Go string, character and number literals, following Go's strconv package."""
+"""Parse and format Go string, character and number literals, following Go's strconv package.
+
+The template parser uses `unquote` and `parse_number` for constants, and `printf` uses `quote` and
+`format_float`. Python's equivalents differ in details that would change a prompt: in Go, `017` is octal,
+`'a'` is the number 97, and a string holds bytes that need not be UTF-8. A *rune* is Go's term for a Unicode
+code point.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +37,9 @@ Number = int | float | complex
 
 _MANTISSA_BITS: Final = 52
 _MIN_EXPONENT: Final = -1074
+"""The smallest positive float64 is 2 to this power."""
 _POINT_BIT: Final = 60
+"""The position of the binary point in `_format_hex`, which leaves 15 hexadecimal digits after it."""
 _ESCAPE_OF: Final = {rune: "\\" + letter for letter, rune in _ESCAPES.items()}
 
 
@@ -114,6 +122,7 @@ def quote_rune(rune: int, *, ascii_only: bool = False) -> bytes:
 def can_backquote(text: bytes) -> bool:
     """Return whether `text` can be written as a single-line raw string literal."""
     return all(
+        # Go allows a tab, but no other ASCII control character, backtick or byte order mark.
         (rune >= 0x20 or rune == 0x09) and rune not in {0x60, 0x7F, 0xFEFF} and runes.is_valid(rune)
         for rune in map(ord, runes.decode(text))
     )
@@ -123,18 +132,16 @@ def _escape_character(character: str, quote: str, ascii_only: bool) -> str:
     rune = ord(character)
     byte = runes.invalid_byte(character)
     if byte is not None:
-        shown = f"\\x{byte:02x}"
-    elif character in (quote, "\\"):
-        shown = "\\" + character
-    elif runes.is_printable(rune) and (rune < 0x80 or not ascii_only):
-        shown = character
-    elif rune in _ESCAPE_OF:
-        shown = _ESCAPE_OF[rune]
-    elif rune < 0x20 or rune == 0x7F:
-        shown = f"\\x{rune:02x}"
-    else:
-        shown = f"\\u{rune:04x}" if rune < 0x10000 else f"\\U{rune:08x}"
-    return shown
+        return f"\\x{byte:02x}"
+    if character in (quote, "\\"):
+        return "\\" + character
+    if runes.is_printable(rune) and (character.isascii() or not ascii_only):
+        return character
+    if rune in _ESCAPE_OF:
+        return _ESCAPE_OF[rune]
+    if character.isascii():  # Only control characters are left.
+        return f"\\x{rune:02x}"
+    return f"\\u{rune:04x}" if rune < 0x10000 else f"\\U{rune:08x}"
 
 
 @value_class
@@ -177,6 +184,7 @@ def _looks_like_float(text: str) -> bool:
 
 
 def _parse_complex(text: str) -> complex:
+    """Parse `2i` or `1e-3+2i`. The parts meet at the last sign that does not belong to an exponent."""
     split = next((i for i in range(len(text) - 2, 0, -1) if text[i] in "+-" and text[i - 1] not in "eEpP"), 0)
     real = _parse_float(text[:split]) if split else 0.0
     imaginary = _parse_float(text[split:-1])
@@ -226,12 +234,14 @@ def format_float(value: float, verb: str, precision: int | None) -> str:
 
 
 def _format_binary(value: float) -> str:
+    """Format a float as an integer and a power of two, such as `4503599627370496p-52` for 1."""
     _, exponent = math.frexp(value)
     power = max(exponent - _MANTISSA_BITS - 1, _MIN_EXPONENT) if value else _MIN_EXPONENT
     return f"{math.ldexp(value, -power):.0f}p{power:+d}"
 
 
 def _format_hex(value: float, verb: str, precision: int | None) -> str:
+    """Format a float with hexadecimal digits and a power of two, such as `0x1.8p+01` for 3."""
     sign = "-" if math.copysign(1, value) < 0 else ""
     mantissa, exponent = 0, 0
     if value:
@@ -242,7 +252,7 @@ def _format_hex(value: float, verb: str, precision: int | None) -> str:
     digits = f"{mantissa & ((1 << _POINT_BIT) - 1):015x}"
     digits = digits.rstrip("0") if precision is None else digits.ljust(precision, "0")[:precision]
     point = "." + digits if digits else ""
-    text = f"{sign}0x{mantissa >> _POINT_BIT}{point}p{'-' if exponent < 0 else '+'}{abs(exponent):02d}"
+    text = f"{sign}0x{mantissa >> _POINT_BIT}{point}p{exponent:+03d}"
     return text.upper() if verb == "X" else text
 
 
