@@ -14,7 +14,7 @@ from typing import Final
 
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.source_identity import abbreviate_hashes
-from kagent_review.diff.changes import Change, ChangeKind, Usage
+from kagent_review.diff.changes import Change, ChangeKind, UsageChange
 from kagent_review.diff.compiled import COMPILED
 from kagent_review.diff.fields import list_fields, tool_name
 from kagent_review.diff.model import Subject
@@ -24,7 +24,7 @@ _VERBS: Final = {"+": "has", "-": "lacks", "~": "differs in"}
 
 def describe_effect(change: Change, subject: Subject) -> Iterator[str]:
     """Yield the sentences for a change that is no edit, unless a risk or an edit already shows it."""
-    if change.usage is Usage.STARTS:
+    if change.usage is UsageChange.STARTS:
         yield from _describe_use(change, subject)
     elif change.manifest or change.is_risky or change.topic == "unexplained":
         return
@@ -51,7 +51,7 @@ def _describe_use(change: Change, subject: Subject) -> Iterator[str]:
         if value := get_field(change.after, "spec", *at):
             yield f"now uses {change.name} ({abbreviate_hashes(str(value))})"
     tools = [other for other in subject.changes if other.document is document and tool_name(other)]
-    for line in list_fields(tool for tool in tools if tool.usage is Usage.STARTS):
+    for line in list_fields(tool for tool in tools if tool.usage is UsageChange.STARTS):
         yield f"now uses {change.name} with `{line.name}: {line.new}`"
 
 

@@ -26,7 +26,7 @@ from kagent_render.sources.builds.deployers import check_scanned_files
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.helm import ChartBuild
 from kagent_render.sources.builds.kustomize import BuildPlan
-from kagent_render.sources.builds.output import OutputReader
+from kagent_render.sources.builds.output import BuildOutputReader
 from kagent_render.sources.builds.substitution import (
     MARKER_PREFIX,
     Variables,
@@ -52,7 +52,7 @@ class Builder:
         self._finder = finder
         self._checkout = finder.checkout
         self._is_relevant = is_relevant
-        self._output = OutputReader(finder, self.diagnostics)
+        self._output = BuildOutputReader(finder, self.diagnostics)
 
     def leads_to_input(self, candidate: Candidate) -> bool:
         """Return whether building `candidate` may produce objects that the caller needs, such as Agents.

@@ -31,7 +31,7 @@ from kagent_render.sources.builds.substitution import Variables, list_variables,
 from kagent_render.sources.files.parsing import may_contain_input, may_contain_variable, mentions_deployer
 
 
-class OutputReader:
+class BuildOutputReader:
     """Reads the output of kustomizations, building each at most once. Warnings go into `diagnostics`."""
 
     def __init__(self, finder: Finder, diagnostics: list[Diagnostic]) -> None:

@@ -23,7 +23,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.sources.builds.built import BuildError
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
-from kagent_render.sources.builds.output import OutputReader
+from kagent_render.sources.builds.output import BuildOutputReader
 from kagent_render.sources.files.checkout import parent_paths
 
 
@@ -38,7 +38,7 @@ class VariableSources:
     """
 
     finder: Finder
-    output: OutputReader
+    output: BuildOutputReader
     candidate: Candidate
     peers: Sequence[Candidate]
     inputs: set[str] = field(default_factory=set)
