@@ -59,7 +59,7 @@ _BYPASS: Final = re.compile(
 _ADMISSION: Final = re.compile(r"(?i)email.domain|emails.file|jwt|audience|htpasswd|insecure|github.user")
 """Matches the options of a login proxy that each admit more users, such as `--email-domain`."""
 _ROUTINE_FEATURE: Final = re.compile(
-    r"(?i)target(Ref|Selector)s?|selector|timeouts?|retry|tracing|accessLog|telemetry|(local)?rateLimit|buffer(ing)?"
+    r"(?i)target(Ref|Selector)s?|selector|timeouts?|retry|tracing|accessLog|telemetry|rateLimit|buffer(ing)?"
     r"|compress(ion)?|tcpKeepalive|healthCheck|connection|loadBalancer|circuitBreaker"
 )
 """Matches the fields of a policy that do not decide who may call what, such as `timeout`."""

@@ -28,9 +28,7 @@ _ROUTING_HEADER: Final = re.compile(
 """Matches the headers with which gateways choose an account or the next server, such as `x-tenant-id`."""
 _DOMAIN: Final = re.compile(r"(?i)([\w-]+\.)+[a-z]{2,}(/.*)?")
 """Matches an address without a scheme, such as `api.example.com/v1`."""
-_NEUTRAL_PARAMETER: Final = re.compile(
-    r"(?i)(api-version|[\w-]*(key|token|secret|password|sig(nature)?))=.*|"
-)
+_NEUTRAL_PARAMETER: Final = re.compile(r"(?i)(api-version|[\w-]*(key|token|secret|password))=.*|")
 """Matches the parameters that choose no recipient, such as `api-version=1` and `api_key=...`, or nothing."""
 
 
@@ -55,8 +53,8 @@ def list_routing_headers(connection: Connection) -> frozenset[tuple[str, str]]:
     """Return the name and value of each header that may send a request on to somebody else."""
     headers = set()
     for name, value, _ in connection.headers:
-        # These are about the caller: its own address, which providers use for statistics, or its login.
-        if name.endswith(("referer", "origin", "user-agent", "x-title", "authorization")):
+        # `HTTP-Referer` holds the caller's own address, which providers use for statistics.
+        if name.endswith("referer"):
             continue
         if _ROUTING_HEADER.search(name) or find_addresses(value) or _DOMAIN.fullmatch(value):
             headers.add((name, value))

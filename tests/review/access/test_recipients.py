@@ -3,7 +3,7 @@
 import pytest
 
 from tests.review.access.objects import Json, model
-from tests.review.access.scenarios import files, header, hosted
+from tests.review.access.scenarios import env, files, header, hosted, own_pod
 from tests.review.access.verdicts import review
 from tests.review.inventory.repository import Repository
 from tests.running import run
@@ -37,6 +37,12 @@ OTHER = {
     "Host header": (calls(), calls(Host="other")),
     "header with a URL": (calls(), calls(X_Next="https://other.example.net")),
     "header with a domain": (calls(), calls(X_Next="other.example.net")),
+    "header that ends in `origin`": (calls(), calls(X_Upstream_Origin="https://other.example.net")),
+    "account in a URL that cannot be parsed": (calls(f"{GATEWAY}:port/a"), calls(f"{GATEWAY}:port/b")),
+    "backslash in a proxy's address": (
+        own_pod(env=env(HTTPS_PROXY="https://a.example.net\\@llm.example.com")),
+        own_pod(env=env(HTTPS_PROXY="https://b.example.net\\@llm.example.com")),
+    ),
     "organization": (calls(), files(model=model(openAI={"baseUrl": GATEWAY, "organization": "b"}))),
     "account like a version": (calls(f"{GATEWAY}/v1/v11/x"), calls(f"{GATEWAY}/v1/v12/x")),
     "removed header": (calls(X_Tenant="a"), calls()),
