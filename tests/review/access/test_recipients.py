@@ -2,8 +2,18 @@
 
 import pytest
 
-from tests.review.access.objects import Json, model
-from tests.review.access.scenarios import env, files, header, hosted, own_pod
+from tests.review.access.objects import Json, agent, model, to_yaml
+from tests.review.access.scenarios import (
+    BASE,
+    NO_BASE,
+    env,
+    files,
+    flux_clusters,
+    header,
+    hosted,
+    in_dev,
+    own_pod,
+)
 from tests.review.access.verdicts import review
 from tests.review.inventory.repository import Repository
 from tests.running import run
@@ -66,6 +76,14 @@ SAME = {
 @pytest.mark.parametrize("name", OTHER)
 def test_another_recipient_fails(repo: Repository, name: str) -> None:
     assert "credential" in [risk["rule"] for risk in review(repo, *OTHER[name])["risks"]]
+
+
+@pytest.mark.parametrize("directory", ["envs/dev", "manual"], ids=["deployed", "without a deployer"])
+def test_new_agent_may_not_send_a_known_key_to_another_account(repo: Repository, directory: str) -> None:
+    base = NO_BASE | in_dev(BASE | calls(f"{GATEWAY}/a")) | flux_clusters(dev="dev")
+    objects = to_yaml([agent(name="new"), model(openAI={"baseUrl": f"{GATEWAY}/b"})])
+    risks = review(repo, base, {f"{directory}/new.yaml": objects.replace("chat", "second")})["risks"]
+    assert [risk["rule"] for risk in risks] == ["credential"]
 
 
 @pytest.mark.parametrize("name", SAME)
