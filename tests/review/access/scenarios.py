@@ -914,6 +914,28 @@ def server_mutual_tls(**spec: Any) -> Json:
     )
 
 
+def harness_secret(variable: str, base_url: str = "https://api.openai.com/v1", **destination: str) -> Json:
+    """Return a project whose Harness has a `credentialRef`, and whose model has no key of its own."""
+    harness = {
+        "python": {},
+        "workload": {"image": f"example.com/kagent-runtime@sha256:{'a' * 64}"},
+        "env": [{"name": variable, "credentialRef": {"name": "platform", "key": "key", **destination}}],
+        "substrate": {"workerPoolRef": {"name": "pool"}, "snapshotPolicy": {"location": "s3://a/b"}},
+        "allowedAgentTemplates": {"selector": {}},
+    }
+    template = {
+        "modelConfig": {"name": "chat"},
+        "systemPrompt": "Help.",
+        "harnesses": {"include": [{"name": "plain"}]},
+    }
+    return {"kagent-render.yaml": config(namespace="ops")} | files(
+        agent=manifest("AgentTemplate", "ops/medic", V0, spec=template),
+        harness=manifest("Harness", "ops/plain", V0, spec=harness),
+        model=model(apiKeySecret=None, apiKeySecretKey=None, openAI={"baseUrl": base_url}),
+    )
+
+
+CAPTURE_SETTINGS, _ = installing(OTEL_LOG_USER_PROMPTS="1")
 APPLY = tools("k8s_apply_manifest")
 PODS = rule("create", "pods")
 SCALES = files(roles=ADMIN) | sandbox(tools=["k8s_scale"], requireApproval=True)
@@ -989,6 +1011,14 @@ AGENT_LABELS = {"app": "kagent", "app.kubernetes.io/name": "medic", "app.kuberne
 
 GAINS: dict[str, dict[str, Scenario]] = {
     "ability": {
+        "role that only another API group defines": (
+            {},
+            files(roles=[binding("a", "mine"), manifest("ClusterRole", "mine", "example.com/v1")]),
+        ),
+        "copy of a left-out agent": (
+            kustomization() | files(roles=ADMIN, draft=agent(uses("k8s_scale"), name="draft")),
+            files(copy=agent(uses("k8s_scale"), name="copy")),
+        ),
         "left-out role, now in a build that fails": (
             LEFT_OUT_ADMIN | argo() | kustomization("missing.yaml"),
             kustomization("missing.yaml", "extra/role.yaml") | files(extra__role=ADMIN),
@@ -1213,6 +1243,38 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "credential": {
+        "router's name as an alias of an outside host": (
+            controller(SUBSTRATE_ROUTER_URL="http://atenet-router.ate-system.svc"),
+            rewritten(alias("a.example.com"), ops="ate-system", alias="atenet-router"),
+        ),
+        "opt-out from the capture of a controller outside Git": (
+            CAPTURE_SETTINGS | own_pod(env=env(OTEL_LOG_USER_PROMPTS="0")),
+            own_pod(),
+        ),
+        "capture beside settings that no controller in Git reads": (
+            {},
+            CAPTURE_SETTINGS | own_pod(env=env(OTEL_LOG_USER_PROMPTS="1")),
+        ),
+        "Harness's key moved from its URL to the provider": (
+            harness_secret("OPENAI_API_KEY", url="https://a.example.com"),
+            harness_secret("OPENAI_API_KEY"),
+        ),
+        "Harness's key moved to another provider": (
+            harness_secret("ANTHROPIC_API_KEY"),
+            harness_secret("OPENAI_API_KEY"),
+        ),
+        "Harness's key released to a model's own host": (
+            harness_secret("OPENAI_API_KEY", "https://a.example.com"),
+            harness_secret("OPENAI_API_KEY", "https://a.example.com", url="https://a.example.com"),
+        ),
+        "provider's key for a Harness without a gateway": (
+            sandbox(),
+            rewritten(
+                sandbox(),
+                substrate="env: [{name: ANTHROPIC_API_KEY, credentialRef: {name: a, key: a}}]\n  substrate",
+            ),
+        ),
+        "snapshot locations take effect": (project(substrate={"previewGates": []}), project()),
         "misspelled address corrected": (
             files(model=model(openAI={"baseURL": "https://llm.example.com"})),
             files(model=model(openAI={"baseUrl": "https://llm.example.com"})),
@@ -1764,6 +1826,9 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "exposure": {
+        "mesh policy removed behind a Service with an agent's name": removal(
+            files(more=workload("ops/medic", "default", image=OTHER)), istio_login("ops", {"app": "medic"})
+        ),
         "exception from a default denial": (mesh_rules(name="deny"), mesh_rules(callers("a"))),
         "callers in a second mesh policy": (mesh_rules(callers("a")), mesh_rules(callers("b"), name="more")),
         "mesh policy of an agent removed": removal({}, istio_login("ops", {"kagent": "medic"})),

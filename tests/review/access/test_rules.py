@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from kagent_review.access.grants import Baseline, Grant, Wording
+from kagent_review.access.rbac import EVERYTHING, Rbac
 from kagent_review.access.rules.table import RULES
 from kagent_review.access.steps import MAY_NOT_BE_DEPLOYED, Restriction, Step
 from tests.render.artifacts.archive.archives import ordinary_zip
@@ -18,6 +19,7 @@ from tests.review.access.objects import (
     grant,
     manifest,
     model,
+    parse,
     rule,
     server,
     show,
@@ -342,3 +344,13 @@ def test_only_the_widening_gate_marks_each_widening_line(repo: Repository) -> No
     assert headline.startswith("Access may widen")
     assert "widen" not in details
     assert "(widens)" in run("diff", "--fail-on", "widening", cwd=repo.path).out
+
+
+def test_account_in_an_unknown_namespace_has_the_roles_of_its_namesakes() -> None:
+    assert Rbac(parse([ADMIN])).list_roles(("${TEAM}", "tools"))
+
+
+def test_rule_that_is_too_large_to_expand_allows_everything() -> None:
+    words = " ".join(f"word{number}" for number in range(320))
+    (bound,) = Rbac(parse(grant("a", rule(words, words)))).list_roles(("ops", "tools"))
+    assert bound.permissions == EVERYTHING

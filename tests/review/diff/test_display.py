@@ -11,6 +11,7 @@ from kagent_render.manifests.redaction.display import (
     HIDDEN,
     HIDDEN_NEW,
     Origin,
+    format_command,
     hide_edit,
     hide_phrases,
     hide_values,
@@ -20,6 +21,7 @@ from tests.review.diff.kmcp import kmcp
 from tests.review.diff.v0_agents import repo, review
 from tests.review.inventory.repository import Repository, config
 from tests.running import run
+from tests.tokens import fake_token
 
 __all__ = ["repo"]
 
@@ -279,3 +281,13 @@ def test_unreviewed_files_are_shown_whole_or_by_name(repo: Repository, output: s
 def test_phrase_is_hidden_in_messages_but_not_from_a_reviewer(text: str) -> None:
     assert "tulip" not in hide_phrases(text)
     assert "tulip" in hide_values(text, (), Origin.FILE)
+
+
+def test_token_is_hidden_as_a_key_and_as_an_option() -> None:
+    token = fake_token("ghp_", 36)
+    assert token not in str(hide_values({token: "a"}, ("env",), Origin.FILE))
+    assert token not in str(hide_values([f"--{token}"], ("args",), Origin.FILE))
+
+
+def test_command_line_has_no_password() -> None:
+    assert format_command(["serve", "--password", "a tulip"]) == f"serve --password {HIDDEN}"

@@ -93,6 +93,21 @@ def test_either_of_two_equal_overlays_may_lose_its_deployer(bare: Repository, na
     assert bare.run("diff").json["risks"] == []
 
 
+@pytest.mark.parametrize("holder", ["another agent", "another overlay", "an overlay on top"])
+def test_agent_that_loses_its_deployer_keeps_only_its_own_access(bare: Repository, holder: str) -> None:
+    others = {
+        "another agent": overlay("prod", [agent(uses("k8s_delete_resource"), name="other")]),
+        "another overlay": overlay("dev", **_GAINS["approval"]) | deploy("dev"),
+        "an overlay on top": build("dev", [], "../prod", **_GAINS["approval"]) | deploy("dev"),
+    }
+    bare.write(platform() | overlay("prod") | deploy("prod") | others[holder])
+    bare.commit()
+    bare.write(overlay("prod", **_GAINS["approval"]) | {"cluster/prod.yaml": None})
+    if holder == "an overlay on top":
+        bare.write(overlay("dev", **_GAINS["approval"]))
+    assert "ability" in [risk["rule"] for risk in bare.run("diff").json["risks"]]
+
+
 def test_agent_that_leaves_one_environment_is_named(bare: Repository) -> None:
     extra = [agent(name="extra")]
     bare.write(platform() | overlay("dev", extra) | overlay("prod", extra))
