@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -157,3 +158,28 @@ def test_way_back_stays_for_a_day_despite_later_rollouts_and_outages(store: SqlS
     collect(31, applied=3, serving=3)
     assert collect(54, applied=3, serving=3) == second
     assert not collect(55, applied=3, serving=3)
+
+
+@pytest.mark.parametrize("was_unused", [False, True])
+def test_invalid_lock_keeps_the_templates_of_its_namespace(store: SqlStore, was_unused: bool) -> None:
+    own = template_names(1, "incident-reviewer")
+    timeline = Timeline(store, own, restarts=False)
+    timeline.collect(0, applied=1, serving=1)
+    if was_unused:
+        timeline.collect(1)
+        age_templates(store, 100 * 3600)
+    invalid = AppliedRevision({"metadata": {"namespace": NAMESPACE, "name": "a"}}, None, Mock())
+    timeline.collector.collect(AppliedState("", [invalid]), [], 100 * 3600)
+    assert set(timeline.templates.names[NAMESPACE]) == own
+    # No grace period begins while usage is unknown.
+    assert {record.unused_seconds is not None for record in store.owned_templates().values()} == {was_unused}
+
+
+def test_namesake_in_another_namespace_is_not_ours(store: SqlStore) -> None:
+    own = sorted(template_names(1, "incident-reviewer"))
+    templates = TemplateSubstrate(names={NAMESPACE: list(own), "other": list(own)})
+    served = [agent("reviewer"), replace(agent("researcher"), namespace="other")]
+    settings = Settings().model_copy(update={"cluster_grace": 0})
+    collector = GarbageCollector(templates, store, settings, lambda _: None)
+    collector.collect(AppliedState(), [PairStatus(name, "2", "2", "") for name in served], 0)
+    assert templates.names == {NAMESPACE: [], "other": own}
