@@ -31,12 +31,13 @@ from kagent_render.manifests.config import DEFAULT_OUTPUT, V0_TARGET, V1_TARGET,
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.hub import KUBEAGENTS_GROUP
 from kagent_render.manifests.objects import is_foreign_agent, is_primary, walk_strings
+from kagent_render.manifests.paths import parent_paths
 from kagent_render.manifests.syntax import is_dns_label
 from kagent_render.manifests.v0 import NEW_GROUP, OLD_GROUP, OLD_VERSION
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.projects import OpenedProject, open_directory
 from kagent_render.sources.discovery import Sources, discover_sources
-from kagent_render.sources.files.checkout import CHART_FILE, is_within, parent_paths
+from kagent_render.sources.files.checkout import CHART_FILE, is_within
 from kagent_render.sources.files.parsing import (
     mentions_agent,
     mentions_compiled_version,
@@ -158,10 +159,10 @@ def survey_directory(path: Path, namespace: str | None) -> Survey | None:
     Raises:
         RenderError: Flux or Argo CD objects conflict in a way that projects in this directory cannot resolve.
     """
-    project = (
-        open_directory(RunOptions(path, namespace=namespace, use_cache=False)) if path.is_dir() else None
-    )
-    if project is None or project.config is None:
+    if not path.is_dir():
+        return None
+    project = open_directory(RunOptions(path, namespace=namespace, use_cache=False))
+    if project.config is None:
         return None
     # No output exists yet, so a directory named `rendered` may hold the user's own manifests.
     config = replace(project.config, output=CONFIG_FILE)

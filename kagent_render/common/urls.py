@@ -22,7 +22,7 @@ DEFAULT_PORTS: Final = {"http": 80, "https": 443}
 URL_RULE: Final = "an `http` or `https` URL with a valid host and port, and without spaces, `\\` or `..`"
 """Describes what `parse_url` accepts, for error messages."""
 
-_MAX_PORT: Final = 65535
+MAX_PORT: Final = 65535
 _URL: Final = re.compile(
     r"""
     (?P<scheme> https? ) ://
@@ -79,7 +79,7 @@ def parse_url(text: str) -> Url | None:
     parts = match.groupdict("")
     scheme, host = parts["scheme"].lower(), (parts["name"] or parts["ipv6"]).lower()
     port = int(parts["port"] or DEFAULT_PORTS[scheme])
-    if not 0 < port <= _MAX_PORT or _PARENT_SEGMENT.search(parts["path"]):
+    if not 0 < port <= MAX_PORT or _PARENT_SEGMENT.search(parts["path"]):
         return None
     return Url(scheme, host, port, parts["path"], parts["query"], parts["fragment"])
 

@@ -79,11 +79,10 @@ def _check_fields(agent: Document) -> Iterator[Diagnostic]:
     """Report each field of the wrong type as an error, and each field that we do not convert as a loss."""
     for field, expected in check_shape(agent.value.get("spec"), AGENT_SHAPE, ("spec",)):
         message = f"`{format_pattern(field)}` must be {expected}"
-        yield (
-            report_blocked(agent, field, message, _INVALID_HINT)
-            if expected
-            else _report_dropped(agent, field)
-        )
+        if expected:
+            yield report_blocked(agent, field, message, _INVALID_HINT)
+        else:
+            yield _report_dropped(agent, field)
 
 
 def _check_identity(agent: Document) -> Iterator[Diagnostic]:

@@ -8,7 +8,6 @@ The tag or branch stays in the manifest, so that `kagent-render upgrade` can fol
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -26,6 +25,7 @@ from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.v0 import list_skills
 from kagent_render.migrate.problems import BlockedError
 from kagent_render.sources.files.rewrite import add_styles
+from kagent_render.sources.git.objects import is_object_id
 
 if TYPE_CHECKING:
     from kagent_render.artifacts.resolve import PinResolver
@@ -62,7 +62,7 @@ class Pinner:
     def _pin_git_skill(self, agent: Document, field: FieldPath, skill: Any) -> dict[str, Any]:
         url, ref = skill.get("url") or "", skill.get("ref") or "main"
         git = CommentedMap(url=url, commit=add_styles(ref))
-        if not re.fullmatch(r"[0-9a-f]{40}|[0-9a-f]{64}", ref):  # a full SHA-1 or SHA-256 commit ID
+        if not is_object_id(ref):
             git["commit"] = add_styles(
                 self._look_up(agent, field, lambda: self._resolver.git_commit(url, ref))
             )

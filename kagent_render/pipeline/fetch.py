@@ -229,9 +229,8 @@ def verify_against_locks(source: ArtifactSource, package: Package, locked: Itera
     """
     for selection in locked:
         # The digest of a plugin leaves out the skills that the agent does not use.
-        actual = tree_digest(
-            select_plugin_files(package, selection.skills) if selection.manifest else package
-        )
+        selected = select_plugin_files(package, selection.skills) if selection.manifest else package
+        actual = tree_digest(selected)
         if actual != selection.tree_digest:
             raise digest_mismatch_error(source, selection.tree_digest, actual, package.location)
 

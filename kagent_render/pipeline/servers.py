@@ -92,6 +92,8 @@ def _describe(server: McpServer, index: ObjectIndex) -> ToolServer:
     # kmcp gives an MCPServer a Service of the same name, which a RemoteMCPServer can point to.
     kmcp = index.mcp_servers.get(("MCPServer", service[1], service[0])) if service else None
     deployment = kmcp.spec["deployment"] if kmcp and kmcp.spec.get("transportType") != "http" else {}
+    program = deployment.get("cmd")
+    command = format_command([program, *deployment.get("args", ())]) if program else ""
     return ToolServer(
         *server.identity,
         url=server.url,
@@ -99,9 +101,7 @@ def _describe(server: McpServer, index: ObjectIndex) -> ToolServer:
         verifies_tls=not (server.tls and server.tls.disable_verify),
         headers=headers,
         service=service,
-        command=format_command([deployment["cmd"], *deployment.get("args", ())])
-        if deployment.get("cmd")
-        else "",
+        command=command,
     )
 
 

@@ -4,8 +4,8 @@ A reviewer who sees `commit: 4f2a...  # v1.2.3` reads the comment, but the commi
 come from a fork. So for each pin that names an exact release, we check that the publisher's tag points to the
 pinned version. A branch, or a tag such as `1.2`, is expected to move, and proves nothing.
 
-Rendering never downloads a Harness's image, so we also check that it exists and has the expected runtime. A
-pin that we could not check is reported as such.
+Rendering looks only at an image that is new, so we also check that each Harness's image exists and has the
+expected runtime. A pin that we could not check is reported as such.
 """
 
 from __future__ import annotations

@@ -21,8 +21,9 @@ from typing import Final, NamedTuple
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, get_list, image_repository, walk_fields, walk_strings
+from kagent_render.manifests.paths import parent_paths
 from kagent_render.sources.builds.secrets import NAME_HASH
-from kagent_render.sources.files.checkout import is_kustomization, is_within, parent_paths, resolve_path
+from kagent_render.sources.files.checkout import is_kustomization, is_within, resolve_path
 from kagent_render.sources.files.parsing import parse_values
 from kagent_review.inventory.links.graph import ObjectGraph
 from kagent_review.inventory.links.routes import pod_template

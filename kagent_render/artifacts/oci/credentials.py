@@ -2,7 +2,8 @@
 
 If `docker pull` works for the user, fetching a private skill should work too. However, a manifest can name
 any registry, and some helpers return the same password for every host. We detect such a helper by asking it
-about a host that does not exist, and mark its answer as not scoped, so that `client.py` withholds it.
+about a host that does not exist, and mark its answer as not scoped, so that `client.py` withholds it from a
+registry that the user does not trust.
 """
 
 from __future__ import annotations

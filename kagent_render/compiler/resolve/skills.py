@@ -14,9 +14,9 @@ from __future__ import annotations
 import unicodedata
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from enum import Enum
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
+from kagent_render.common.diagnostics.model import SEVERITY_ORDER, Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import value_class
 from kagent_render.compiler.model.bundle import ResolvedSkill
@@ -38,8 +38,6 @@ if TYPE_CHECKING:
 
 Packages = Mapping[ArtifactSource, Package | LockedContent | ArtifactError]
 """For each artifact: its files, or what the existing output knows about it, or why we have neither."""
-
-_SEVERITY_ORDER: Final = (Severity.ERROR, Severity.WARNING, Severity.INFO)
 
 
 class SkillDelivery(Enum):
@@ -264,7 +262,7 @@ class _ArtifactPinner:
             path = field if finding.skill_index is None else (*selection, finding.skill_index)
             groups.setdefault((finding.reason, path), []).append(finding)
         for (reason, path), group in groups.items():
-            worst = min(group, key=lambda finding: _SEVERITY_ORDER.index(finding.severity))
+            worst = min(group, key=lambda finding: SEVERITY_ORDER.index(finding.severity))
             message = "; ".join(finding.message for finding in group)
             hint = worst.hint or next((finding.hint for finding in group if finding.hint), None)
             if not worst.is_error:

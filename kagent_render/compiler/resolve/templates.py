@@ -201,7 +201,7 @@ class _Resolver:
             self._report_missing(Reason.MODEL_CONFIG_NOT_FOUND, "ModelConfig", name, field, models)
             return None
         self._record_object(model)
-        # A review makes up an empty object for one that it cannot find. That has nothing to resolve.
+        # kagent's controller may use a model that is not in Git. Its empty stand-in has nothing to resolve.
         if is_stand_in(model.document):
             return None
         provider = self._providers.get(model.ref) or self._resolve_provider(model)

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping
 from typing import Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.urls import parse_origin
+from kagent_render.common.urls import MAX_PORT, parse_origin
 from kagent_render.common.values import value_class
 from kagent_render.manifests.packages.oci_errors import OciError, fetch_error
 
@@ -110,7 +110,7 @@ def _split_registry(name: str) -> tuple[str, str]:
 def _parse_host(registry: str) -> str:
     host = canonical_host(registry.lower())
     match = _HOST.fullmatch(host)
-    if not match or len(host) > _MAX_NAME_LENGTH or not 0 < int(match[1] or 443) <= 65535:
+    if not match or len(host) > _MAX_NAME_LENGTH or not 0 < int(match[1] or 443) <= MAX_PORT:
         raise _malformed_error(f"`{sanitize_text(registry)}` is not a registry")
     return host
 

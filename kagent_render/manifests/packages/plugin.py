@@ -160,9 +160,7 @@ def _check_skills_directory(package: Package) -> Iterator[ContentProblem]:
             "`skills` is not a directory, so no skill is loaded",
             severity=Severity.WARNING,
         )
-    elif not package.has_directory(_SKILLS) and any(
-        path.partition("/")[0] == _SKILLS for path in package.outside
-    ):
+    elif not package.has_directory(_SKILLS) and any(map(_is_in_skills, package.outside)):
         yield ContentProblem(
             Reason.SKILL_INVALID,
             "`skills` links to a path outside the plugin, so no skill is loaded",
@@ -238,6 +236,10 @@ def _first_problem_per_skill(package: Package, chosen: set[str]) -> Iterator[tup
         parent, _, name = path.removesuffix(f"/{SKILL_FILE}").rpartition("/")
         if path.endswith(f"/{SKILL_FILE}") and parent == _SKILLS and name not in chosen:
             yield name, f"`{SKILL_FILE}` links to a path outside the plugin"
+
+
+def _is_in_skills(path: str) -> bool:
+    return path.partition("/")[0] == _SKILLS
 
 
 def _is_skill(package: Package, name: str) -> bool:

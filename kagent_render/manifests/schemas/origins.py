@@ -10,6 +10,7 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
+from kagent_render.common.urls import MAX_PORT
 from kagent_render.manifests.schemas.base import CustomMessage, NoUserinfo, Sensitive, StringCheck
 
 _LABEL_END: Final = "([-a-z0-9]{0,61}[a-z0-9])?"
@@ -18,7 +19,6 @@ _HOST_AND_PORT: Final = rf"({_SUBDOMAIN})*[a-z]{_LABEL_END}(:[1-9][0-9]{{0,4}})?
 """Matches `api.example.com:8443`. The last label starts with a letter, which rules out an IP address."""
 _ORIGIN: Final = rf"^https?://(\*\.{_SUBDOMAIN})?{_HOST_AND_PORT}$"
 _EXACT_ORIGIN: Final = rf"^https?://{_HOST_AND_PORT}$"
-_MAX_PORT: Final = 65535
 FORBIDDEN_HEADERS: Final = [
     *("connection", "content-length", "cookie", "host", "keep-alive", "proxy-authenticate"),
     *("proxy-authorization", "te", "trailer", "transfer-encoding", "upgrade"),
@@ -39,7 +39,7 @@ Origin = Annotated[
     NoUserinfo,
     StringCheck(
         "an origin must consist of `http://` or `https://`, a lowercase DNS name and an optional port",
-        is_valid=lambda text: bool(re.fullmatch(_ORIGIN, text)) and split_origin(text)[1] <= _MAX_PORT,
+        is_valid=lambda text: bool(re.fullmatch(_ORIGIN, text)) and split_origin(text)[1] <= MAX_PORT,
         hint="write `https://api.example.com` or `https://*.example.com`, without a path or an IP address",
         schema={"pattern": _ORIGIN},
     ),
@@ -66,7 +66,7 @@ ExactOrigin = Annotated[
     NoUserinfo,
     StringCheck(
         "the URL must consist of `http://` or `https://`, one lowercase DNS name and an optional port",
-        is_valid=lambda text: bool(re.fullmatch(_EXACT_ORIGIN, text)) and split_origin(text)[1] <= _MAX_PORT,
+        is_valid=lambda text: bool(re.fullmatch(_EXACT_ORIGIN, text)) and split_origin(text)[1] <= MAX_PORT,
         hint="write `https://api.example.com`, without a path, a wildcard or an IP address",
         schema={"pattern": _EXACT_ORIGIN},
     ),

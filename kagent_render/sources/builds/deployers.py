@@ -28,7 +28,7 @@ from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.common.values import fingerprint
 from kagent_render.manifests.objects import PRIMARY_KINDS, SUPPORTING_KINDS, get_field
-from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
 from kagent_render.sources.builds.built import (
     build_diagnostic,
     build_warning,
@@ -41,7 +41,6 @@ from kagent_render.sources.files.checkout import (
     KUSTOMIZATION_NAMES,
     Checkout,
     is_kustomization,
-    parent_paths,
     resolve_path,
 )
 from kagent_render.sources.files.parsing import mentions_deployer

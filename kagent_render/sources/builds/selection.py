@@ -32,14 +32,14 @@ from kagent_render.manifests.objects import (
     walk_keys_and_strings,
     walk_strings,
 )
-from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
 from kagent_render.sources.builds.builder import Builder, as_skipped
 from kagent_render.sources.builds.built import BuildError
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.helm import ChartBuild
 from kagent_render.sources.builds.kustomize import BuildPlan
 from kagent_render.sources.builds.releases import check_releases, read_listed
-from kagent_render.sources.files.checkout import Checkout, is_within, parent_paths, resolve_path
+from kagent_render.sources.files.checkout import Checkout, is_within, resolve_path
 from kagent_render.sources.files.parsing import ParsedFile, mentions_primary_group
 
 _NOUNS: Final = {"kustomize": "kustomization", "flux": "Flux Kustomization", "argocd": "Argo CD Application"}

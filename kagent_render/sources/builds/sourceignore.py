@@ -15,7 +15,8 @@ from collections.abc import Callable, Sequence
 from functools import cache, lru_cache
 from typing import Final
 
-from kagent_render.sources.files.checkout import Checkout, is_within, parent_paths
+from kagent_render.manifests.paths import parent_paths
+from kagent_render.sources.files.checkout import Checkout, is_within
 
 _FLUX_IGNORED_BY_DEFAULT: Final = """
     .github/ .circleci/ .travis.yml .gitlab-ci.yml appveyor.yml .drone.yml cloudbuild.yaml

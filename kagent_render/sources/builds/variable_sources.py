@@ -21,10 +21,10 @@ from dataclasses import dataclass, field
 
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
+from kagent_render.manifests.paths import parent_paths
 from kagent_render.sources.builds.built import BuildError
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.output import BuildOutputReader
-from kagent_render.sources.files.checkout import parent_paths
 
 
 @dataclass

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import posixpath
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import cached_property, lru_cache
 from typing import Final, Protocol
@@ -22,6 +22,7 @@ from kagent_render.common.formats.yaml_reader import (
 from kagent_render.common.fs import MAX_READ_BYTES, Listing, Reader, ReadError
 from kagent_render.common.values import group_by
 from kagent_render.manifests.objects import as_yaml, unwrap_lists
+from kagent_render.manifests.paths import parent_paths
 from kagent_render.sources.files.readers import WorkTree
 
 KUSTOMIZATION_NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
@@ -47,13 +48,6 @@ def resolve_path(directory: str, name: str) -> str | None:
 def is_within(path: str, directory: str) -> bool:
     """Return whether `path` is `directory` or lies below it."""
     return not directory or f"{path}/".startswith(f"{directory}/")
-
-
-def parent_paths(path: str) -> Iterator[str]:
-    """Yield the directories that contain `path`, from the innermost to the top of the repository."""
-    while path:
-        path = posixpath.dirname(path)
-        yield path
 
 
 class BuildCache(Protocol):

@@ -18,10 +18,7 @@ from typing import Final
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields, walk_strings
-from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.sources.files.checkout import (
-    parent_paths,
-)
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
 from kagent_render.sources.files.parsing import (
     mentions_agent,
     mentions_kagent,

@@ -18,12 +18,10 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import group_by
 from kagent_render.manifests.objects import walk_fields
+from kagent_render.manifests.paths import parent_paths
 from kagent_render.sources.builds.built import split_stream
 from kagent_render.sources.builds.releases import is_kagent_chart
-from kagent_render.sources.files.checkout import (
-    Checkout,
-    parent_paths,
-)
+from kagent_render.sources.files.checkout import Checkout
 from kagent_render.sources.files.parsing import (
     mentions_agent,
     mentions_compiled_version,

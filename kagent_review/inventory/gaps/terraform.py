@@ -19,10 +19,8 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
-from kagent_render.sources.files.checkout import (
-    parent_paths,
-    resolve_path,
-)
+from kagent_render.manifests.paths import parent_paths
+from kagent_render.sources.files.checkout import resolve_path
 from kagent_review.inventory.blobs import has_kagent_text
 from kagent_review.inventory.gaps.expansion import Definitions, Expansion, expand
 from kagent_review.inventory.gaps.repository import SearchedRepository

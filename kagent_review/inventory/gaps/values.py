@@ -15,12 +15,9 @@ from typing import Final
 
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, walk_fields
+from kagent_render.manifests.paths import parent_paths
 from kagent_render.sources.builds.releases import is_kagent_chart
-from kagent_render.sources.files.checkout import (
-    CHART_FILE,
-    is_kustomization,
-    parent_paths,
-)
+from kagent_render.sources.files.checkout import CHART_FILE, is_kustomization
 from kagent_render.sources.files.parsing import (
     parse_values,
 )

@@ -27,18 +27,14 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.json import text_digest
 from kagent_render.common.values import fingerprint
 from kagent_render.manifests.objects import get_field, get_list, walk_strings
-from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND
+from kagent_render.manifests.paths import CONFIG_API_VERSION, CONFIG_KIND, parent_paths
 from kagent_render.sources.builds.built import (
     split_stream,
 )
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.helm import FetchChart
 from kagent_render.sources.builds.secrets import without_comments
-from kagent_render.sources.files.checkout import (
-    Checkout,
-    parent_paths,
-    resolve_path,
-)
+from kagent_render.sources.files.checkout import Checkout, resolve_path
 from kagent_review.inventory.blobs import (
     Blob,
     Blobs,

@@ -28,6 +28,8 @@ from kagent_render.manifests.objects import admits_other_namespaces, check_tool_
 from kagent_render.manifests.redaction.credentials import contains_credential
 from kagent_render.manifests.v0_fields import SPEC_FIELDS, find_unknown_fields
 
+_COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
+
 
 def check_types(agent: Document) -> Iterator[Diagnostic]:
     """Yield errors that prevent reading a kagent 0.x agent, such as a field of the wrong type."""
@@ -84,11 +86,7 @@ def check_dependencies(agent: Document, uses: Sequence[Use]) -> Iterator[Diagnos
 def _find_unpinned_sources(agent: Document) -> Iterator[FieldPath]:
     for field, _, skill in v0.list_skills(agent):
         # An image is pinned by `@sha256:...`, and a Git source by a full SHA-1 or SHA-256 commit ID.
-        is_pinned = (
-            "@" in skill
-            if isinstance(skill, str)
-            else re.fullmatch(r"[0-9a-f]{40}|[0-9a-f]{64}", skill.get("ref") or "")
-        )
+        is_pinned = "@" in skill if isinstance(skill, str) else _COMMIT.fullmatch(skill.get("ref") or "")
         if not is_pinned:
             yield field
     field = ("spec", "byo", "deployment", "image")

@@ -27,13 +27,13 @@ from kagent_render.manifests.schemas.base import (
     StringCheck,
     exactly_one,
 )
+from kagent_render.manifests.syntax import ENV_NAME
 
 _QUANTITY: Final = (
     r"^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))"
     r"(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$"
 )
 """Matches a Kubernetes quantity, such as `1Mi`, `500m` or `1e3`."""
-_ENV_NAME: Final = re.compile("[ -<>-~]+")
 
 ENV_SOURCES: Final = ("configMapKeyRef", "fieldRef", "fileKeyRef", "resourceFieldRef", "secretKeyRef")
 """The mutually exclusive fields of `valueFrom`."""
@@ -41,7 +41,7 @@ VariableName = Annotated[
     str,
     StringCheck(
         "a variable name must contain only printable ASCII characters other than `=`",
-        is_valid=lambda name: _ENV_NAME.fullmatch(name) is not None,
+        is_valid=lambda name: ENV_NAME.fullmatch(name) is not None,
         hint="use letters, digits and `_`",
         schema={"pattern": "^[ -<>-~]+$"},
     ),
