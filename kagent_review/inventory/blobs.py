@@ -58,7 +58,8 @@ def walk_texts(value: object) -> Iterator[str]:
 
 def join_texts(value: object) -> str:
     """Return the results of `walk_texts` on separate lines, for a search that also applies to plain text."""
-    return "\n".join(walk_texts(value))
+    # Searches decode YAML's escapes, so a backslash directly before our line break would join two words.
+    return "\n".join(f"{text} " if text.endswith("\\") else text for text in walk_texts(value))
 
 
 def has_kagent_text(value: object) -> bool:

@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields, walk_strings
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.files.checkout import (
@@ -124,9 +124,13 @@ def _check_resource_set(
     may_install_kagent = "HelmRelease" in text and has_kagent_text(text)
     if not repository.is_related(text) and not may_install_kagent:
         return None
-    return _describe_generator(
-        repository, document, [[body, sorted(digest_units(inputs))]], providers=providers
-    )
+    # With a selector, a provider's name or labels can put it to use although its `spec` stays the same.
+    if any(get_field(entry, "selector") for entry in get_list(body, "spec", "inputsFrom")):
+        for provider in providers:
+            labels = as_mapping(get_field(provider.value, "metadata", "labels"))
+            inputs.append([provider.ref.name, sorted(labels.items()), provider.value.get("spec")])
+    units = [[body, sorted(digest_units(inputs))]]
+    return _describe_generator(repository, document, units, providers=providers)
 
 
 def _find_input_providers(resource_set: Document, objects: Iterable[Document]) -> list[Document]:

@@ -59,8 +59,8 @@ _AGENT_KEY: Final = re.compile(
     r"systemMessage|toolNames|modelConfig(Ref|Name)?|a2aConfig|remoteM(CP|cp)Servers?|kagent"
 )
 """Matches the keys with which Helm values describe an agent, or attach something to one."""
-_AGENT_TEXT: Final = re.compile(r"kagent\.dev/v\d|kagent-tool-server")
-"""Matches an API version such as `kagent.dev/v1alpha2`, or the name of kagent's own MCP server."""
+_AGENT_TEXT: Final = re.compile(rf"kagent\.dev/v\d|kagent-tool-server|'({_AGENT_KEY.pattern})':")
+"""Matches `kagent.dev/v1alpha2`, the name of kagent's own MCP server, or `'toolNames':` in unparsed text."""
 _SECRET_KIND: Final = re.compile(r"""(?m)^[\s{-]{0,4}["']?kind["']?: *["']?Secret\b""")
 """Matches `kind: Secret` in YAML or JSON, unless it is indented as deeply as a reference would be."""
 _NAME: Final = re.compile(r"""\bname["']?: *["']?([\w.-]*)""")

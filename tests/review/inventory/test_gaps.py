@@ -11,6 +11,8 @@ from kagent_render.manifests.packages.oci_errors import OciError
 from kagent_render.sources.builds import programs
 from kagent_render.sources.builds.releases import RemoteChart
 from kagent_review.inventory import charts
+from kagent_review.inventory.blobs import ParsedBlob
+from kagent_review.inventory.kinds.base import describes_agents
 from tests.render.migrate.samples import MODEL, agent, tool
 from tests.review.inventory.charts import application, resource, with_flux
 from tests.review.inventory.covered import CLERK, PROMPT, RELEASE_TF, client, edit
@@ -248,3 +250,24 @@ def test_deeply_nested_chart_index_is_one_error(monkeypatch: pytest.MonkeyPatch)
 def test_edit_beside_a_secret_is_shown(bare: Repository, files: dict[str, Any]) -> None:
     shown = edit(bare, files).out.replace('"after":', "")
     assert ("hunter2" in shown, "after" in shown) == (False, True)
+
+
+def test_label_that_makes_a_selector_match_a_provider_is_risky(bare: Repository) -> None:
+    selector = {"selector": {"matchLabels": {"stage": "after"}}}
+    inputs = resource(OPERATOR, "ResourceSetInputProvider", "b", defaultValues={"role": "admin"})
+    inputs["metadata"]["labels"] = {"stage": "before"}
+    resource_set = resource(OPERATOR, "ResourceSet", "a", resourcesTemplate=agent(), inputsFrom=[selector])
+
+    assert edit(bare, {"a.yaml": resource_set, "b.yaml": inputs}).json["risky"]
+
+
+def test_backslash_at_the_end_of_a_value_does_not_hide_the_next_one() -> None:
+    blob = ParsedBlob(["a\\", "kagent", "b\\", "tools"])
+
+    assert blob.mentions_kagent
+    assert "tools" in blob.names
+
+
+@pytest.mark.parametrize("values", [b"a: 1\n---\n'toolNames': [a]", {"helper": "{'toolNames': ['a']}"}])
+def test_quoted_key_in_unparsed_values_describes_an_agent(values: object) -> None:
+    assert describes_agents(values)
