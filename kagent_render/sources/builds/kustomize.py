@@ -146,7 +146,7 @@ class Planner:
         written = self._read(plan) if self.checkout.exists(path) else None
         value = dict(written.value) if written else {}
         if plan.errors:
-            # Guess what an read_errors kustomization includes, to decide whether it affects any agent.
+            # Guess what an invalid kustomization includes, to decide whether it affects any agent.
             value = {"resources": re.findall(r"[\w./-]+", self.checkout.peek(path).decode(errors="replace"))}
         spellings = {name.casefold(): name for name in value}
 

@@ -420,12 +420,11 @@ def check_releases(
     for document in (document for path in paths for document in checkout.documents(path)):
         for release in read_releases(checkout, document, find=lambda *_: ()):
             chart = release.chart
-            is_locked = any(_is_built_by(release, entry, checkout) for entry in entrypoints)
-            if (
-                isinstance(chart, str)
-                and not is_locked
-                and any(mentions_agent(checkout.peek(path)) for path in checkout.files(chart))
+            if not isinstance(chart, str) or any(
+                _is_built_by(release, entry, checkout) for entry in entrypoints
             ):
+                continue
+            if any(mentions_agent(checkout.peek(path)) for path in checkout.files(chart)):
                 yield document.diagnostic(
                     Reason.BUILD_UNSUPPORTED,
                     ("kind",),

@@ -83,11 +83,9 @@ class VariableSources:
             if not build.plan.errors and self.finder.defines(build.plan, {name}):
                 self.inputs |= build.plan.inputs
                 try:
-                    yield from (
-                        (self._closeness(build.path), document)
-                        for document in self.output.read(build)
-                        if self._matches(document, kind, name)
-                    )
+                    for document in self.output.read(build):
+                        if self._matches(document, kind, name):
+                            yield self._closeness(build.path), document
                 except BuildError:
                     # The inventory reports that build on its own. A lock must not guess its variables.
                     if not self.finder.for_inventory:

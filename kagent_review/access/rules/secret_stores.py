@@ -70,13 +70,12 @@ def _list_store_items(producer: Document, secret_key: str) -> list[object]:
 
 def _identify_store_item(item: object) -> list[str]:
     """Return the settings that choose an item in a store, such as `key=prod/openai`."""
-    # Another `version` is a rotation, and fields such as `decodingStrategy` only say how the value is read.
-    ignored = re.compile("version|Strategy|Policy")
-    return sorted(
-        f"{field[-1]}={text}"
-        for field, text in walk_fields(item, ("",))
-        if not ignored.search(str(field[-1]))
-    )
+    settings = []
+    for field, text in walk_fields(item, ("",)):
+        # Another `version` is a rotation, and fields such as `decodingStrategy` only say how it is read.
+        if not re.search("version|Strategy|Policy", str(field[-1])):
+            settings.append(f"{field[-1]}={text}")
+    return sorted(settings)
 
 
 def _name_store_item(item: object) -> str:
