@@ -1,4 +1,9 @@
-"""Threads, a clock and error reporting for background work, which has no caller to return an error to."""
+"""Threads, a clock and error reporting for background work, which has no caller to return an error to.
+
+A job such as renewing leases must outlast a database outage, without logging the same error on every attempt.
+`PeriodicJob` repeats a function on a thread, and `FailureLog` catches its errors and limits how often they
+are logged.
+"""
 
 from __future__ import annotations
 

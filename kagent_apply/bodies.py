@@ -1,4 +1,9 @@
-"""Read the bodies of requests at a bounded cost, on every listener."""
+"""Read the bodies of requests at a bounded cost, on every listener.
+
+A client can exhaust the server's memory with a large body, with a small one that parses into very many
+objects, or with many requests that it never finishes. `read_json_body` checks for the first two before
+anything is parsed, and `NewestRequests` limits the third.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Quote the errors of other programs without their credentials, and log each one in full."""
+"""Quote the errors of other programs without their credentials, and log each one in full.
+
+When Substrate or the database fails, its own message is usually the only clue to the cause. But that text can
+be very long, can repeat on every retry, and can include a password or a signed URL. `report_cause` redacts
+it, logs it at most once an hour, and returns a shortened line for our own error.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +34,13 @@ REDACTED: Final = "(withheld)"
 _SECRET_ASSIGNMENT: Final = re.compile(
     r"(password|passwd|secret|token|api[_-]?key|signature|credential|\bsig)=[^\s&;,'\"]+", re.IGNORECASE
 )
+"""Matches `password=hunter2` in a connection string, or `sig=abc` in a signed URL."""
 _IMAGE_DIGEST: Final = re.compile(r"(@sha256:[0-9a-f]{64})")
 _AUTH_HEADER: Final = re.compile(
     r"\b(Bearer|Basic)\s+(?!(?:authentication|authorization|credentials)\b)[A-Za-z0-9._~+/-]{8,}=*",
     re.IGNORECASE,
 )
+"""Matches `Bearer eyJhbGciOi`, but not prose such as "Basic authentication failed"."""
 
 REPEAT_AFTER_SECONDS: Final = 3600.0
 

@@ -1,4 +1,8 @@
-"""The exceptions of the public API."""
+"""The exceptions of the public API.
+
+Catch ApplyError to handle all of them. Each has a message that says what is wrong and may have a hint that
+says what to do. The command line prints both, and exits with the class's `exit_code`.
+"""
 
 
 class ApplyError(Exception):

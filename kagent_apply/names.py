@@ -1,4 +1,9 @@
-"""Resolve and shorten the names of agents."""
+"""Resolve and shorten the names of agents.
+
+An agent's full name is `namespace/harness/template`, which the code calls a pair. People rarely need all of
+it, so `ops/python/helper` can also be given as `helper`, `ops/helper` or `python/helper`, as long as only one
+agent matches.
+"""
 
 from __future__ import annotations
 

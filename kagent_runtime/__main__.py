@@ -1,4 +1,8 @@
-"""The `kagent-runtime` command."""
+"""The `kagent-runtime` command, which is the program in our runtime image.
+
+The runtime's libraries are an optional extra, so they are imported only after the arguments are parsed. That
+lets `--help` work without them, and turns a missing library into a hint about what to install.
+"""
 
 import argparse
 import atexit

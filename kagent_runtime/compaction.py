@@ -1,4 +1,12 @@
-"""Shorten a conversation if the provider rejects it as too large, or if `compaction` settings require it."""
+"""Shorten a conversation if the provider rejects it as too large, or if `compaction` settings require it.
+
+Every request repeats the whole conversation, which eventually outgrows the model's context window.
+`compact_if_due` acts beforehand, at the limits that the Harness sets, and changes nothing unless it gets a
+summary. `shrink` acts after a rejection, when the turn cannot continue otherwise, so it may also cut tool
+results and drop turns without a summary.
+
+Sizes are in characters, because the runtime does not have the model's tokenizer.
+"""
 
 from __future__ import annotations
 
@@ -58,18 +66,21 @@ class Compactor:
         smaller, target = history.duplicate(), history.size // 2
         longest = max(len(str(getattr(part, "content", ""))) for part in smaller.messages[-1].parts)
         result_length = max(longest // 3, _MIN_RESULT_LENGTH)
+        # The latest results alone exceed the target, so removing older messages cannot be enough.
         if measure(smaller.messages[-1:]) > target:
             smaller.shorten_results(result_length, latest=True)
+        # Each further step loses more, so it is taken only while less than a fifth has been saved.
         if smaller.size > history.size * 0.8:
             smaller.shorten_results(_OLD_RESULT_LENGTH)
         if smaller.size > history.size * 0.8:
+            # Recent messages get two thirds of the target, and the summary gets at most the rest.
             if removed := smaller.remove_oldest(target * 2 // 3):
                 length = min(target // 3, (len(history.summary) + measure(removed)) // 2, _MAX_SUMMARY_LENGTH)
                 summary = await self._summarize(
                     model, history.summary, removed, history.size * 3 // 4, length, is_urgent=True
                 )
                 smaller.summary = summary or f"{shorten(history.summary, length)}\n{_DROPPED}".strip()
-            else:
+            else:  # Only the prompt, the latest step and an earlier summary are left.
                 smaller.shorten_results(result_length, latest=True)
                 smaller.summary = shorten(smaller.summary, max(len(smaller.summary) // 3, len(_DROPPED)))
         is_smaller = len(smaller.messages) < len(history.messages) or smaller.size < history.size * 0.95
@@ -87,9 +98,11 @@ class Compactor:
             # The prompt, the tools and the retained messages can exceed the threshold by themselves.
             if (measure(messages) - kept) / _CHARACTERS_PER_TOKEN >= tokens * _USEFUL_SHARE:
                 return kept
+        # The turns that the previous summary left in place do not count towards the interval.
         overlap = settings.overlap_size if history.summary else 0
         if settings.interval and len(turns) > settings.interval + overlap:
-            return measure(messages[turns[-1 - settings.overlap_size :][0] :])
+            kept_turns = turns[-1 - settings.overlap_size :]
+            return measure(messages[kept_turns[0] :])
         return None
 
     async def _summarize(
@@ -104,7 +117,8 @@ class Compactor:
     ) -> str:
         """Summarize the `removed` messages in at most `length` characters. Return "" on failure.
 
-        If `is_urgent`, the messages are dropped even without a summary. A rate limit then fails the turn.
+        The model reads the previous `summary` and the messages, cut to `limit` characters in all. If
+        `is_urgent`, the messages are dropped even without a summary. A rate limit then fails the turn.
         """
         if length <= len(_DROPPED):
             return ""

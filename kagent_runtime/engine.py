@@ -1,4 +1,12 @@
-"""The interface between the actor's gRPC server and an engine, the code that answers each message."""
+"""The interface between the actor's gRPC server and an engine, the code that answers each message.
+
+The server knows about tasks and events, and the engine knows about models and tools. For each message, the
+server passes a `Turn` to `Engine.run`, and the engine streams its reply and tool calls through the turn's
+callbacks. `run` returns when the reply is complete, raises ApprovalRequiredError to pause, or raises
+TurnError to fail.
+
+The module ends with what both sides share: the paths in the data directory, redaction and durable writes.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +17,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from types import MappingProxyType
 from typing import Final, Protocol
 
 from kagent_runtime.errors import ActorError
@@ -26,6 +35,7 @@ MAX_CALLS_PER_TURN: Final = 200
 
 _MAX_NOTICE_LENGTH: Final = 500
 _SECRET_NAME: Final = re.compile(r"(KEY|TOKEN|SECRET|PASSWORD|CREDENTIAL)S?(?![A-Z])")
+"""Matches the names of variables such as `OPENAI_API_KEY` or `DB_SECRETS`, but not `KEYBOARD`."""
 _MIN_SECRET_LENGTH: Final = 8
 """The minimum length of a credential to redact.
 
@@ -169,8 +179,7 @@ class Engine(Protocol):
 class EchoEngine:
     """Replies with the text of each message. It needs no model and starts quickly."""
 
-    def __init__(self) -> None:
-        self.skills: Mapping[str, str] = {}
+    skills: Mapping[str, str] = MappingProxyType({})
 
     async def run(self, turn: Turn) -> None:
         """Repeat the message."""
@@ -202,8 +211,10 @@ def redact(text: str) -> str:
     """
     values = (value.strip() for name, value in os.environ.items() if _SECRET_NAME.search(name))
     secrets = {value.removeprefix("Bearer ") for value in values}
+    # One secret may contain another, so the longest goes first.
     for secret in sorted(secrets, key=len, reverse=True):
         if len(secret) >= _MIN_SECRET_LENGTH:
+            # An exception may quote the value with escapes, such as `\n` for a line break.
             text = text.replace(secret, "[redacted]").replace(repr(secret)[1:-1], "[redacted]")
     return text
 
@@ -224,6 +235,7 @@ def write_durably(path: Path, data: bytes) -> None:
         file.flush()
         os.fsync(file.fileno())
     partial.replace(path)
+    # The rename survives a crash only once the directory is flushed too.
     directory = os.open(path.parent, os.O_RDONLY)
     try:
         os.fsync(directory)

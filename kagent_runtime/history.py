@@ -1,5 +1,13 @@
 """An agent's saved conversation, in one format for all engines.
 
+A conversation is a list of pydantic-ai messages. A `ModelRequest` holds the user's prompt or the results of
+tool calls, and a `ModelResponse` holds the model's text and calls. A turn runs from one prompt to the next:
+
+    prompt, response with calls, results, response with the reply
+
+`History` saves that list, appends to it, and offers the edits with which `recovery.py` and `compaction.py`
+make a rejected request acceptable.
+
 Only the model reads this copy of the conversation. Users see the task logs, which are never shortened.
 """
 
@@ -30,7 +38,7 @@ from pydantic_ai.messages import (
 from kagent_runtime.engine import TurnError, write_durably
 from kagent_runtime.protocol import parse_arguments
 from kagent_runtime.protocol.attachments import MAX_FILES, Files, find_labels
-from kagent_runtime.replay import CONTINUED, PastTurn, withdrawn_result
+from kagent_runtime.replay import CONTINUED, NOT_APPROVED, PastTurn, withdrawn_result
 from kagent_runtime.tools import legal_name, shorten
 
 _MESSAGE: Final = TypeAdapter[ModelMessage](ModelMessage)
@@ -81,6 +89,7 @@ class History(BaseModel):
         except ValidationError:
             message = f"the history file {path.name} is corrupt"
             raise TurnError("STORAGE_FAILED", message, "start a new conversation") from None
+        # If the process died while it streamed a reply, keep the text that the user has already seen.
         partial = path.with_suffix(_PARTIAL_REPLY)
         if partial.exists() and history.messages and isinstance(history.messages[-1], ModelRequest):
             history.add_response(ModelResponse([TextPart(partial.read_text("utf-8", "replace"))]))
@@ -91,12 +100,13 @@ class History(BaseModel):
         if list(self.files) != self._saved_labels:
             write_durably(path.with_suffix(_FILES_SUFFIX), _FILES.dump_json(self.files))
             self._saved_labels = list(self.files)
-        known = self._encoded
         encoded = [
-            known.get(id(message)) or (message, _MESSAGE.dump_json(message)) for message in self.messages
+            self._encoded.get(id(message)) or (message, _MESSAGE.dump_json(message))
+            for message in self.messages
         ]
         self._encoded = {id(entry[0]): entry for entry in encoded}
         fields = self.model_dump_json(exclude={"messages"}).encode()
+        # Splice the cached messages into the JSON object of the other fields, in place of its `{`.
         write_durably(path, b'{"messages":[%b],%b' % (b",".join(data for _, data in encoded), fields[1:]))
         path.with_suffix(_PARTIAL_REPLY).unlink(missing_ok=True)
 
@@ -109,7 +119,7 @@ class History(BaseModel):
         self._forget_unanswered()
         for call in self.open_calls():
             if call.tool_call_id in self.paused:
-                self.add_result(call, "This call lacks the user's approval and was not completed.", "denied")
+                self.add_result(call, NOT_APPROVED, "denied")
         self.paused = []
         self.messages.append(ModelRequest([UserPromptPart(text)]))
 
@@ -177,6 +187,7 @@ class History(BaseModel):
     def add_result(self, call: ToolCallPart, text: str, outcome: Outcome) -> None:
         """Record the result of a tool call that the model made in its latest response."""
         part = ToolReturnPart(call.tool_name, _join_surrogates(text), call.tool_call_id, outcome=outcome)
+        # The results of all calls in one response share a single message.
         earlier = self.messages.pop().parts if isinstance(self.messages[-1], ModelRequest) else ()
         self.messages.append(ModelRequest([*earlier, part]))
 
@@ -201,8 +212,9 @@ class History(BaseModel):
         """Return the tool calls of the latest response that have no result yet."""
         parts = list(_parts(self.messages[-2:]))
         answered = {part.tool_call_id for part in parts if isinstance(part, ToolReturnPart)}
-        calls = (part for part in parts if isinstance(part, ToolCallPart))
-        return [call for call in calls if call.tool_call_id not in answered]
+        return [
+            part for part in parts if isinstance(part, ToolCallPart) and part.tool_call_id not in answered
+        ]
 
     def withdraw_input(self) -> None:
         """Remove the prompt or tool results that the provider rejected, so that they are not sent again."""
@@ -291,10 +303,11 @@ class History(BaseModel):
         message and the latest tool calls are always kept.
         """
         starts = self.turns
-        first = starts[
-            bisect_left(starts[:-1], True, key=lambda start: measure(self.messages[start:]) <= size)
-        ]
+        # Find the oldest turn from which the rest fits. If there is none, this gives the current turn.
+        turn = bisect_left(starts[:-1], True, key=lambda start: measure(self.messages[start:]) <= size)
+        first = starts[turn]
         removed, self.messages = self.messages[:first], self.messages[first:]
+        # Message 0 is the prompt. Each following pair is a response and its results, which go together.
         while len(self.messages) > 3 and measure(self.messages) > size and first == starts[-1]:
             removed += self.messages[1:3]
             del self.messages[1:3]

@@ -1,4 +1,9 @@
-"""Check an agent's answer against the JSON Schema in its template's `outputSchema`."""
+"""Check an agent's answer against the JSON Schema in its template's `outputSchema`.
+
+A program that calls such an agent relies on the answer's shape, but not every provider enforces a schema. The
+runtime therefore validates the reply before the caller sees it. If it does not match, the model is told what
+is wrong and asked again, up to three times.
+"""
 
 from __future__ import annotations
 
@@ -54,6 +59,7 @@ async def write_output(
     """
     for retries_left in range(_RETRIES, -1, -1):
         try:
+            # Models often wrap their JSON in a Markdown code fence.
             value = json.loads(reply.strip().removeprefix("```json").strip("`"))
             text = serialize_output(value, output.json_schema)
         except ValueError as error:

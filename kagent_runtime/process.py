@@ -1,4 +1,9 @@
-"""Run the main process of a sandbox (an actor), configured by environment variables."""
+"""Run the main process of a sandbox (an actor), configured by environment variables.
+
+The process loads the engine that KAGENT_CONFIG_JSON selects, and listens on two ports. One serves A2A over
+gRPC to kagent-apply. The other answers `GET /readyz`, and opens last, so a successful probe means that the
+agent can take messages. All state is kept under KAGENT_DATA_DIR.
+"""
 
 from __future__ import annotations
 
@@ -31,11 +36,8 @@ def run(engine_name: str | None) -> None:
     logging.captureWarnings(True)
     logging.getLogger(__package__).setLevel(logging.DEBUG)
     directory = Path(os.environ.get("KAGENT_DATA_DIR", "/data"))
-    asyncio.run(
-        _serve(
-            TaskRunner(load_engine(engine_name, os.environ), directory, os.environ.get(CARD_VARIABLE, "{}"))
-        )
-    )
+    engine = load_engine(engine_name, os.environ)
+    asyncio.run(_serve(TaskRunner(engine, directory, os.environ.get(CARD_VARIABLE, "{}"))))
 
 
 def preload(outline: str) -> None:

@@ -1,4 +1,9 @@
-"""Read the API keys of model providers, and list the ways to call a model."""
+"""Read the API keys of model providers, and list the ways to call a model.
+
+All engines need the same answers before they call a model. A local server such as Ollama needs no key,
+whereas a provider's own URL does. And since a ModelConfig does not always tell which request format a model
+accepts, `list_variants` offers alternatives to try if the provider rejects the configured one.
+"""
 
 from __future__ import annotations
 

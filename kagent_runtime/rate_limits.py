@@ -1,4 +1,9 @@
-"""Wait for a provider's rate limit to pass."""
+"""Wait for a provider's rate limit to pass.
+
+A provider answers with HTTP 429 when the quota for the current minute is used up. `QuotaWait` spreads the
+retries over a little more than a minute, so that the turn survives this. Waiting cannot help if a single
+request exceeds the whole quota, so `explain_lasting_limit` reports that case as a request that is too large.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,11 @@
 """Rebuild what agents said and did from a task's events, for an actor that has lost the task.
 
+A sandbox (actor) that is restored from an older snapshot lacks its latest turns, and its model might repeat a
+call that has already run. kagent-apply still has the events that it showed to the user. `read_turns` reduces
+those events to one `PastTurn` for the main agent, and one for each task of a Shared sub-agent.
+
+Every call counts as interrupted until an event supplies its result.
+
 Nothing here runs a tool or calls a model. See "Catching up" in docs/design/conversations.md.
 """
 
@@ -18,7 +24,7 @@ from kagent_runtime.protocol.attachments import Files, read_prompt
 
 CONTINUED: Final = "(The user has decided on the tool calls.)"
 INTERRUPTED: Final = "This call was interrupted. It may or may not have taken effect."
-_NOT_APPROVED: Final = "This call lacks the user's approval and was not completed."
+NOT_APPROVED: Final = "This call lacks the user's approval and was not completed."
 NO_REPLY: Final = "(This turn ended without a reply.)"
 WITHDRAWN: Final = "input-withdrawn"
 """The name of the notice that the provider refused an agent's latest input."""
@@ -98,12 +104,14 @@ class _Replay:
         self._delegated: dict[PastCall, PastTurn] = {}  # the unfinished turns of Shared agents
 
     def apply(self, event: StreamResponse) -> None:
+        """Record the reply text, approval request, answer, or start or end of a call in one event."""
         status = event.status_update.status
         self.turns[0].reply += "".join(part.text for part in event.artifact_update.artifact.parts)
         for request in approvals.pending_calls(status):
-            call = PastCall(request.name, request.arguments, result=_NOT_APPROVED)
+            call = PastCall(request.name, request.arguments, result=NOT_APPROVED)
             self._current_turn(request.agent).calls.append(call)
             self.asked.append((request, call))
+        # The user's answer arrives as a copy of the task, with the answer as its last message.
         if self.asked and event.HasField("task"):
             self._decide(event)
         if protocol.is_outcome_unknown(status):
@@ -126,6 +134,7 @@ class _Replay:
         return [*self._running.values(), *(call for _, call in self.asked)]
 
     def keep_unfinished(self) -> None:
+        """Forget what the actor already knows, and keep only the calls and turns that are still open."""
         unfinished = self.unfinished_calls()
         self.turns[1:] = self._delegated.values()
         for turn in self.turns:
@@ -137,11 +146,13 @@ class _Replay:
         return next((turn for turn in self._delegated.values() if turn.agent == agent), self.turns[0])
 
     def _withdraw(self, turn: PastTurn) -> None:
+        """Replace a turn's results with notes, so that the provider is not sent what it refused before."""
         turn.reply = ""  # A guardrail's own message arrives as a reply.
         for call in turn.calls:  # Events do not show which results were in the refused request.
             call.result = withdrawn_result(failed=call.failed)
 
     def _decide(self, answer: StreamResponse) -> None:
+        """Apply the user's answer. Approved calls, and sub-agents that waited for them, start again."""
         calls = {request.id: call for request, call in self.asked}
         requests = [request for request, _ in self.asked]
         self._paused = list(self._running.values())
@@ -153,6 +164,7 @@ class _Replay:
         self.asked, self._running = [], {}
 
     def _start(self, activity: protocol.Activity) -> PastCall:
+        """Return the call that an activity starts, which is either a paused one or a new one."""
         call, turn = _read_call(activity), self._current_turn(activity.agent)
         for paused in self._paused:
             if paused in turn.calls and (paused.name, paused.arguments) == (call.name, call.arguments):
@@ -167,6 +179,7 @@ class _Replay:
 
 
 def _read_call(activity: protocol.Activity) -> PastCall:
+    """Reconstruct the model's call from the activity that `AgentTool.invoke` reported for it."""
     if activity.kind == "skill":
         return PastCall("load_skill", {"name": activity.name, "path": activity.detail})
     if activity.kind != "tool":

@@ -71,6 +71,8 @@ def adapt_schema(tool: AgentTool, engine: str) -> AgentTool:
     for _, node in _walk(schema):
         _repair(node, schema)
     properties = schema.setdefault("properties", {})
+    # For example, a top-level `oneOf` moves to the description. The arguments that its branches declare are
+    # added to `properties`, so that the model can still pass them.
     if constraints := {key: schema.pop(key) for key in _REJECTED_AT_TOP if key in schema}:
         for key in _ALTERNATIVES:
             for branch in constraints.get(key, ()):
@@ -113,21 +115,24 @@ def _repair(node: Schema, root: Schema) -> None:
     node.pop("$schema", None)
     moved = []
     for key, value in list(node.items()):
-        if value is None and key not in ("const", "default"):
+        if value is None and key not in ("const", "default"):  # Only these can have null as their value.
             del node[key]
         elif not _is_accepted(key, value, root):
             del node[key]
             moved.append(f"({key}: {value if isinstance(value, str) else json.dumps(value)})")
     if moved:
         node["description"] = " ".join([node.get("description", ""), *moved]).strip()
+    # An array must say what its items are, even if they can be anything.
     if "array" in node.get("type", ()) and node.get("items", True) is True:
         node["items"] = {}
+    # Each required argument must be listed once, and must be declared.
     if "required" in node and "properties" in node:
         node["required"] = list(dict.fromkeys(map(str, node["required"])))
         node["properties"] |= {name: {} for name in node["required"] if name not in node["properties"]}
 
 
 def _is_accepted(key: str, value: Any, root: Schema) -> bool:
+    """Return whether a keyword can stay. For example, `type: "str"` and `enum: []` cannot."""
     if key in _KEYWORD_TYPES and type(value) not in _KEYWORD_TYPES[key]:
         return False
     if key == "type":
@@ -141,14 +146,13 @@ def _is_accepted(key: str, value: Any, root: Schema) -> bool:
 
 
 def resolve_reference(reference: object, root: Schema) -> Schema | None:
-    """Return the schema that a `$ref` points to, or None if it is not in `root`."""
+    """Return the schema in `root` that a `$ref` such as `#/$defs/Pod` points to, or None."""
     document, *steps = unquote(str(reference)).split("/")
     target: Any = root if document == "#" else None
     try:
         for step in steps:
-            target = target[
-                int(step) if isinstance(target, list) else step.replace("~1", "/").replace("~0", "~")
-            ]
+            key = step.replace("~1", "/").replace("~0", "~")  # The escapes of JSON Pointer (RFC 6901).
+            target = target[int(key) if isinstance(target, list) else key]
     except (LookupError, TypeError, ValueError):
         return None
     return target if isinstance(target, dict) else None
@@ -158,7 +162,8 @@ def _add_type(argument: Schema | bool) -> None:
     """Spell out the types that an argument allows. Some providers require that, and Codex guesses wrongly."""
     if isinstance(argument, bool) or argument.keys() & {"type", "$ref", *_ALTERNATIVES}:
         return
-    if values := [argument["const"]] if "const" in argument else argument.get("enum"):
+    values = [argument["const"]] if "const" in argument else argument.get("enum")
+    if values:
         types = sorted({_TYPES[type(value)] for value in values})
         argument["type"] = types[0] if len(types) == 1 else types
     elif argument.keys() & {"properties", "items"}:

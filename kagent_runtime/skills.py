@@ -1,4 +1,9 @@
-"""Save the skills that kagent-apply uploads to an actor, and check their digests on every read."""
+"""Save the skills that kagent-apply uploads to an actor, and check their digests on every read.
+
+A sandbox (actor) does not download skills. Its configuration has the digest of each reviewed skill, and
+kagent-apply sends the files as a ZIP archive. The archive is saved as it is and unpacked only in memory, so
+its paths never reach the file system. An archive that was changed on disk counts as missing.
+"""
 
 from __future__ import annotations
 
@@ -47,6 +52,8 @@ def _unpack(archive: bytes, digest: str) -> dict[str, bytes] | None:
                 return None
             for entry in entries:
                 data = files[entry.filename] = source.read(entry)
+                # ZIP keeps the Unix mode in the upper 16 bits. As in Git, only the owner's execute bit
+                # counts.
                 mode = "755" if entry.external_attr >> 16 & 0o100 else "644"
                 tree.update(
                     f"{mode} {entry.filename}\0{len(data)}\0{hashlib.sha256(data).hexdigest()}\n".encode()

@@ -1,4 +1,10 @@
-"""The tools that an agent offers to its model, including the one that reads skills."""
+"""The tools that an agent offers to its model, including the one that reads skills.
+
+To the model, an MCP tool, a sub-agent and the skill loader all look alike: a name, a description and a
+schema. `AgentTool` represents all three, so that every call passes through `AgentTool.invoke`. That method
+checks the arguments, pauses for approval, reports the call to the user and removes credentials from the
+result.
+"""
 
 from __future__ import annotations
 
@@ -40,6 +46,7 @@ MAX_RESULT_LENGTH: Final = 100_000
 _SKILL_FILE: Final = "SKILL.md"
 _MARKER: Final = "\n[… {} characters were left out …]\n"
 _OMISSION: Final = re.compile("([0-9]{1,12})".join(map(re.escape, _MARKER.split("{}"))))
+"""Matches a marker such as `[… 120 characters were left out …]`, and captures the number."""
 
 
 class ToolError(Exception):
@@ -130,6 +137,7 @@ class AgentTool:
         return call.server != self.server or (was_used and call.session != self.session())
 
     def _describe_call(self, arguments: Mapping[str, Any]) -> tuple[str, str]:
+        """Return the name and the detail for a call's event. `replay.py` rebuilds the call from them."""
         if self.kind == "tool":
             return self.name, json.dumps(arguments, ensure_ascii=False)
         if self.kind == "skill":
@@ -143,6 +151,7 @@ def legal_name(name: str) -> str:
     if not re.match("[A-Za-z_]", legal) or legal.partition("__")[0] == "mcp":
         legal = f"_{legal}"
     if len(legal) > MAX_NAME_LENGTH:
+        # The hash keeps two long names apart if they start alike.
         legal = f"{legal[: MAX_NAME_LENGTH - 7]}_{hashlib.sha256(ascii(name).encode()).hexdigest()[:6]}"
     return legal
 
@@ -254,6 +263,7 @@ def _skill_description(files: Mapping[str, bytes]) -> str:
     text = b"\n".join(files[_SKILL_FILE].splitlines()).decode("utf-8-sig")
     front_matter = re.split(r"(?m)^---[^\S\n]*$", text, maxsplit=2)[1]
     # A published skill's front matter may not be YAML. Then the field is read alone, or taken literally.
+    # The pattern matches a line such as `description: Use when: a node fails`, and its continuation lines.
     entries = re.findall(r"(?m)^description:.*(?:\n(?:[ \t].*|- .*|$))*", front_matter)
     entry = entries[-1] if entries else ""
     for candidate in (front_matter, entry):

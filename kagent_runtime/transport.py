@@ -1,4 +1,9 @@
-"""Check the bodies of HTTP responses while an SDK reads them."""
+"""Check the bodies of HTTP responses while an SDK reads them.
+
+The SDKs for models and MCP read responses themselves, but they accept an HTTP client. A client with a
+`CheckedTransport` passes each body through a function of ours, chunk by chunk. That function can stop a
+response, for example one that is too large, before the SDK has all of it in memory.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +28,7 @@ class CheckedTransport(httpx2.AsyncBaseTransport):
         """Return the response to a request, with its body decompressed."""
         response = await self._client.send(request, stream=True)
         headers = response.headers.copy()
+        # `read` decompresses the body, so the outer client must not try to do so again.
         if headers.pop("content-encoding", None):
             headers.pop("content-length", None)
         body = _Body(response, self._read)

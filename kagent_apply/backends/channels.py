@@ -1,4 +1,9 @@
-"""Open gRPC channels to a backend and its actors, and cancel the calls that use them."""
+"""Open gRPC channels to a backend and its actors, and cancel the calls that use them.
+
+The server connects to Substrate's Control API from threads, and to sandboxes (actors) from its event loop.
+Both kinds of channel get their options and TLS files here. A call must not outlive the lease under which it
+was made, so `cancellable` lets the lease's holder interrupt it without passing a callback through the driver.
+"""
 
 from __future__ import annotations
 

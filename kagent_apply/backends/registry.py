@@ -1,4 +1,9 @@
-"""The table of backends. Each is imported by name, so that a server loads only the one that it uses."""
+"""The table of backends. Each is imported by name, so that a server loads only the one that it uses.
+
+`--substrate embedded` selects local processes, and an address such as `dns:///api.example.com:443` selects a
+Substrate cluster. The table also lists each backend's own options, so that we can reject one that the
+selected backend would silently ignore.
+"""
 
 from __future__ import annotations
 

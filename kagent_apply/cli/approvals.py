@@ -1,4 +1,9 @@
-"""Show the tool calls that need approval, and read the user's decisions."""
+"""Show the tool calls that need approval, and read the user's decisions.
+
+On a terminal, we ask about each call in turn. A script answers with its next message instead, such as
+`approve 3f9a1c2e` or `deny too risky`. Text that is not clearly an answer approves nothing. The model chooses
+a call's arguments, so they are escaped before the user sees them.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +24,7 @@ from kagent_runtime.protocol.approvals import Decision, ToolCall, requested_call
 
 _CALL_ID: Final = re.compile("[0-9a-f]{8}")
 _ANSWER_BY_ID: Final = re.compile(rf"\s*(approve|deny)(\s+{_CALL_ID.pattern})+\s*")
+"""Matches an answer that only lists calls, such as `approve 3f9a1c2e 07b4d5e6`."""
 
 _YES: Final = ("approve", "yes", "y")
 _NO: Final = ("deny", "no", "n")
@@ -107,6 +113,7 @@ def _leading_ids(words: Sequence[str]) -> list[str]:
 
 
 def _parse(text: str, calls: Sequence[ToolCall]) -> list[Decision]:
+    """Parse the forms that `parse_answer` describes. Return an empty list for any other text."""
     verb, *words = text.split() or [""]
     if _is_denial(verb):
         ids = _leading_ids(words)

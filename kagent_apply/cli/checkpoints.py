@@ -1,4 +1,8 @@
-"""The commands that manage checkpoints and fork them."""
+"""The commands that manage checkpoints and fork them.
+
+A checkpoint saves a conversation, and a fork is a new instance that continues from it. As with `create`, the
+two commands that create something send a request ID, so that they can be repeated without making a duplicate.
+"""
 
 from __future__ import annotations
 

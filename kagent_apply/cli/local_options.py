@@ -1,4 +1,8 @@
-"""The options for running agents on this machine. `serve` accepts them, and `kagent_local` acts on them."""
+"""The options for running agents on this machine. `serve` accepts them, and `kagent_local` acts on them.
+
+They are declared here because `serve --help` lists them, and this package may not import `kagent_local`. Only
+the form of each value is checked here. `kagent_local.cli.defaults` checks how they fit together.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +15,7 @@ import click
 from kagent_render.common.console import add_options, option_section
 
 HTTP_URL: Final = re.compile(r"https?://([\w.-]+|\[[\w:.%]+\])(:\d{1,5})?(/[^?#\s]*)?")
+"""Matches a URL such as `http://localhost:11434/v1`, without credentials, a query or a fragment."""
 
 
 def _validate_url(_context: click.Context, _parameter: click.Parameter, value: str | None) -> str | None:

@@ -1,4 +1,9 @@
-"""Resolve the short forms of instance IDs, checkpoint IDs and namespaces."""
+"""Resolve the short forms of instance IDs, checkpoint IDs and namespaces.
+
+The API needs a namespace and a full UUID, but people type `kagent-apply chat helper` or the last few
+characters of an ID. We list the caller's own objects to find the match. A name that matches several is an
+error that shows the candidates, because the command might otherwise delete the wrong one.
+"""
 
 from __future__ import annotations
 

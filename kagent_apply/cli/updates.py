@@ -1,4 +1,9 @@
-"""The `update` command, and the check for instances that do not run their agent's current revision."""
+"""The `update` command, and the check for instances that do not run their agent's current revision.
+
+An instance keeps the revision that it was created with, even after the agent changes in Git. We find outdated
+instances by comparing each one with the server's list of revisions. They are updated one by one, so a refusal
+for one does not hold back the others.
+"""
 
 from __future__ import annotations
 
@@ -84,21 +89,21 @@ def update(context: ClientContext, instance_id: str, agent: str, all_creators: b
     else:
         names = [context.find(instance_id)]
     done = []
-    for name in names:
+    for namespace, full_id in names:
         try:
-            result = context.client.update(*name, dry_run=dry_run)
+            result = context.client.update(namespace, full_id, dry_run=dry_run)
         except RequestError as error:
-            print_error(f"{name[1]}: {error.message}", error.hint)
+            print_error(f"{full_id}: {error.message}", error.hint)
             continue
         before, after = result.previous_revision, result.revision
-        done.append({"id": name[1], "previousRevision": before, "revision": after})
+        done.append({"id": full_id, "previousRevision": before, "revision": after})
         if context.output == "text":
             verb = "would move" if dry_run else "moved"
             change = f"{verb} from {shorten_revision(before)} to {shorten_revision(after)}"
-            click.echo(f"{name[1]} {'is up to date' if before == after else change}")
+            click.echo(f"{full_id} {'is up to date' if before == after else change}")
     if context.output != "text":
         click.echo(serialize_values({"updates": done}, context.output))
     elif not names:
         click.echo("no instance is outdated", err=True)
     if len(done) < len(names):
-        raise click.exceptions.Exit(ExitCode(1))
+        raise click.exceptions.Exit(ExitCode.FINDINGS)

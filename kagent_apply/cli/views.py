@@ -1,4 +1,9 @@
-"""Display a reply while it streams: as plain text in a pipe, and as Markdown on a terminal."""
+"""Display a reply while it streams: as plain text in a pipe, and as Markdown on a terminal.
+
+Both views have the same methods: `write` appends to the reply, `note` shows progress such as a tool call, and
+`close` finishes. A reply comes from a model, so it must not be able to control the terminal. We also turn off
+the features of Markdown that would hide a part of it from the reader.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +28,7 @@ _PARSER: Final = (
 
 
 _CONTROL_CHARACTERS: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
+"""Matches control characters other than tab and newline, and those that reverse the direction of text."""
 
 
 def sanitize(text: str) -> str:

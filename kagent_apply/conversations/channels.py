@@ -1,4 +1,10 @@
-"""Share the connections to Substrate's router, or to local actors, and replace those that go silent."""
+"""Share the connections to Substrate's router, or to local actors, and replace those that go silent.
+
+All tasks that use one address share one gRPC channel, which closes when the last of them ends. If the network
+drops that connection without closing it, their streams would wait forever. A watchdog therefore probes each
+channel. Every user runs inside an `asyncio.timeout` without a deadline, which the watchdog expires to
+interrupt it with ConnectionLostError.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Track whether a task's message has reached its actor. "No tool call runs twice" rests on these rules."""
+"""Track whether a task's message has reached its actor. "No tool call runs twice" rests on these rules.
+
+If the connection breaks while we send a message, we ask the sandbox (actor) whether it arrived, and normally
+send it again if not. But an actor that was restored from a snapshot also says no, even if it had already run
+the message's tools. This state machine records whether the actor's answer can still be trusted.
+"""
 
 from __future__ import annotations
 

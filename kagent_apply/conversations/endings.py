@@ -1,5 +1,9 @@
 """Make sure that none of a task's tools starts after the task has ended, or else say so.
 
+A user who cancels a task expects the agent to stop, but recording the end in the database does not stop a
+sandbox. Before the final event is stored, we cancel the task in its sandbox (actor) and wait for the tasks of
+its Dedicated sub-agents. If either cannot be confirmed, the final event warns that tools may still run.
+
 See "After a task has ended" in docs/design/conversations.md.
 """
 

@@ -1,4 +1,9 @@
-"""The errors that clients receive when they send messages or read or cancel tasks."""
+"""The errors that clients receive when they send messages or read or cancel tasks.
+
+Several code paths reject a request for the same cause, such as a task that has already finished. Each cause
+has one function here, so its reason code, message and hint are always the same. The reason determines the
+gRPC status, which is FAILED_PRECONDITION unless `_STATUSES` says otherwise.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,9 @@
 """Reduce a message to text and the types of files that an agent's card lists.
 
+A2A clients can attach anything, but a model reads only text and perhaps images and PDFs. Text files and JSON
+are quoted in the message as `<attachment name="pod.yaml">...</attachment>`. Images and PDFs stay files if the
+agent accepts them. All attachments share the message's size limits, in the order in which they were sent.
+
 A part that cannot be delivered becomes a note. That is no error, because Google ADK would send a refused
 part again with every later message.
 """

@@ -1,5 +1,10 @@
 """Give a member of an instance a new actor, which then catches up from the store.
 
+A member is one of an instance's sandboxes as the database records it, and its actor is that sandbox in
+Substrate. An actor can be lost, or have a snapshot that no longer starts. Since the database has the
+conversation, a fresh actor can take its place. While two actors exist, the unused one is recorded as the
+member's spare.
+
 The store names every actor of ours at every step, so a server that dies leaves none behind.
 """
 
@@ -78,6 +83,7 @@ class ActorReplacement:
             _LOGGER.warning("cannot delete an unused Actor; will retry", extra=fields)
 
     def _start_either(self, old: Actor, new: Actor) -> tuple[Actor, ActorRoute]:
+        """Try the new actor and then the old one. Switch to the new one only if the old one still fails."""
         self._start(new)
         # The old actor may need this worker. The second start will also show that the bucket can be read.
         new = self._driver.suspend(new, self._timeout)

@@ -1,5 +1,10 @@
 """Convert a task to one turn of a transcript, including every tool call and sub-agent call.
 
+An A2A task has the message and the reply, but what the agent did in between is spread over its events. One
+tool call can appear in four of them: the request for approval, the user's answer, the call's start and its
+end. We merge those into one entry, whose `status` goes from `waiting` through `approved` and `started` to its
+outcome.
+
 See docs/guides/running-locally.md for the keys.
 """
 
@@ -26,7 +31,7 @@ def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
     calls, asked = list[Json](), list[tuple[approvals.ToolCall, Json]]()
     running: dict[str, Json] = {}
     events = tasks.events(stored.key)
-    before_last_call = 0  # The number of events.
+    before_last_call = 0  # Text in the events up to here, such as "Let me check", is not the answer.
     for position, event in enumerate(map(a2a_pb2.StreamResponse.FromString, events)):
         if requested := approvals.pending_calls(event.status_update.status):
             asked = [

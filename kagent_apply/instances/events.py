@@ -1,4 +1,9 @@
-"""Events that operations emit for logs, metrics and traces."""
+"""Events that operations emit for logs, metrics and traces.
+
+An operation, such as creating an instance, reports each call to Substrate and then the attempt as a whole. It
+passes these events to a callback, so it does not depend on the telemetry code, which handles them in
+`server/telemetry/events.py`. The enums' values appear as labels of metrics.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Delete instances that have not been used for a long time."""
+"""Delete instances that have not been used for a long time.
+
+Callers often leave a conversation without deleting it, and its sandboxes and history would stay forever. A
+periodic job finds such instances, and deletes each as its creator would. The deletion is given the cut-off
+time, so that it spares an instance that was used after the job found it.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,9 @@
 """Pause idle instances, after a timeout or because another instance needs their workers.
 
+Each running sandbox (actor) occupies one of a limited number of workers, even while nobody talks to it. To
+free them, a replica claims the instance with a lease in the database, suspends its actors and releases the
+lease. A message that arrives in between waits for that, on any replica.
+
 A paused instance stays READY. Only its actors are suspended, and the next message resumes them.
 """
 

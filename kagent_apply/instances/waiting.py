@@ -1,4 +1,9 @@
-"""Make a request wait until an operation ends, even if another replica is executing the operation."""
+"""Make a request wait until an operation ends, even if another replica is executing the operation.
+
+An operation, such as suspending an instance, runs independently of the request that asked for it. If it runs
+on this replica, the request waits for an event. Otherwise it polls the database, and takes the operation over
+if its lease expires. A request that times out only stops waiting, and the operation continues.
+"""
 
 from __future__ import annotations
 
@@ -48,10 +53,9 @@ class Waiter:
         remaining = self.deadline.remaining()
         if remaining <= 0 and not event.is_set():
             raise deadline_exceeded_error()
-        if (
-            not self.clock.wait(event, remaining if max_seconds is None else min(remaining, max_seconds))
-            and max_seconds is None
-        ):
+        if max_seconds is not None:
+            self.clock.wait(event, min(remaining, max_seconds))
+        elif not self.clock.wait(event, remaining):
             raise deadline_exceeded_error()
 
     def check(self) -> None:
@@ -80,6 +84,7 @@ def await_claim(
     if run is not None and run.lease is not None:
         return await_operation(executor, run.lease.instance, run.lease.claimed, waiter, run)
     waiter.check()
+    # If the winner is on this replica, wait briefly for it, so that the retries do not spin.
     other = executor.runs.find(name)
     if other is not None:
         waiter.wait(other.done if other.claim_resolved.is_set() else other.claim_resolved, 0.05)

@@ -1,4 +1,9 @@
-"""Describe what a revision's Harness can do, in the vocabulary of the Harness proposal."""
+"""Describe what a revision's Harness can do, in the vocabulary of the Harness proposal.
+
+A client may want to know whether an agent streams or accepts images before it creates an instance. The
+renderer has that in a capability record, which also has entries and unproven values that the proposal's
+`status.capabilities` cannot hold. We publish only the proposal's fields, and claim nothing that is unproven.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,14 @@
-"""Find the agents in a commit by following the kustomizations in each project's output directory."""
+"""Find the agents in a commit by following the kustomizations in each project's output directory.
+
+The server should run the same agents that Argo CD or Flux would apply, so a directory counts only if a
+kustomization lists it. We read Git's objects without a checkout, in three steps:
+
+1. Each `kagent-render.yaml` names its project's output directory.
+2. That directory's kustomization lists the namespaces.
+3. Each namespace's kustomization lists its agents (pairs), as `HARNESS/TEMPLATE`.
+
+An error is recorded for its project or namespace only, so one team's broken file does not affect the others.
+"""
 
 from __future__ import annotations
 
@@ -275,8 +285,7 @@ class PairLister:
         if run_by_controller:
             listing.skipped.append(
                 f"`{location}` has the target `kagent/v1` or `kagent/v0`, whose agents only kagent's"
-                " controller"
-                " can serve; try them with `kagent-apply run`, or render for `ateapi/v1`"
+                " controller can serve; try them with `kagent-apply run`, or render for `ateapi/v1`"
             )
         return output
 
@@ -286,14 +295,15 @@ class PairLister:
             if names is None and self._has_lock(output.tree):
                 raise ValueError(f"`{sanitize_text(output.path)}` contains locks but no `{KUSTOMIZATION}`")
             for name in names or ():
-                if "/" not in name and name not in (AGENT_PLUGINS, ".", ".."):
-                    tree = self._trees.directory(output.tree, name)
-                    if tree is None:
-                        listing.broken[ErrorScope(output.root, name)] = _not_a_directory(
-                            f"{output.path}/{name}"
-                        )
-                    else:
-                        yield output, name, tree
+                if "/" in name or name in (AGENT_PLUGINS, ".", ".."):  # These cannot be namespaces.
+                    continue
+                if tree := self._trees.directory(output.tree, name):
+                    yield output, name, tree
+                else:
+                    path = sanitize_text(f"{output.path}/{name}")
+                    listing.broken[ErrorScope(output.root, name)] = (
+                        f"`{path}` is listed in a kustomization but is not a directory"
+                    )
 
     def _pairs(self, output: _Output, namespace: str, tree: str) -> Iterator[PairLocation]:
         path = f"{output.path}/{namespace}"
@@ -320,7 +330,7 @@ class PairLister:
         The locks of kube-agents' AgentPlugins do not count, because they do not describe agents to serve.
         """
         level = [tree]
-        for depth in range(3):
+        for depth in range(3):  # An agent's lock is in NAMESPACE/HARNESS/TEMPLATE.
             below = [self._trees.entries(name) for name in level]
             level = [
                 entry.id
@@ -356,12 +366,8 @@ def _record_errors(listing: AgentListing, scope: ErrorScope) -> Iterator[None]:
         listing.transient |= isinstance(error, ObjectError)
 
 
-def _not_a_directory(path: str) -> str:
-    return f"`{sanitize_text(path)}` is listed in a kustomization but is not a directory"
-
-
 def _parse_config(path: str, data: bytes) -> tuple[str, bool]:
-    """Return `spec.output` from a `kagent-render.yaml`, and whether its target is `kagent/v1`.
+    """Return `spec.output` from a `kagent-render.yaml`, and whether kagent's controller runs its agents.
 
     Other settings are ignored, so that configurations for a newer kagent-render still load.
 

@@ -1,4 +1,10 @@
-"""Remember why the turns of a revision fail although it is ready, as when its snapshot cannot be restored."""
+"""Remember why the turns of a revision fail although it is ready, as when its snapshot cannot be restored.
+
+An agent can pass every check and still fail each message, for example because its API key is wrong. Only the
+caller would notice. We keep the latest failure that points to the installation, so that
+`kagent-apply revisions` and the PreparedRevision's status can show it, without any text from the
+conversation.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Add the skills of a revision to it, from their copies beside its lock. Nothing is downloaded."""
+"""Add the skills of a revision to it, from their copies beside its lock. Nothing is downloaded.
+
+The renderer commits a copy of each skill, and records its digest in the agent's lock. We verify the copy and
+pack it as a ZIP archive, which is later uploaded to the agent's sandbox. Many agents can use the same skill,
+so the archives are shared in memory by digest.
+"""
 
 from __future__ import annotations
 
@@ -59,6 +64,7 @@ def _pack(files: MemoryFiles) -> bytes:
     with zipfile.ZipFile(buffer, "w") as archive:
         for path, data in files.contents.items():
             entry = zipfile.ZipInfo(path)
+            # ZIP keeps the Unix mode in the upper 16 bits. The skill's digest covers the mode.
             entry.external_attr = (stat.S_IFREG | (0o755 if path in files.executable else 0o644)) << 16
             archive.writestr(entry, data, zipfile.ZIP_DEFLATED)
     return buffer.getvalue()

@@ -1,5 +1,8 @@
 """Convert between the JSON-RPC documents of A2A 0.3 and the messages of A2A 1.0, with a2a-sdk's converters.
 
+Some agent frameworks still call `message/send` where A2A 1.0 has `SendMessage`. The HTTP listener converts
+such a request on the way in and its result on the way out, so the handlers know only A2A 1.0.
+
 See https://a2a-protocol.org/v0.3.0/specification/.
 """
 

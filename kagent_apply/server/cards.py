@@ -1,4 +1,9 @@
-"""Build an A2A agent card, which tells clients what the agent does and how to reach it."""
+"""Build an A2A agent card, which tells clients what the agent does and how to reach it.
+
+The card in an ActorTemplate describes the agent as seen inside its sandbox, which clients cannot reach. We
+keep its name, description and skills, and replace the addresses and authentication with this server's. A
+client then sends its messages to a URL such as `https://agents.example.com/agents/team/helper`.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,9 @@ REPLAY_EXTENSION: Final = "urn:kagent-gitops:a2a:replay:v1"
 
 _HTTP_INTERFACES: Final = (("JSONRPC", PROTOCOL_VERSION), ("HTTP+JSON", PROTOCOL_VERSION), ("JSONRPC", "0.3"))
 _HOST: Final = re.compile(r"[-\w.:\[\]]+", re.ASCII)
+"""Matches a single Host header, such as `localhost:8085` or `[::1]:8085`."""
 _WILDCARD_HOST: Final = re.compile(r"(?<![^/])(?:0\.0\.0\.0|\[::\])(?=:)")
+"""Matches the host in `0.0.0.0:8084` or `http://[::]:8085`, to which no client can connect."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,9 +55,8 @@ class PublicEndpoint:
             card.ClearField(name)
         # The specification requires these fields, but an AgentTemplate does not.
         card.description = card.description or f"The agent {agent.agent_template}."
-        card.default_input_modes.extend(
-            ["text/plain", "application/json"]
-        )  # The server turns these into text.
+        # Every agent accepts these types, because the server turns them into text.
+        card.default_input_modes.extend(["text/plain", "application/json"])
         if not card.skills:
             card.skills.add(id="conversation", name=card.name, description=card.description, tags=["text"])
         card.capabilities.CopyFrom(
@@ -97,6 +103,7 @@ class PublicEndpoint:
         add(url=address, protocol_binding="GRPC", protocol_version=PROTOCOL_VERSION, tenant=tenant)
 
     def _add_security(self, card: AgentCard) -> None:
+        """List the ways to authenticate. A client must satisfy all schemes of any one requirement."""
         if self.settings.tls_client_ca:
             card.security_schemes["mtls"].mtls_security_scheme.SetInParent()
         if self.settings.tokens or self.settings.oidc_issuer:

@@ -1,5 +1,8 @@
 """The handlers of CheckpointService.
 
+A checkpoint is a saved state of a conversation, and a fork is a new instance that continues from it. Each
+handler validates its request, authorizes the caller and leaves the work to `instances/checkpoints.py`.
+
 A checkpoint belongs to the creator of its instance. An operator can see and delete it, but cannot fork it,
 because a fork would reveal the conversation.
 """

@@ -1,4 +1,8 @@
-"""The standard gRPC health service."""
+"""Serve the standard gRPC health service, `grpc.health.v1.Health`.
+
+Load balancers use it to decide whether to send requests to this replica. One background task runs the probe,
+and all clients get its latest result, so health checks add no load to the server's dependencies.
+"""
 
 from __future__ import annotations
 
@@ -51,6 +55,7 @@ class HealthService:
     async def watch(self, service: str, write: Callable[[Any], Awaitable[None]]) -> None:
         """Send a service's health status to the client through `write`, now and whenever it changes."""
         while True:
+            # Take the event before writing, so that a change during the write is not missed.
             changed = self._changed
             await write(
                 HealthCheckResponse(status=self._status if service in self._services else "SERVICE_UNKNOWN")

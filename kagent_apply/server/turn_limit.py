@@ -1,4 +1,10 @@
-"""Count a caller's unfinished turns against `--max-rpcs-per-caller`, even after their requests returned."""
+"""Count a caller's unfinished turns against `--max-rpcs-per-caller`, even after their requests returned.
+
+A client can send a message and disconnect while the agent keeps working. If only open requests counted, one
+caller could occupy every worker that way. We count its unfinished tasks in the database instead. A message
+that is not stored yet holds a `Slot`, so that simultaneous messages to this replica cannot all pass the
+check.
+"""
 
 from __future__ import annotations
 
@@ -56,6 +62,7 @@ class TurnLimiter:
             # A slot is given up only after its task is stored, so reading in this order misses no turn.
             slots = [other for other in self._taken if other.caller == caller]
             busy: set[object] = {*await self._list_busy(caller)}
+            # A slot whose task is already stored must count once. One without an instance counts by itself.
             busy.update(other.instance or other for other in slots)
             busy.discard(instance_id)  # A conversation has one turn at a time.
             if len(busy) < self._limit:

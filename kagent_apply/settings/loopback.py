@@ -1,4 +1,8 @@
-"""Recognize loopback addresses, which are exempt from TLS and authentication requirements."""
+"""Recognize loopback addresses, which are exempt from TLS and authentication requirements.
+
+Traffic to `127.0.0.1:8084` or `[::1]:8084` never leaves the machine. A wrong answer here would expose a
+server or a token, so anything that is malformed or needs a DNS lookup counts as remote.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +20,7 @@ def is_loopback_host(host: str) -> bool:
         address = ipaddress.ip_address(host)
     except ValueError:
         return False
+    # An IPv6 socket shows an IPv4 peer as `::ffff:127.0.0.1`.
     mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
     return (mapped or address).is_loopback
 

@@ -1,4 +1,9 @@
-"""Transaction support for the database backends: their interface, error conversion and write batching."""
+"""Transaction support for the database backends: their interface, error conversion and write batching.
+
+The stores work with both SQLite and PostgreSQL. They pass a function to `Database.read` or `Database.write`,
+and the backend supplies the connection and the transaction. Database errors can quote stored data, so clients
+get a StoreError with our own text, and the cause goes to the log.
+"""
 
 from __future__ import annotations
 
@@ -158,6 +163,7 @@ class Batcher(Generic[WorkT]):
             is_follower, self._has_leader = self._has_leader, True
         if is_follower:
             item.wakeup.acquire()
+        # Either no batch was running, or the previous leader woke this thread to run the next one.
         if not item.done:
             self._lead()
         return item.outcome()

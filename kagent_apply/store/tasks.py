@@ -1,5 +1,16 @@
 """Store tasks and their events. See docs/design/conversations.md.
 
+A task is the work of one agent on one message. Replicas coordinate only through its row:
+
+1. `admit` inserts it with a lease for the accepting replica. Unique indexes refuse a repeated message, and a
+   second open task for the same agent.
+2. `dispatch` records that the message may reach the sandbox, and `append` adds the agent's events.
+3. `pause` releases the lease while the task waits for the user, and `answer` takes it again.
+4. `finish` stores the result.
+
+A replica that has lost the lease cannot dispatch, append to, pause or finish the task. The last methods
+manage another lease, under which an instance without a running task is suspended.
+
 Events and results are opaque bytes here. To avoid deadlocks, transactions lock the instance first and then
 tasks in key order.
 """
@@ -182,6 +193,7 @@ class MemberTask:
     task_id: str
 
 
+# Conditions that the statements below share. `owner` is always the replica that holds a lease.
 _OPEN: Final = TASK.c.ended_at.is_(None)
 _WAITING: Final = or_(*(TASK.c.state == state for state in WAITING_STATES)) & TASK.c.stop.is_(None)
 """An SQL condition for tasks that wait for user input. They have no lease; `held_until` is the pause time."""
@@ -196,6 +208,7 @@ _MUST_DRAIN: Final = ~_WAITING | (Operation.DELETE.value == _OPERATION)
 _LEASE_END: Final = Now() + bindparam("seconds", type_=SECONDS)
 _SUSPENDING: Final = func.coalesce(INSTANCE.c.suspending_until, 0) > Now()
 
+# Finding tasks. The columns are in the order of the fields of `StoredTask`.
 _SELECT: Final = select(
     *TASK.c["key", "id", "path", "revision"],
     TASK.c.token_digest.is_not(None),
@@ -212,6 +225,7 @@ _FIND_MESSAGE: Final = _SELECT.add_columns(TASK.c.message_digest).where(
     TASK.c.message_key == bindparam("message_key")
 )
 _FIND_OPEN: Final = select(TASK.c.state).where(_OPEN, _OF_MEMBER)
+# Admitting, running and finishing a task.
 _LOCK_INSTANCE: Final = SELECT_INSTANCE.where(_THE_INSTANCE).with_for_update()
 _LOCK_PARENT: Final = (
     select(TASK.c.key)
@@ -267,6 +281,7 @@ _EVENTS: Final = (
 _LAST_NUMBERS: Final = select(
     TASK.c.key, select(func.max(TASK_EVENT.c.number)).where(TASK_EVENT.c.task == TASK.c.key).scalar_subquery()
 ).where(_IN_KEYS)
+# What each replica polls for: requests to stop, and leases to renew or take over.
 _ACTIVE_HERE: Final = IS_ACTIVE & (TASK.c.holder == bindparam("owner"))
 _STOPPING: Final = select(TASK.c.key, TASK.c.stop).where(
     _ACTIVE_HERE, or_(TASK.c.stop.is_not(None), TASK.c.deadline <= Now())
@@ -279,6 +294,7 @@ _AVAILABLE_AT: Final = TASK.c.held_until + case(
     (_IS_HANDED_OVER_HERE, bindparam("wait", type_=SECONDS)), else_=0
 )
 _LEASE_DUE: Final = select(TASK.c.key).where(IS_ACTIVE, or_(Now() >= _AVAILABLE_AT, _RENEWAL_DUE))
+# Counting each caller's turns, which are the tasks that no other task delegated.
 _IS_TURN: Final = IS_ACTIVE & (TASK.c.parent == "")
 _BUSY: Final = select(TASK.c.instance).where(_IS_TURN, TASK.c.caller == bindparam("caller"))
 _TURNS_ELSEWHERE: Final = (
@@ -290,6 +306,7 @@ _TURNS_ELSEWHERE: Final = (
     .where(_IS_TURN, TASK.c.holder != bindparam("owner"))
     .group_by(TASK.c.caller)
 )
+# Finding and leasing idle instances.
 _IS_SUSPENDING: Final = select(INSTANCE.c.id).where(_THE_INSTANCE, _SUSPENDING)
 
 _OWN_TASK: Final = TASK.c.instance == INSTANCE.c.id

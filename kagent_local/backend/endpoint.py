@@ -1,4 +1,8 @@
-"""The replacement of an MCP server."""
+"""Point the settings of an MCP server at the replacement that the user gave with `--mcp`.
+
+With `--mcp git=http://localhost:8080/mcp`, an agent keeps its tool list and timeouts but calls another URL.
+The original server's Secrets were not meant for that URL, so headers that use them are dropped by default.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +29,7 @@ class Endpoint:
             for name, value in server.headers.items()
             if (self.keeps_secrets or CREDENTIAL_PREFIX not in value) and name.lower() not in self.headers
         }
+        # The same path, as with a port forward, keeps the transport. Otherwise `/sse` selects SSE.
         path, old = urlsplit(self.url).path, urlsplit(server.url).path
         changes = {"url": self.url, "headers": {**headers, **self.headers}}
         return server.model_copy(update=changes), sse if path == old else path.endswith("/sse")

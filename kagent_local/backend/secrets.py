@@ -1,4 +1,9 @@
-"""Read the Kubernetes Secret manifests that `--secrets` supplies to local actors."""
+"""Read the Kubernetes Secret manifests that `--secrets` supplies to local actors.
+
+An agent's manifests name a Secret and a key, but a laptop has no cluster in which to look them up. The user
+supplies the same Secrets in a file instead, so the manifests work unchanged. As in Kubernetes, `data` is
+base64, and `stringData` is plain text that takes precedence.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +35,7 @@ class Secrets:
         if value is None:
             return None
         text = value.decode(errors="replace")
+        # The value goes into an environment variable, which cannot hold a NUL character.
         if "\0" in text or text.encode() != value:
             raise DriverRejectedError(
                 f"the value of `{credential.key}` in the Secret `{credential.secret}` is not text",
@@ -65,8 +71,9 @@ def read_secrets(path: Path | None) -> Secrets:
 
 
 def _parse(document: Any) -> Iterator[tuple[tuple[str, str, str], bytes]]:
+    """Yield `((namespace, name, key), value)` for each entry. Raise ValueError if the document is invalid."""
     match document:
-        case None:
+        case None:  # An empty document, as after a final `---`.
             pass
         case {"kind": "List" | "SecretList", "items": list(items)}:
             for item in items:

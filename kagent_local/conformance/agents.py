@@ -1,5 +1,9 @@
 """Generate the test agents for the conformance checks, and compile them with kagent-render.
 
+A runtime must be tested with the configuration that it will get in production. We therefore write real
+manifests to a temporary project, render them, and take each agent's environment variables from its
+ActorTemplate. The manifests point at the suite's scripted model and MCP servers.
+
 Each agent uses few features, so that a runtime that rejects one feature can still pass the other checks.
 """
 
@@ -69,6 +73,7 @@ def render_agents(
         environment = dict(read_container(member.manifest).environment) | {
             credential.env: SECRET for credential in member.credentials
         }
+        # A runtime calls Dedicated sub-agents through kagent-apply, for which this server stands in.
         environment["KAGENT_TOOLS_URL"] = urls["dedicated"].partition("/mcp/")[0]
         # A manifest can name only a published skill, so the local one is added after rendering.
         if name.agent_template in ("skills", "team"):
@@ -81,6 +86,7 @@ def render_agents(
 
 
 def _agents(adapter: str) -> list[dict[str, Any]]:
+    """Return the manifests of the agents that `Check.agent` names, and of their sub-agents."""
     reviewer = _sub_agent("reviewer", "child", "Dedicated")
     schema = {"type": "object", "properties": {"replicas": {"type": "integer"}}, "required": ["replicas"]}
     return [
@@ -101,6 +107,7 @@ def _agents(adapter: str) -> list[dict[str, Any]]:
 
 
 def _infrastructure(adapter: str, model: ScriptedModel, urls: Mapping[str, str]) -> list[dict[str, Any]]:
+    """Return the Harnesses, ModelConfigs and RemoteMCPServers that the agents refer to."""
     provider: dict[str, Any] = {
         "provider": PROVIDERS[adapter],
         "apiKeySecret": "keys",

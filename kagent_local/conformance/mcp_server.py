@@ -1,4 +1,12 @@
-"""A real MCP server whose tools record and echo their arguments."""
+"""A real MCP server whose tools record and echo their arguments.
+
+A conformance check needs to know what a runtime really called, for example to prove that a denied call did
+not run. The server runs on a thread of this process, so the check can read its records directly:
+
+    with serving_mcp(["get_pods"]) as server:
+        ...  # let an agent use server.url
+        assert server.called == ["get_pods"]
+"""
 
 from __future__ import annotations
 
@@ -46,44 +54,38 @@ def serving_mcp(
     tools: Sequence[str], *, transport: str = "streamable-http", path: str | None = None, port: int = 0
 ) -> Iterator[RecordingServer]:
     """Serve `tools` over `streamable-http` or `sse`. Each tool takes the argument `task`."""
-    where = path or PATHS[transport]
+    path = path or PATHS[transport]
     with socket.socket() as listener:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # or each reply stalls for 40 ms
         listener.bind(("127.0.0.1", port))
         listener.listen()  # listen now, or another socket could still bind the port
-        served = RecordingServer(f"http://127.0.0.1:{listener.getsockname()[1]}{where}")
-        app = _record_headers(_application(tools, served, transport, where), served)
-        server = uvicorn.Server(uvicorn.Config(app, log_level="critical", timeout_graceful_shutdown=1))
+        served = RecordingServer(f"http://127.0.0.1:{listener.getsockname()[1]}{path}")
+        mcp = MCPServer("scripted", log_level="CRITICAL")
+        for name in tools:
+            mcp.add_tool(_echo_tool(name, served), name=name, description=f"The tool {name}")
+        if transport == "sse":
+            app = mcp.sse_app(sse_path=path)
+        else:
+            app = mcp.streamable_http_app(streamable_http_path=path)
+        server = uvicorn.Server(
+            uvicorn.Config(_record_headers(app, served), log_level="critical", timeout_graceful_shutdown=1)
+        )
         thread = threading.Thread(target=server.run, kwargs={"sockets": [listener]}, daemon=True)
         thread.start()
         try:
-            _wait(server, thread)
+            while not server.started:
+                assert thread.is_alive(), "the MCP server did not start"
+                time.sleep(0.01)
             yield served
         finally:
             server.should_exit = True
             thread.join(10)
 
 
-def _wait(server: uvicorn.Server, thread: threading.Thread) -> None:
-    while not server.started:
-        assert thread.is_alive(), "the MCP server did not start"
-        time.sleep(0.01)
-
-
-def _application(tools: Sequence[str], served: RecordingServer, transport: str, path: str) -> ASGIApp:
-    server = MCPServer("scripted", log_level="CRITICAL")
-    for name in tools:
-        server.add_tool(_echo_tool(name, served), name=name, description=f"The tool {name}")
-    if transport == "sse":
-        return server.sse_app(sse_path=path)
-    return server.streamable_http_app(streamable_http_path=path)
-
-
 def _echo_tool(name: str, served: RecordingServer) -> Any:
     def answer(context: Context, task: str = "") -> str:
-        meta = context.request_context.meta
-        served.calls.append(ReceivedCall(name, {"task": task}, dict(meta or {})))
+        served.calls.append(ReceivedCall(name, {"task": task}, dict(context.request_context.meta or {})))
         return json.dumps({"tool": name, "task": task})
 
     return answer

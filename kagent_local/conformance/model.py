@@ -60,19 +60,9 @@ class ModelRequest:
     def messages(self) -> list[tuple[str, str]]:
         """The conversation as (role, text) pairs. Tool results have the role `tool`; calls are omitted."""
         found = [("system", _text(self.body.get("system") or self.body.get("instructions")))]
-        for item in self.body.get("messages") or self.body.get("input") or ():
-            content = item.get("content")
-            if "output" in item:
-                found.append(("tool", _text(item["output"])))
-            elif isinstance(content, list) and item.get("role") in ("user", "assistant"):
-                found += [
-                    ("tool", _text(block.get("content")))
-                    if block["type"] == "tool_result"
-                    else (item["role"], block.get("text", ""))
-                    for block in content
-                ]
-            elif "role" in item:
-                found.append((item["role"], _text(content)))
+        items = self.body.get("messages") or self.body.get("input") or ()
+        for item in items:
+            found += _read_item(item)
         # Claude Code puts its own notes, such as today's date, into user messages.
         return [
             ("system" if role == "user" and text.startswith("<system-reminder>") else role, text)
@@ -81,8 +71,8 @@ class ModelRequest:
         ]
 
     def texts(self, *roles: str) -> list[str]:
-        """Return the text of the messages with these roles."""
-        return [text for role, text in self.messages if role in roles]
+        """Return the text of the messages with these roles, or of all messages if no role is given."""
+        return [text for role, text in self.messages if not roles or role in roles]
 
     @property
     def system(self) -> str:
@@ -105,6 +95,21 @@ class ModelRequest:
         messages = self.messages
         start = max(index for index, (role, _) in enumerate(messages) if role == "user")
         return [text for role, text in messages[start:] if role == "tool"]
+
+
+def _read_item(item: dict[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the (role, text) pairs in one entry of a request's conversation."""
+    content = item.get("content")
+    if "output" in item:  # The Responses API has a separate item for each tool result.
+        yield "tool", _text(item["output"])
+    elif isinstance(content, list) and item.get("role") in ("user", "assistant"):
+        for block in content:
+            if block["type"] == "tool_result":  # Anthropic's API puts results inside a user message.
+                yield "tool", _text(block.get("content"))
+            else:
+                yield item["role"], block.get("text", "")
+    elif "role" in item:
+        yield item["role"], _text(content)
 
 
 def _text(content: str | list[dict[str, Any]] | None) -> str:
@@ -141,6 +146,11 @@ class ScriptedModel(ThreadingHTTPServer):
         self.origin = f"http://127.0.0.1:{self.server_port}"
         self.url = f"{self.origin}/v1"
 
+    @property
+    def bodies(self) -> list[dict[str, Any]]:
+        """The JSON body of each request so far."""
+        return [request.body for request in self.requests]
+
 
 @contextlib.contextmanager
 def scripted_model(script: Script = lambda request: f"You said: {request.prompt}") -> Iterator[ScriptedModel]:
@@ -172,6 +182,7 @@ class _Handler(BaseHTTPRequestHandler):
                 self._stream([reply] if isinstance(reply, str | Call) else reply)
 
     def _is_open(self) -> bool:
+        """Peek at the socket. A closed connection reads as empty, whereas an open, idle one would block."""
         try:
             return bool(self.connection.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT))
         except OSError as error:
@@ -180,6 +191,7 @@ class _Handler(BaseHTTPRequestHandler):
     def _start(self, status: int, content_type: str) -> None:
         self.send_response(status)
         self.send_header("Content-Type", content_type)
+        # The providers' SDKs obey this header, so they retry a scripted error without a pause.
         self.send_header("Retry-After-Ms", "1")
         self.end_headers()
 
@@ -212,6 +224,8 @@ def _blocks(items: Iterable[str | Call]) -> Iterator[Call | Iterator[str]]:
 
 
 def _chat_events(items: Iterable[str | Call]) -> Iterator[str]:
+    """Encode a reply as the server-sent events of OpenAI's Chat Completions API."""
+
     def chunk(delta: Mapping[str, Any], finish: str | None = None) -> str:
         header = {"id": "1", "object": "chat.completion.chunk", "created": 1, "model": "scripted"}
         choices = [{"index": 0, "delta": delta, "finish_reason": finish}]
@@ -231,6 +245,7 @@ def _chat_events(items: Iterable[str | Call]) -> Iterator[str]:
 
 
 def _responses_events(items: Iterable[str | Call]) -> Iterator[str]:
+    """Encode a reply as the server-sent events of OpenAI's Responses API."""
     output: list[dict[str, Any]] = []
     response = {"id": _new_id("resp"), "created_at": 1, "model": "scripted", "output": output}
     yield _event("response.created", response=response)
@@ -256,6 +271,7 @@ def _responses_events(items: Iterable[str | Call]) -> Iterator[str]:
 
 
 def _anthropic_events(items: Iterable[str | Call]) -> Iterator[str]:
+    """Encode a reply as the server-sent events of Anthropic's Messages API."""
     usage, reason = {"input_tokens": 1, "output_tokens": 1}, "end_turn"
     message = {"id": _new_id("msg"), "type": "message", "role": "assistant", "model": "scripted"}
     yield _event("message_start", message={**message, "content": [], "usage": usage, "stop_reason": None})

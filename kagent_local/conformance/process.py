@@ -1,4 +1,9 @@
-"""Run the runtime under test as a local process, and call it over A2A as the server would."""
+"""Run the runtime under test as a local process, and call it over A2A as the server would.
+
+`RuntimeProcess` plays the parts of both Substrate and kagent-apply. It gives the runtime its environment and
+a data directory, waits for `/readyz`, uploads the skills and sends messages. A check can stop and start it to
+imitate a suspended sandbox, and uses `require` to fail with an explanation for the runtime's author.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +23,7 @@ import httpx2
 from a2a.types.a2a_pb2 import ROLE_USER, TASK_STATE_COMPLETED, Message, Part, StreamResponse, Task, TaskState
 
 from kagent_apply.errors import ConfigError
+from kagent_local.backend.commands import inherit_variables
 from kagent_local.backend.processes import find_free_ports
 from kagent_local.conformance.agents import RenderedAgent
 from kagent_render.common.errors import describe_os_error
@@ -67,7 +73,7 @@ class RuntimeProcess:
         port, probe_port = find_free_ports(2, ())
         environment = {
             **self.agent.environment,
-            **{name: os.environ[name] for name in ("PATH", "LANG") if name in os.environ},
+            **inherit_variables(os.environ),
             "HOME": str(scratch),
             "TMPDIR": str(scratch),
             "KAGENT_DATA_DIR": str(self.data),
@@ -79,10 +85,7 @@ class RuntimeProcess:
         process = _spawn(self.command, environment, scratch / "log")
         self._cleanup.callback(_stop, process)
         await _wait_until_ready(process, probe_port, scratch / "log")
-        await self._connect(f"127.0.0.1:{port}")
-
-    async def _connect(self, address: str) -> None:
-        channel = grpc.aio.insecure_channel(address, [("grpc.enable_http_proxy", 0)])
+        channel = grpc.aio.insecure_channel(f"127.0.0.1:{port}", [("grpc.enable_http_proxy", 0)])
         self.client = protocol.ActorClient(await self._cleanup.enter_async_context(channel))
         for digest in self.agent.skills.keys() & await self.client.missing_skills():
             await self.client.upload_skill(digest, self.agent.skills[digest])
@@ -94,6 +97,7 @@ class RuntimeProcess:
     async def stream(self, message: Message, task: Task) -> AsyncGenerator[StreamResponse, None]:
         """Send a message, and yield each event after applying it to `task`."""
         message.context_id = self._context_id
+        # When a paused task continues, ask only for the events that we have not applied yet.
         after = self._last_event if task.id else 0
         async for event in self.client.send(message, MEMBER_TOKEN, after):
             self._last_event = protocol.event_number(event)
@@ -139,6 +143,7 @@ def _stop(process: subprocess.Popen[bytes]) -> None:
 
 
 async def _wait_until_ready(process: subprocess.Popen[bytes], port: int, log: Path) -> None:
+    """Poll `/readyz`. If the process exits first, fail the check with the end of its log."""
     async with httpx2.AsyncClient(trust_env=False) as http:
         while process.poll() is None:
             with suppress(httpx2.HTTPError):

@@ -1,4 +1,11 @@
-"""Run the conformance checks against a runtime command."""
+"""Run the conformance checks against a runtime command.
+
+The renderer has to know whether a runtime can, for example, pause a tool call for approval. To find out, we
+start a scripted model and three MCP servers, render small agents that use them, and run the runtime with each
+agent's configuration. A check from `checks.py` then talks to it.
+
+Runtimes are slow to start, so a process is reused until a check fails or needs a different agent.
+"""
 
 from __future__ import annotations
 
@@ -55,12 +62,10 @@ def run_checks(
         return asyncio.run(_Runner(command, agents, model, servers, directory, timeout).run(checks, on_start))
 
 
-def _interrupt() -> None:
-    raise KeyboardInterrupt
-
-
 @dataclass
 class _Runner:
+    """Runs checks one after another, and starts and stops the runtime for them."""
+
     command: Sequence[str]
     agents: Mapping[str, RenderedAgent]
     model: ScriptedModel
@@ -72,7 +77,7 @@ class _Runner:
     async def run(self, checks: Sequence[Check], on_start: Callable[[Check], None]) -> list[Result]:
         results = []
         for number in (signal.SIGTERM, signal.SIGHUP):  # Handle these like Ctrl-C, which stops the runtime.
-            asyncio.get_running_loop().add_signal_handler(number, _interrupt)
+            asyncio.get_running_loop().add_signal_handler(number, signal.default_int_handler, number, None)
         try:
             for check in checks:
                 on_start(check)
@@ -84,6 +89,7 @@ class _Runner:
         return results
 
     async def _run_check(self, check: Check) -> str:
+        """Run a check, and return why it failed, or an empty string if it passed."""
         try:
             context = AgentUnderTest(
                 await self._start(check.agent, check.fallback), self.model, self.servers, self.timeout
@@ -103,6 +109,7 @@ class _Runner:
         return ""
 
     async def _start(self, agent: str, fallback: str = "") -> RuntimeProcess:
+        """Return a process that runs `agent`, or `fallback` if the runtime cannot start with `agent`."""
         if self.runtime and self.runtime.agent is self.agents[agent]:
             return self.runtime
         await self._stop()
@@ -112,6 +119,7 @@ class _Runner:
             await asyncio.wait_for(runtime.start(), self.timeout)
         except (CheckFailedError, TimeoutError) as error:
             problem = str(error) or f"the runtime was not ready within {self.timeout:g} seconds"
+            # This agent uses no optional feature, so no other check could pass either.
             if agent == "plain":
                 hint = (
                     "a runtime must serve A2A on $KAGENT_A2A_GRPC_ADDRESS and /readyz on $KAGENT_READYZ_PORT"

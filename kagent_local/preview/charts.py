@@ -1,4 +1,9 @@
-"""Complete a project with the models and MCP servers that kagent's chart supplies."""
+"""Complete a project with the models and MCP servers that kagent's chart supplies.
+
+An agent often refers to an object such as `default-model-config`, which no manifest defines because kagent's
+Helm chart creates it. To run that agent locally, we use the review's inventory to build the charts that the
+repository deploys, and take the missing objects from them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Serve a revision that is not committed."""
+"""Serve a revision that is not committed.
+
+The server asks a `Revisions` object which revision an agent's instances should run, and that object normally
+reads Git. `kagent-apply run` passes a `Preview` instead, and replaces its revision when the user reloads.
+"""
 
 from __future__ import annotations
 

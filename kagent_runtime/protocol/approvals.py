@@ -1,5 +1,11 @@
 """Build and read the A2A messages that ask for approval of tool calls, and the messages that answer them.
 
+When a model calls a tool that needs approval, its task pauses in the state INPUT_REQUIRED, and the status
+message lists the waiting calls. The user's next message must decide each of them. Both messages have text for
+people, and a payload in their metadata for programs, such as this answer:
+
+    {"type": "tool_approval_response", "approvals": [{"id": "3f9a1c2e", "approved": true}]}
+
 The payloads are those of kagent's human-in-the-loop extension. See docs/guides/tools.md.
 """
 
@@ -152,6 +158,7 @@ def read_decisions(message: Message, calls: Sequence[ToolCall]) -> list[Decision
     text = " ".join(part.text for part in users_parts(message)).strip().lower()
     if EXTENSION not in message.metadata and text in ("approve", "deny"):
         return [Decision(call, text == "approve") for call in calls]
+    # Each decision removes its call, so an unknown or repeated ID invalidates the whole answer.
     waiting = {call.id: call for call in calls}
     try:
         decisions = [

@@ -21,6 +21,7 @@ MAX_FILES: Final = 20
 OMITTED_KEY: Final = "kagent.dev/omitted"
 """The metadata key that marks the note which replaces an attachment that could not be delivered."""
 LABEL: Final = re.compile(r"\[file [0-9a-f]{12}: [^\]\n]{1,160}\]")
+"""Matches a label such as `[file 0123456789ab: graph.png, image/png, 5120 bytes]`."""
 
 Files = dict[str, bytes]
 """Images and PDFs by label, oldest first."""

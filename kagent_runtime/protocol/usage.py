@@ -1,4 +1,10 @@
-"""Token usage, in the format of kagent's A2A extension. See docs/reference/a2a.md."""
+"""Token usage, in the format of kagent's A2A extension. See docs/reference/a2a.md.
+
+One task can make many requests to several models. `Usage` adds up their token counts, and merges those that
+sub-agents report. The payload has the totals at the top, and the same counters for each model:
+
+    {"inputTokens": 120, ..., "models": [{"model": "gpt-5", "inputTokens": 120, ...}]}
+"""
 
 from __future__ import annotations
 
@@ -34,11 +40,12 @@ class Usage:
             return
         for entry in entries:
             if isinstance(entry, Mapping):
-                counts = {name: entry.get(name) for name in COUNTS}
-                valid = {
-                    k: int(v) for k, v in counts.items() if isinstance(v, int | float) and 0 <= v < 2**53
-                }
-                self.models[str(entry.get("model", ""))].update(valid)
+                counts = self.models[str(entry.get("model", ""))]
+                for name in COUNTS:
+                    count = entry.get(name)
+                    # Protobuf carries these numbers as doubles, which are exact only below 2**53.
+                    if isinstance(count, int | float) and 0 <= count < 2**53:
+                        counts[name] += int(count)
 
     @property
     def total(self) -> Counter[str]:

@@ -1,4 +1,9 @@
-"""Build the authenticator, policy, limiter and audit log from configuration."""
+"""Build the authenticator, policy, limiter and audit log from configuration.
+
+For each request, the server must know who is calling, whether they are within their limits and whether they
+may do this, and it must record the outcome. `AccessControl` holds the four objects that do so, and reloads
+their files together. If no authentication is configured, only callers on the loopback address are accepted.
+"""
 
 from __future__ import annotations
 

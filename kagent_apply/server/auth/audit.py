@@ -1,5 +1,9 @@
 """The audit log, which has one JSON line per request and one per ended turn.
 
+It lets an operator find out who did what to which instance, and which tools they approved. It holds names and
+outcomes, but no messages or tool arguments. Callers choose some of the values, so those are truncated and
+escaped, and cannot forge a line.
+
 Write failures do not fail requests; see docs/design/decisions.md.
 """
 
@@ -164,7 +168,7 @@ def open_audit_file(path: str) -> int:
     try:
         descriptor = os.open(path, flags, 0o600)
     except (OSError, ValueError) as error:
-        cause = (isinstance(error, OSError) and error.strerror) or "invalid path"
+        cause = error.strerror if isinstance(error, OSError) and error.strerror else "invalid path"
         message = f"cannot open the audit log: {cause.lower()}"
         raise AuditFileError(message, "check the path and permissions; symlinks are not allowed") from None
     status = os.fstat(descriptor)
@@ -197,9 +201,16 @@ class AuditLog:
         line = encode_record(record)
         with self._lock:
             if self._append(self._recovery_prefix() + line):
-                self._record_success()
+                if self._unreported_losses:
+                    self._warn(f"the audit log is writable again; records lost: {self._unreported_losses}")
+                self._unreported_losses, self._partial_line = 0, False
             else:
-                self._record_loss()
+                if not self._unreported_losses:
+                    self._warn(
+                        "cannot write to the audit log, so requests are not recorded; check disk space"
+                    )
+                self.lost += 1
+                self._unreported_losses += 1
 
     def reopen(self) -> None:
         """Reopen the log after rotation. Keep the old file if the new one cannot be opened."""
@@ -237,17 +248,6 @@ class AuditLog:
         if 0 < written < len(data):
             self._partial_line = data[:written][-1:] != b"\n"
         return written == len(data)
-
-    def _record_loss(self) -> None:
-        if not self._unreported_losses:
-            self._warn("cannot write to the audit log, so requests are not recorded; check disk space")
-        self.lost += 1
-        self._unreported_losses += 1
-
-    def _record_success(self) -> None:
-        if self._unreported_losses:
-            self._warn(f"the audit log is writable again; records lost: {self._unreported_losses}")
-        self._unreported_losses, self._partial_line = 0, False
 
 
 def _ends_mid_line(descriptor: int) -> bool:

@@ -1,5 +1,9 @@
 """Authenticate callers by static token, client certificate or loopback address.
 
+`read_credentials` collects what a request presents, and each method then names the caller, rejects the
+request or leaves it to the next method. If the request has a bearer token and the server accepts tokens, only
+the token counts.
+
 `AuthenticatorChain` combines these methods with the OIDC method from `kagent_apply.server.auth.oidc`.
 """
 
@@ -52,6 +56,7 @@ LOCAL_CALLER: Final = Caller("local", (), "local")
 """The identity of every caller when no authentication method is configured."""
 
 _PEER: Final = re.compile(r"ipv[46]:(?:\[(?P<bracketed>.+)\]|(?P<plain>[^\[\]]+)):[0-9]+")
+"""Matches gRPC's notation for a client's address, such as `ipv4:127.0.0.1:4711` or `ipv6:[::1]:4711`."""
 
 
 def read_credentials(
@@ -298,5 +303,6 @@ class LoopbackAuth:
 
 def is_local_peer(peer: str) -> bool:
     """Return whether a gRPC peer string is a loopback address."""
+    # gRPC may percent-encode the brackets around an IPv6 address.
     found = _PEER.fullmatch(peer.replace("%5B", "[").replace("%5D", "]"))
     return found is not None and is_loopback_host(found["bracketed"] or found["plain"])

@@ -1,5 +1,9 @@
 """Read, validate and reload the token, policy and JWKS files.
 
+Operators rotate tokens and edit the policy while the server runs. `WatchedFile` notices a change when a
+request next needs the file, and keeps the last valid version if the new one is broken, so that a typo does
+not lock everybody out. `parse_document` turns pydantic's errors into messages with line numbers.
+
 These files can contain secrets, so errors give line numbers and never quote the contents.
 """
 
@@ -203,9 +207,7 @@ def _parse_yaml(path: str, data: bytes) -> tuple[object, Locator]:
         problem = FileProblem(path, error.line, "the file is not valid YAML", "fix the syntax")
         raise InvalidFileError(problem) from None
     if len(documents) != 1:
-        raise InvalidFileError(
-            FileProblem(path, 1, "the file must contain exactly one YAML document", "keep one document")
-        )
+        raise _file_error(path, "the file must contain exactly one YAML document", "keep one document")
     return documents[0].value, documents[0].locator
 
 

@@ -1,4 +1,9 @@
-"""Rate and concurrency limits for authenticated callers."""
+"""Rate and concurrency limits for authenticated callers.
+
+One caller's runaway script must not use up the server. `--max-rpcs-per-caller` limits its requests in
+progress, and `--rate-limit` its requests per second. With a rate of 5, for example, a caller that was idle
+can send 50 requests at once, and then one every 0.2 seconds. Each replica counts by itself.
+"""
 
 from __future__ import annotations
 
@@ -71,6 +76,8 @@ class RequestLimiter:
             self._full_at = {caller: at for caller, at in self._full_at.items() if at > now}
             self._next_sweep = now + _BURST_SECONDS
         full_at = max(now, self._full_at.get(subject, now))
+        # Each request delays `full_at` by one interval. A token is left while at most `burst - 1` are
+        # missing.
         if (wait := full_at - now - (burst - 1) / per_second) > _ROUNDING_SECONDS:
             message = f"you have exceeded the rate limit of {per_second:g} per second (`--rate-limit`)"
             raise LimitExceededError(message, "retry later", wait)

@@ -1,4 +1,15 @@
-"""The AccessPolicy file and its rules."""
+"""Decide what an authenticated caller may do, according to the AccessPolicy file in `--policy`.
+
+As in Kubernetes RBAC, rules only grant, and a request that no rule allows is denied. For example:
+
+    spec:
+      rules:
+        - groups: [sre]
+          namespaces: [ops]
+          verbs: [create, get, list]
+
+The first half of this module evaluates the rules, and the second half parses the file.
+"""
 
 from __future__ import annotations
 

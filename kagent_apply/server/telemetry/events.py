@@ -1,4 +1,9 @@
-"""Write logs and metrics for RPCs, tasks, instance operations and the Kubernetes controller."""
+"""Write logs and metrics for RPCs, tasks, instance operations and the Kubernetes controller.
+
+Those components report what happened through a callback, and know nothing of Prometheus or log levels.
+`EventReporter` has one such callback for each. It decides what an operator should see: a failure that is
+retried every few seconds is a warning the first time, but counts in the metrics every time.
+"""
 
 from __future__ import annotations
 
@@ -63,10 +68,8 @@ class EventReporter:
 
     def on_task(self, instance: Instance, path: str, task: Task) -> None:
         """Record a finished task and its token usage in metrics. Log any failure, notice or tool drift."""
-        state, failure = (
-            TaskState.Name(task.status.state).removeprefix("TASK_STATE_"),
-            read_failure(task.status),
-        )
+        state = TaskState.Name(task.status.state).removeprefix("TASK_STATE_")
+        failure = read_failure(task.status)
         self._metrics.record_task(state, failure.reason if failure else "")
         if not path:  # A task's usage includes that of its Dedicated agents.
             for model, counts in read_usage(task.metadata).models.items():

@@ -40,6 +40,7 @@ FieldValue = str | int | float | bool | None
 _SECRET_NAME: Final = re.compile(
     r"password|passwd|secret|token$|authorization|cookie|api_?key", re.IGNORECASE
 )
+"""Matches the names of log fields such as `api_key` or `access_token`, but not `tokens`."""
 
 _PROJECT_PACKAGES: Final = ("kagent_apply.", "kagent_local.", "kagent_render.")
 _MAX_FRAMES: Final = 8
@@ -56,7 +57,7 @@ def logging_to(stream: IO[str], level: str, style: LogFormat) -> Iterator[None]:
     handler.setFormatter(TextFormatter() if is_text else JsonFormatter())
     handler.addFilter(_LibraryRepeatFilter())
     root, app = logging.getLogger(), logging.getLogger(APP_LOGGER)
-    previous = root.level, app.level
+    root_level, app_level = root.level, app.level
     hook = threading.excepthook
     threading.excepthook = _log_thread_exception
     root.addHandler(handler)
@@ -67,8 +68,8 @@ def logging_to(stream: IO[str], level: str, style: LogFormat) -> Iterator[None]:
     finally:
         threading.excepthook = hook
         root.removeHandler(handler)
-        root.setLevel(previous[0])
-        app.setLevel(previous[1])
+        root.setLevel(root_level)
+        app.setLevel(app_level)
 
 
 class _Handler(logging.StreamHandler[IO[str]]):

@@ -1,4 +1,11 @@
-"""Prometheus metrics. docs/reference/metrics.md lists them all."""
+"""Define and record the server's Prometheus metrics.
+
+There are two kinds. `Metrics` counts and times events as they happen in this replica, such as RPCs and
+finished tasks. The collectors below it report current state, such as the number of instances, when Prometheus
+scrapes. Those that query the database cache their result, and are left out if it is slow.
+
+docs/reference/metrics.md lists all metrics.
+"""
 
 from __future__ import annotations
 
@@ -283,6 +290,7 @@ class OutdatedMetrics(_StoreMetrics[tuple[AgentName, str]]):
         serving = {pair.agent: pair.serving for pair in self._revisions.pairs()}
         totals = {"outdated": 0, "removed": 0}
         for (agent, revision), count in counts.items():
+            # While Git cannot be read, a missing agent may just not have been loaded.
             if agent not in serving and not self._revisions.problem():
                 totals["removed"] += count
             elif serving.get(agent, "") not in ("", revision):

@@ -97,6 +97,7 @@ def start_span(
         try:
             yield span
         except BaseException as error:
+            # The block may already have recorded something more precise, such as a gRPC status.
             if "error.type" not in getattr(span, "attributes", ()):
                 mark_failed(span, type(error).__qualname__)
             raise

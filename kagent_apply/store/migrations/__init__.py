@@ -1,4 +1,9 @@
-"""Run the Alembic migrations in the `versions` package. Never edit a released one: add another."""
+"""Run the Alembic migrations in the `versions` package. Never edit a released one: add another.
+
+The server does this whenever it opens its database, so an upgrade needs no separate step. It refuses a schema
+version that it does not know, as after a downgrade, and a schema that lacks a table or an index, as after an
+incomplete restore.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +31,7 @@ def migrate(connection: Connection) -> None:
         StoreOpenError: The schema has an unknown version, or is not what its version says.
     """
     config = Config(attributes={"connection": connection})
+    # Alembic's options go through configparser, in which `%` starts an interpolation.
     config.set_main_option("script_location", str(Path(__file__).parent).replace("%", "%%"))
     config.set_main_option("path_separator", "os")
     steps = ScriptDirectory.from_config(config)
