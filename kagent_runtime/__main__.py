@@ -33,7 +33,7 @@ def main() -> None:
     except ModuleNotFoundError as error:
         parser.exit(2, f"error: `{error.name}` is not installed\nhint: install `kagent-gitops[runtime]`\n")
     except ConfigError as error:
-        parser.exit(error.exit_code, f"error: {error.message}\nhint: {error.hint}\n")
+        parser.exit(2, f"error: {error.message}\nhint: {error.hint}\n")
 
 
 if __name__ == "__main__":

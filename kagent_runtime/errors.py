@@ -12,5 +12,3 @@ class ActorError(Exception):
 
 class ConfigError(ActorError):
     """The actor's configuration is invalid, or a port that it names cannot be used."""
-
-    exit_code = 2

@@ -154,9 +154,10 @@ class _Replay:
     def _decide(self, answer: StreamResponse) -> None:
         """Apply the user's answer. Approved calls, and sub-agents that waited for them, start again."""
         calls = {request.id: call for request, call in self.asked}
-        requests = [request for request, _ in self.asked]
         self._paused = list(self._running.values())
-        for decision in approvals.read_decisions(answer.task.history[-1], requests):
+        for decision in approvals.read_decisions(
+            answer.task.history[-1], [request for request, _ in self.asked]
+        ):
             call = calls[decision.call.id]
             call.result = INTERRUPTED if decision.approved else decision.denial
             if decision.approved:

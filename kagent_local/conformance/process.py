@@ -85,7 +85,10 @@ class RuntimeProcess:
         process = _spawn(self.command, environment, scratch / "log")
         self._cleanup.callback(_stop, process)
         await _wait_until_ready(process, probe_port, scratch / "log")
-        channel = grpc.aio.insecure_channel(f"127.0.0.1:{port}", [("grpc.enable_http_proxy", 0)])
+        await self._connect(f"127.0.0.1:{port}")
+
+    async def _connect(self, address: str) -> None:
+        channel = grpc.aio.insecure_channel(address, [("grpc.enable_http_proxy", 0)])
         self.client = protocol.ActorClient(await self._cleanup.enter_async_context(channel))
         for digest in self.agent.skills.keys() & await self.client.missing_skills():
             await self.client.upload_skill(digest, self.agent.skills[digest])

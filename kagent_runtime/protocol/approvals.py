@@ -31,7 +31,6 @@ _RESPONSE: Final = "tool_approval_response"
 _USER_INPUT: Final = "is_user_input"
 _MAX_STRUCT_VALUES: Final = 1000
 _MAX_STRUCT_DEPTH: Final = 24
-_TRUE: Final = struct_pb2.Value(bool_value=True)
 
 
 class InvalidAnswerError(Exception):
@@ -144,7 +143,9 @@ def users_parts(message: Message) -> list[Part]:
     """
     if not any(_USER_INPUT in part.metadata for part in message.parts):
         return list(message.parts)
-    return [part for part in message.parts if part.metadata.fields.get(_USER_INPUT) == _TRUE]
+    return [
+        part for part in message.parts if part.metadata.fields.get(_USER_INPUT, struct_pb2.Value()).bool_value
+    ]
 
 
 def read_decisions(message: Message, calls: Sequence[ToolCall]) -> list[Decision]:

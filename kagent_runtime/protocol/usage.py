@@ -30,8 +30,13 @@ class Usage:
     def add(self, model: str, input_: int, output: int, *, reasoning: int = 0, cached: int = 0) -> None:
         """Add one response's token counts. `output` includes `reasoning`, and `input_` includes `cached`."""
         if input_ or output:
-            values = input_, max(0, output - reasoning), reasoning, cached, input_ + output
-            self.models[model].update(dict(zip(COUNTS, values, strict=True)))
+            self.models[model].update(
+                inputTokens=input_,
+                outputTokens=max(0, output - reasoning),
+                reasoningTokens=reasoning,
+                cachedInputTokens=cached,
+                totalTokens=input_ + output,
+            )
 
     def merge(self, payload: object) -> None:
         """Add the token counts from a payload of the usage extension, ignoring anything that is malformed."""
