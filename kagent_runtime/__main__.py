@@ -1,4 +1,8 @@
-"""The `kagent-runtime` command."""
+"""The `kagent-runtime` command, which is the program in our runtime image.
+
+The runtime's libraries are an optional extra, so they are imported only after the arguments are parsed. That
+lets `--help` work without them, and turns a missing library into a hint about what to install.
+"""
 
 import argparse
 import atexit
@@ -29,7 +33,7 @@ def main() -> None:
     except ModuleNotFoundError as error:
         parser.exit(2, f"error: `{error.name}` is not installed\nhint: install `kagent-gitops[runtime]`\n")
     except ConfigError as error:
-        parser.exit(error.exit_code, f"error: {error.message}\nhint: {error.hint}\n")
+        parser.exit(2, f"error: {error.message}\nhint: {error.hint}\n")
 
 
 if __name__ == "__main__":
