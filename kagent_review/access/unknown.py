@@ -14,8 +14,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from kagent_render.manifests.annotations import ABILITIES_ANNOTATION
 from kagent_render.manifests.toolpins import Ability
-from kagent_review.access.claims import ANNOTATION
 from kagent_review.access.profiles import Profile, ToolPower
 from kagent_review.access.report import format_names
 from kagent_review.access.steps import step_at
@@ -71,7 +71,7 @@ def explain_unknown(profiles: Iterable[Profile]) -> Iterator[str]:
     for is_missing, causes in other_causes.items():
         yield from ("", _UNKNOWN_ADVICE[is_missing], *(f"  {cause}" for cause in causes))
     for place, tools in tools_by_server.items():
-        yield from ("", f"To classify its tools, annotate {place}:", f"  {ANNOTATION}: |")
+        yield from ("", f"To classify its tools, annotate {place}:", f"  {ABILITIES_ANNOTATION}: |")
         yield "    # [] or any of: read-secrets, change-cluster, run-code, send-data, write"
         for name, abilities in tools.items():
             yield f"    {json.dumps(name)}: [{', '.join(sorted(abilities))}]"

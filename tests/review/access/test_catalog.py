@@ -9,8 +9,8 @@ import pytest
 import yaml
 from pydantic import ValidationError
 
+from kagent_render.manifests.annotations import ABILITIES_ANNOTATION
 from kagent_review.access.catalog import Entry, ToolEffect, configure, load_catalog
-from kagent_review.access.claims import ANNOTATION
 from tests.review.access.abilities import abilities
 from tests.review.access.objects import (
     ADMIN,
@@ -45,7 +45,9 @@ def program(image: str, options: str = "") -> list[Json]:
 
 def claimed(text: object, kind: str = "RemoteMCPServer", image: str = OTHER) -> list[Json]:
     objects = server(image=image)
-    next(found for found in objects if found["kind"] == kind)["metadata"]["annotations"] = {ANNOTATION: text}
+    next(found for found in objects if found["kind"] == kind)["metadata"]["annotations"] = {
+        ABILITIES_ANNOTATION: text
+    }
     return objects
 
 
@@ -250,7 +252,11 @@ def test_malformed_annotation(repo: Repository, text: object) -> None:
     for command in ("show", "diff"):
         result = repo.run(command)
         (error,) = result.json["diagnostics"]
-        assert (error["reason"], ANNOTATION in error["field"], result.status) == ("InvalidSpec", True, 1)
+        assert (error["reason"], ABILITIES_ANNOTATION in error["field"], result.status) == (
+            "InvalidSpec",
+            True,
+            1,
+        )
     assert risks(repo, [*agents, *claimed(text, "Service")], [*agents, *claimed("refund: [write]")]) == {
         "claim"
     }
@@ -258,7 +264,7 @@ def test_malformed_annotation(repo: Repository, text: object) -> None:
 
 def test_show_prints_an_annotation_that_works(repo: Repository) -> None:
     repo.write({"all.yaml": to_yaml([agent(uses("")), *program(OTHER)])})
-    printed = re.search(rf" *{ANNOTATION}: .*(\n .*)+", run("show", "medic", cwd=repo.path).out)
+    printed = re.search(rf" *{ABILITIES_ANNOTATION}: .*(\n .*)+", run("show", "medic", cwd=repo.path).out)
     assert printed
-    text = yaml.safe_load(textwrap.dedent(printed[0]))[ANNOTATION].replace("[unknown]", "[write]")
+    text = yaml.safe_load(textwrap.dedent(printed[0]))[ABILITIES_ANNOTATION].replace("[unknown]", "[write]")
     assert abilities(repo, agent(uses("")), *claimed(text)) == "write"
