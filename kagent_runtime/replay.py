@@ -4,7 +4,7 @@ A sandbox (actor) that is restored from an older snapshot lacks its latest turns
 call that has already run. kagent-apply still has the events that it showed to the user. `read_turns` reduces
 those events to one `PastTurn` for the main agent, and one for each task of a Shared sub-agent.
 
-Every call counts as interrupted until an event supplies its result.
+A call that has started or was approved counts as interrupted until an event supplies its result.
 
 Nothing here runs a tool or calls a model. See "Catching up" in docs/design/conversations.md.
 """
