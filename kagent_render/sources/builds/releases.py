@@ -160,10 +160,12 @@ def find_installers(checkout: Checkout, paths: Iterable[str]) -> Iterator[Docume
 
 def _is_installer(document: Document) -> bool:
     """Return whether a document has an `install` section, and only fields that `kagent install` knows."""
-    sections = document.value.get("install", False), get_field(document.value, "install", "kagent")
-    # The values of another chart may have a switch such as `install.kagent: true`.
-    return document.value.keys() <= _INSTALLER_SECTIONS and all(
-        isinstance(part, dict | None) for part in sections
+    return (
+        document.value.keys() <= _INSTALLER_SECTIONS
+        and "install" in document.value
+        and isinstance(document.value["install"], dict | None)
+        # The values of another chart may have a switch such as `install.kagent: true`.
+        and isinstance(get_field(document.value, "install", "kagent"), dict | None)
     )
 
 
@@ -307,11 +309,8 @@ def _add_values_from(release: Release, entry: object, copies: Sequence[Document]
 def _read_argocd(checkout: Checkout, document: Document, source_field: FieldPath) -> Release | None:
     """Return the release of one source of an Argo CD Application, or None if that is not a chart."""
     source = get_field(document.value, *source_field)
-    url, version, helm = (
-        _get_text(source, "repoURL"),
-        _get_text(source, "targetRevision"),
-        get_field(source, "helm"),
-    )
+    url, version = _get_text(source, "repoURL"), _get_text(source, "targetRevision")
+    helm = get_field(source, "helm")
     directory = _find_local_chart(checkout, _get_text(source, "path")) if _get_text(source, "path") else None
     chart: RemoteChart | str
     if url.startswith("oci://"):  # With a scheme, the URL normally includes the chart's name.
@@ -324,15 +323,20 @@ def _read_argocd(checkout: Checkout, document: Document, source_field: FieldPath
     else:
         return None
     namespace = _get_text(helm, "namespace") or _get_text(document.value, "spec", "destination", "namespace")
-    name = _get_text(helm, "releaseName") or document.ref.name or ""
-    release = Release(chart, name, namespace or None, document.position(source_field))
-    release.order = list_source_fields(document).index(source_field)
-    release.origin = origins = [f"{url} {version}" if isinstance(chart, str) else url]
+    origins = [f"{url} {version}" if isinstance(chart, str) else url]
     # A source with `ref: values` supplies files such as `$values/prod.yaml`.
     for other in get_list(document.value, "spec", "sources"):
         if _get_text(other, "ref"):
             origins.append(f"{_get_text(other, 'repoURL')} {_get_text(other, 'targetRevision')}")
 
+    release = Release(
+        chart,
+        name=_get_text(helm, "releaseName") or document.ref.name or "",
+        namespace=namespace or None,
+        position=document.position(source_field),
+        origin=origins,
+        order=list_source_fields(document).index(source_field),
+    )
     _add_argocd_values(checkout, release, helm)
     if unsupported := _list_unsupported(checkout, document, source, chart):
         release.problem = f"`{sanitize_text(unsupported[0])}` of an Application is not supported"
@@ -391,15 +395,18 @@ def _read_kustomize(checkout: Checkout, kustomization: Document, index: int) -> 
     chart = _find_local_chart(checkout, posixpath.join(directory, home, copy)) or _create_remote_chart(
         repository, name, version
     )
-    namespace = _get_text(entry, "namespace") or _get_text(kustomization.value, "namespace") or None
-    position = kustomization.position(("helmCharts", index))
-    release = Release(chart, _get_text(entry, "releaseName") or "release-name", namespace, position)
+    release = Release(
+        chart,
+        name=_get_text(entry, "releaseName") or "release-name",  # That is Helm's default.
+        namespace=_get_text(entry, "namespace") or _get_text(kustomization.value, "namespace") or None,
+        position=kustomization.position(("helmCharts", index)),
+        flags=_capability_flags(entry),
+    )
     if file := _get_text(entry, "valuesFile"):
         release.add_values_file(checkout, directory, file)
     release.add_values(get_field(entry, "valuesInline"))
     for file in get_list(entry, "additionalValuesFiles"):
         release.add_values_file(checkout, directory, file)
-    release.flags += _capability_flags(entry)
     if _get_text(entry, "valuesMerge") not in ("", "override") or _get_text(entry, "nameTemplate"):
         release.problem = "`valuesMerge` and `nameTemplate` are not supported"
     return release

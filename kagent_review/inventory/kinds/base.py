@@ -47,6 +47,7 @@ from kagent_review.inventory.links.references import Reference
 from kagent_review.inventory.needs import Needs
 from kagent_review.inventory.units import (
     digest_units,
+    normalize,
 )
 
 _ORIGIN_FIELDS: Final = ("sourceRef", "kubeConfig", "destination", "ignoreDifferences")
@@ -426,6 +427,9 @@ def describes_agents(values: object) -> bool:
         return any(map(_AGENT_KEY.fullmatch, values)) or describes_agents([*values, *values.values()])
     if isinstance(values, list):
         return any(map(describes_agents, values))
+    # A values file with several YAML documents arrives unparsed.
+    if isinstance(values, bytes) and describes_agents(normalize(values)):
+        return True
     return any(map(_AGENT_TEXT.search, walk_texts(values)))
 
 

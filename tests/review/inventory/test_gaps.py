@@ -271,3 +271,8 @@ def test_backslash_at_the_end_of_a_value_does_not_hide_the_next_one() -> None:
 @pytest.mark.parametrize("values", [b"a: 1\n---\n'toolNames': [a]", {"helper": "{'toolNames': ['a']}"}])
 def test_quoted_key_in_unparsed_values_describes_an_agent(values: object) -> None:
     assert describes_agents(values)
+
+
+def test_agent_is_found_in_values_with_several_documents() -> None:
+    assert describes_agents(b"replicas: 1\n---\nhelper: {toolNames: [get]}\n")
+    assert not describes_agents(b"replicas: 1\n---\nhelper: {color: red}\n")
