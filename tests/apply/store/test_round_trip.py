@@ -19,7 +19,7 @@ from sqlalchemy import select
 from kagent_apply.model.checkpoint import Checkpoint, CheckpointState
 from kagent_apply.model.instance import Instance, Lease, Operation, State
 from kagent_apply.store.checkpoints import CheckpointStore
-from kagent_apply.store.schema import TASK
+from kagent_apply.store.schema import MUTABLE_COLUMNS, TASK, mutable_values
 from kagent_apply.store.sql import SqlStore
 from kagent_apply.store.tasks import Event, NewTask, Status, Stop, StoredTask, TaskStore
 from tests.apply.store.builders import (
@@ -104,6 +104,10 @@ def test_instance(store: SqlStore) -> None:
     assert stored is not None
     # The store chooses these two itself. Unlike `==`, `asdict` includes fields that have `compare=False`.
     assert asdict(stored) == asdict(replace(new, version=stored.version, used_at=stored.used_at))
+
+
+def test_every_column_that_can_change_is_updated() -> None:
+    assert mutable_values(fill(Instance)).keys() == set(MUTABLE_COLUMNS)
 
 
 def test_checkpoint(store: SqlStore) -> None:

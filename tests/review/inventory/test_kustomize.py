@@ -7,12 +7,15 @@ import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.sources.builds import programs
+from kagent_render.sources.builds.programs import cache_build
 from tests.review.inventory.repository import (
     AGENTS,
     OVERLAY,
@@ -164,6 +167,7 @@ def test_error_points_at_the_line_that_sets_the_field(repo: Repository, files: d
         {"transformers": [builtin("PatchTransformer", path=URL)]},
         {"transformers": [builtin("ReplacementTransformer", replacements=[{"path": URL}])]},
         {"validators": [builtin("ValueAddTransformer", targetFilePath=URL)]},
+        {"transformers": [builtin("PatchTransformer", apiVersion="example.com/v1")]},
         {"transformers": ["../edited"]},
         {"futureField": URL},
     ],
@@ -182,6 +186,7 @@ def test_hostile_overlay_is_rejected_before_any_program_starts(
     [
         "resources: [../base",
         "resources: ../base",
+        "Resources: []\nresources: [../base]",
         overlay(resources=["../base", "."]),
         overlay(resources=["../base", "missing.yaml"]),
         overlay(resources=["../link"]),
@@ -308,3 +313,35 @@ def test_images_entry_without_effect_is_reported(repo: Repository) -> None:
     )
     repo.write({"flux.yaml": flux("./prod", images=[{"name": name, "digest": f"sha256:{'8' * 64}"}])})
     assert f"mirror.example/a@sha256:{'8' * 64}" in repo.render("--strict")
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {
+            OVERLAY: overlay(components=["../part"]),
+            "part/kustomization.yaml": {"kind": "Component", "patches": [{"path": URL}]},
+        },
+        {OVERLAY: overlay(resources=["../part"]), "part/kustomization.yaml": {"resources": ["../base", URL]}},
+        {
+            OVERLAY: overlay(transformers=["../part/Kustomization"]),
+            "part/Kustomization": builtin("LabelTransformer"),
+        },
+    ],
+    ids=["component", "base with agents", "plugin that is named like a kustomization"],
+)
+def test_unsafe_part_of_a_build_is_refused_and_not_left_out(
+    repo: Repository, files: dict[str, Any], only_git: dict[str, str]
+) -> None:
+    repo.write({**files, "kagent-render.yaml": config(entrypoints=[{"kustomize": "prod"}])})
+    assert [reason for reason, _ in repo.findings(env=only_git)] == ["BuildUnsupported"]
+
+
+def test_output_with_a_key_is_not_cached_on_disk() -> None:
+    find_program("kustomize")
+    cache, position = Mock(get=lambda _: None), SourcePosition("a.yaml", 1, 1)
+    key = "ghp_" + "q7Rw2Zx9LmB4tYc8Hn3VkD6sJf1GpA5eUo0i"
+    cache_build(cache, "kustomize", ["a"], {}, position, lambda: [f"value: {key}"])
+    cache.put.assert_not_called()
+    cache_build(cache, "kustomize", ["b"], {}, position, lambda: ["value: plain"])
+    cache.put.assert_called_once()

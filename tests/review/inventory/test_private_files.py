@@ -56,3 +56,17 @@ def test_branch_cannot_stop_ignoring_a_private_file(repo: Repository, rules: str
     assert repo.findings() == [("BuildFailed", "base/kustomization.yaml")]
     git(repo.path, "add", "base/prod.env")
     assert repo.findings() == []
+
+
+@pytest.mark.parametrize("field", ["resources", "patchesStrategicMerge", "transformers"])
+def test_private_file_is_no_manifest_of_any_kind(repo: Repository, field: str) -> None:
+    plugin = {"apiVersion": "builtin", "kind": "LabelTransformer", "metadata": {"name": "a"}}
+    kustomization = {"resources": ["agents.yaml"]}
+    kustomization.setdefault(field, []).append("local.yaml")
+    content = AGENTS if field == "patchesStrategicMerge" else plugin
+    repo.write(
+        {".gitignore": "local.yaml", "base/local.yaml": content, "base/kustomization.yaml": kustomization}
+    )
+    assert repo.findings() == [("BuildFailed", "base/kustomization.yaml")]
+    git(repo.path, "add", "--force", "base/local.yaml")
+    assert repo.findings() == []
