@@ -1552,6 +1552,13 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "workload": {
+        "read-only set to false": (unknown(env=env(READ_ONLY="true")), unknown(env=env(READ_ONLY="false"))),
+        "switch that was off removed": (unknown(env=env(WRITES="false")), unknown()),
+        "debugger's address": (unknown(), unknown(env=env(DEBUG=":5678"))),
+        "program after a log level": (
+            unknown(args=["--log-level", "info", "reader"]),
+            unknown(args=["--log-level", "info", "shell"]),
+        ),
         "port of a hosted server": (hosted(), hosted("https://db.example.com:9443/mcp")),
         "read-only dropped from an ExternalSecret's template": (
             templated_host("a.example.com", READ_ONLY="true"),
@@ -1826,6 +1833,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "exposure": {
+        "second allow list in a group of features": (
+            route() | policy(traffic=ALLOW),
+            policy("kagent/more", traffic={"authorization": {"policy": "b"}}),
+        ),
         "mesh policy removed behind a Service with an agent's name": removal(
             files(more=workload("ops/medic", "default", image=OTHER)), istio_login("ops", {"app": "medic"})
         ),

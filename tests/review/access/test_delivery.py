@@ -32,6 +32,16 @@ def argo_set(branch: str = "main", path: str = "rendered/*") -> Json:
     return files(argo=manifest("ApplicationSet", "argocd/agents", "argoproj.io/v1alpha1", spec=spec))
 
 
+def generated_branch(branch: str) -> Json:
+    spec = {
+        "generators": [{"clusters": {"values": {"branch": branch}}}],
+        "template": {
+            "spec": {"source": {"repoURL": URL, "targetRevision": "{{values.branch}}", "path": "rendered"}}
+        },
+    }
+    return files(argo=manifest("ApplicationSet", "argocd/agents", "argoproj.io/v1alpha1", spec=spec))
+
+
 def synced(url: str = URL, path: str = "./rendered/ops", **ref: str) -> Json:
     source = manifest("GitRepository", "flux-system/agents", FLUX_SOURCE, spec={"url": url, "ref": ref})
     return files(source=source, sync=flux(path, sourceRef={"kind": "GitRepository", "name": "agents"}))
@@ -69,6 +79,7 @@ FAILS = {
     "tag": (synced(branch="main"), synced(tag="main"), "ref.tag: main"),
     "plugin": (argo(".", plugin=PLUGIN), argo(".", plugin=PLUGIN, repoURL=OTHER_URL), OTHER_URL),
     "branch of a set": (argo_set(), argo_set("test"), "main → test"),
+    "branch from a generator": (generated_branch("main"), generated_branch("test"), "test"),
     "path of a set": (argo_set(), argo_set(path="other/*"), "other/*"),
     "Flux's repository": (synced(), synced(OTHER_URL), OTHER_URL),
     "Flux's path": (synced(), synced(path="./other"), "./other"),

@@ -31,6 +31,7 @@ from tests.review.access.scenarios import (
     BASE,
     GAINS,
     HIDDEN,
+    NO_BASE,
     ONE_WAY,
     ROUTINE,
     WITH_CREDENTIALS,
@@ -40,6 +41,7 @@ from tests.review.access.scenarios import (
     custom,
     external_secret,
     files,
+    flux_clusters,
     hosted,
     in_dev,
     ingress,
@@ -354,3 +356,14 @@ def test_rule_that_is_too_large_to_expand_allows_everything() -> None:
     words = " ".join(f"word{number}" for number in range(320))
     (bound,) = Rbac(parse(grant("a", rule(words, words)))).list_roles(("ops", "tools"))
     assert bound.permissions == EVERYTHING
+
+
+@pytest.mark.oracle
+def test_chart_without_a_deployer_may_only_lack_its_values(repo: Repository) -> None:
+    find_program("helm")
+    chart = {
+        "chart/Chart.yaml": {"apiVersion": "v2", "name": "team", "version": "1.0.0"},
+        "chart/templates/agent.yaml": '# {{ required "no team" .Values.team }}\n' + BASE["agent.yaml"],
+    }
+    base = NO_BASE | in_dev(BASE) | flux_clusters(dev="dev")
+    assert [finding["rule"] for finding in review(repo, base, chart)["risks"]] == ["unreviewed"]

@@ -17,6 +17,7 @@ from kagent_render.manifests.redaction.display import (
     hide_values,
 )
 from tests.review.access.objects import agent, model, to_yaml
+from tests.review.access.scenarios import BASE, files, rewritten, sandbox
 from tests.review.diff.kmcp import kmcp
 from tests.review.diff.v0_agents import repo, review
 from tests.review.inventory.repository import Repository, config
@@ -291,3 +292,40 @@ def test_token_is_hidden_as_a_key_and_as_an_option() -> None:
 
 def test_command_line_has_no_password() -> None:
     assert format_command(["serve", "--password", "a tulip"]) == f"serve --password {HIDDEN}"
+
+
+def test_token_in_a_changed_path_is_not_taken_for_an_account(repo: Repository) -> None:
+    token = fake_token("ghp_", 36)
+    old, new = (
+        files(chat=[agent(), model(openAI={"baseUrl": f"https://a.example/{path}"})])
+        for path in ("v1", token)
+    )
+    assert token not in review(repo, old, new).out + run("diff", "-v", cwd=repo.path).out
+
+
+@pytest.mark.parametrize("side", ["base", "head"])
+def test_unreviewed_file_of_a_generated_secret_is_not_shown(repo: Repository, side: str) -> None:
+    generator = {"secretGenerator": [{"name": "values", "files": ["values-kagent.yaml"]}]}
+    old, new = (
+        {
+            "setup/values-kagent.yaml": f"kagent: {{mode: tulip-{name}}}",
+            "setup/kustomization.yaml": generator if name == side else {"resources": []},
+        }
+        for name in ("base", "head")
+    )
+    install = "helm install kagent oci://example.com/kagent -f values-kagent.yaml\n"
+    result = review(repo, old | {"setup/install.sh": install}, new)
+    assert "setup/values-kagent.yaml" in [file["path"] for file in result.json["unreviewed"]]
+    assert "tulip" not in result.out
+
+
+@pytest.mark.parametrize("version", ["0.x", "1.0"])
+def test_show_and_graph_hide_a_token_in_an_agents_texts(repo: Repository, version: str) -> None:
+    token, key = fake_token("ghp_", 36), "Zq7tulip2vXp9Lr4"
+    objects = BASE
+    if version == "1.0":
+        objects = rewritten(sandbox(tools=["find"]), systemPrompt="description: Help.\n      systemPrompt")
+    endpoint = f"openAI: {{baseUrl: 'https://a.example/{key}'}}\n  provider"
+    repo.write(rewritten(objects, Help=f"Use {token} ", provider=endpoint, **{"/mcp": f"/{key}/mcp"}))
+    shown = repo.run("show", "medic").out + repo.run("graph").out
+    assert [text in shown for text in (f"Use {HIDDEN}", token, key)] == [True, False, False]
