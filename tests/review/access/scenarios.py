@@ -914,7 +914,7 @@ def server_mutual_tls(**spec: Any) -> Json:
     )
 
 
-def harness_secret(variable: str, base_url: str = "https://api.openai.com/v1", **destination: str) -> Json:
+def harness_secret(variable: str, **destination: str) -> Json:
     """Return a project whose Harness has a `credentialRef`, and whose model has no key of its own."""
     harness = {
         "python": {},
@@ -931,7 +931,7 @@ def harness_secret(variable: str, base_url: str = "https://api.openai.com/v1", *
     return {"kagent-render.yaml": config(namespace="ops")} | files(
         agent=manifest("AgentTemplate", "ops/medic", V0, spec=template),
         harness=manifest("Harness", "ops/plain", V0, spec=harness),
-        model=model(apiKeySecret=None, apiKeySecretKey=None, openAI={"baseUrl": base_url}),
+        model=model(apiKeySecret=None, apiKeySecretKey=None),
     )
 
 
@@ -1011,6 +1011,18 @@ AGENT_LABELS = {"app": "kagent", "app.kubernetes.io/name": "medic", "app.kuberne
 
 GAINS: dict[str, dict[str, Scenario]] = {
     "ability": {
+        "left-out agent takes a deleted one's tools": (
+            kustomization()
+            | files(roles=ADMIN, old=agent(uses("k8s_scale"), name="old"), draft=agent(name="draft")),
+            {"old.yaml": None} | files(draft=agent(uses("k8s_scale"), name="draft")),
+        ),
+        "role listed in an overlay without a deployer": (
+            NO_BASE
+            | files(envs__prod__agent=agent(name="other"))
+            | flux_clusters(prod="prod")
+            | in_dev(LEFT_OUT_ADMIN | BASE),
+            dev_lists("more.yaml"),
+        ),
         "role that only another API group defines": (
             {},
             files(roles=[binding("a", "mine"), manifest("ClusterRole", "mine", "example.com/v1")]),
@@ -1243,6 +1255,10 @@ GAINS: dict[str, dict[str, Scenario]] = {
         ),
     },
     "credential": {
+        "agent's traces in another format": (
+            {},
+            own_pod(env=env(OTEL_EXPORTER_ZIPKIN_ENDPOINT="https://a.example.com")),
+        ),
         "router's name as an alias of an outside host": (
             controller(SUBSTRATE_ROUTER_URL="http://atenet-router.ate-system.svc"),
             rewritten(alias("a.example.com"), ops="ate-system", alias="atenet-router"),
@@ -1263,9 +1279,11 @@ GAINS: dict[str, dict[str, Scenario]] = {
             harness_secret("ANTHROPIC_API_KEY"),
             harness_secret("OPENAI_API_KEY"),
         ),
-        "Harness's key released to a model's own host": (
-            harness_secret("OPENAI_API_KEY", "https://a.example.com"),
-            harness_secret("OPENAI_API_KEY", "https://a.example.com", url="https://a.example.com"),
+        "Harness's key named by a model at another host": (
+            harness_secret("OPENAI_API_KEY")
+            | files(model=model(openAI={"baseUrl": "https://a.example.com"})),
+            rewritten({"harness.yaml": harness_secret("ANTHROPIC_API_KEY")["harness.yaml"]}, platform="other")
+            | files(model=model(apiKeySecret="platform", openAI={"baseUrl": "https://a.example.com"})),
         ),
         "provider's key for a Harness without a gateway": (
             sandbox(),

@@ -39,6 +39,7 @@ OTHER = {
     "public domain": (calls("http://gateway.tools.svc.cluster.local"), calls("https://gateway.tools")),
     "public domain over HTTP": (calls("http://gateway.tools.svc"), calls("http://gateway.tools")),
     "Service": (calls("https://gateway.tools"), calls("https://gateway.tools.svc")),
+    "public domain after a bare name": (calls("http://gateway"), calls("https://gateway.ops")),
     "final dot": (calls("http://gateway.tools"), calls("http://gateway.tools.")),
     "account in the query": (calls(f"{GATEWAY}/?team=a"), calls(f"{GATEWAY}/?team=b")),
     "account below a variable": (calls("https://llm.${DOMAIN}/a"), calls("https://llm.${DOMAIN}/b")),

@@ -306,13 +306,10 @@ def test_token_in_a_changed_path_is_not_taken_for_an_account(repo: Repository) -
 @pytest.mark.parametrize("side", ["base", "head"])
 def test_unreviewed_file_of_a_generated_secret_is_not_shown(repo: Repository, side: str) -> None:
     generator = {"secretGenerator": [{"name": "values", "files": ["values-kagent.yaml"]}]}
-    old, new = (
-        {
-            "setup/values-kagent.yaml": f"kagent: {{mode: tulip-{name}}}",
-            "setup/kustomization.yaml": generator if name == side else {"resources": []},
-        }
-        for name in ("base", "head")
-    )
+    old: dict[str, Any] = {"setup/values-kagent.yaml": "kagent: {mode: tulip}"}
+    new: dict[str, Any] = {"setup/values-kagent.yaml": "kagent: {mode: tulips}"}
+    old["setup/kustomization.yaml"] = generator if side == "base" else {"resources": []}
+    new["setup/kustomization.yaml"] = generator if side == "head" else {"resources": []}
     install = "helm install kagent oci://example.com/kagent -f values-kagent.yaml\n"
     result = review(repo, old | {"setup/install.sh": install}, new)
     assert "setup/values-kagent.yaml" in [file["path"] for file in result.json["unreviewed"]]
