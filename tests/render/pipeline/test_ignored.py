@@ -128,3 +128,11 @@ def test_broken_repository_is_not_taken_for_an_empty_one(repo: Repository, tmp_p
     for command in ("diff", "render"):
         result = run(command, "--offline", cwd=repo.path)
         assert (result.status in (1, 2), "bad config" in result.err) == (True, True), result.err
+
+
+def test_output_that_is_ignored_before_its_first_render_is_an_error(tmp_path: Path) -> None:
+    repo = Repository(tmp_path)
+    write_fleet_team(tmp_path, "shop", ["clerk"])
+    repo.write({".gitignore": "rendered/"})
+    commit_all(tmp_path)
+    assert [error["reason"] for error in repo.run("render").errors] == ["OutputDrift"]

@@ -266,6 +266,17 @@ TWO_STEPS = [copy("Secret", "data.key", "Service"), copy("Service", "spec.model"
         {"secretGenerator": [{"name": "db", "envs": ["db.env"]}], "replacements": TWO_STEPS},
         {"secretGenerator": [{"name": "db", "literals": ["key=hunter2"]}], "replacements": TWO_STEPS},
         {"bases": ["secret.yaml"], "patches": [MOVE], "replacements": [copy("Secret", "metadata.name")]},
+        {
+            "bases": ["secret.yaml"],
+            "patches": [{"patch": SECRET}],
+            "replacements": [copy("Secret", "stringData.key")],
+        },
+        {
+            "bases": ["secret.yaml"],
+            "patchesStrategicMerge": [SECRET],
+            "replacements": [copy("Secret", "stringData.key")],
+        },
+        {"generators": [builtin("SecretGenerator", literals=["key=hunter2"])], "replacements": TWO_STEPS},
     ],
 )
 def test_value_of_a_secret_reaches_no_lock_or_cache(

@@ -150,6 +150,19 @@ def test_credentials_do_not_follow_redirects(
     assert not other.requests or not got_credentials(other)
 
 
+def test_custom_header_does_not_follow_redirects(
+    https: Serve, repository: Repository, tmp_path: Path
+) -> None:
+    """Unlike `Authorization`, such a header is not dropped by curl itself."""
+    other = https(private(repository))
+    server = https(lambda request: request.reply(status=302, Location=other.url + request.path))
+    with (tmp_path / "gitconfig").open("a") as settings:
+        settings.write(f'[http "{server.url}"]\nextraHeader = "Private-Token: tulip"\n')
+    fetch_error(f"{server.url}/r", repository.commits[0])
+    assert server.requests
+    assert not other.requests
+
+
 def test_follows_redirect_within_host(https: Serve, repository: Repository, tmp_path: Path) -> None:
     def answer(request: Request) -> None:
         if request.path.startswith("/old/"):
