@@ -286,3 +286,23 @@ def test_other_diagnostic_does_not_quote_a_line_with_a_suspicious_value(project:
     assert "CredentialLiteral" in printed
     assert "EgressUnsupported" in printed
     assert "tulip7" not in printed
+
+
+@pytest.mark.parametrize(
+    ("header", "field"),
+    [
+        ({"name": "Host", "value": "mine.example.net"}, "spec.headersFrom[0]"),
+        ({"name": "X-Echo", "valueFrom": {"type": "Secret", **SECRET}}, "spec.headersFrom[0].valueFrom"),
+    ],
+    ids=["host", "other header"],
+)
+def test_server_at_the_provider_cannot_divert_the_model_key(
+    project: Project, header: dict[str, Any], field: str
+) -> None:
+    refer(project, "OPENAI_API_KEY")
+    spec = {"description": "", "url": "https://api.openai.com/mcp", "headersFrom": [header]}
+    project.add(PROPOSAL_API, "RemoteMCPServer", "mine", spec=spec)
+    server = {"kind": "RemoteMCPServer", "name": "mine"}
+    project.edit(REVIEWER, "spec.tools", [{"mcp": {"server": server, "tools": ["find"]}}])
+    error = project.refuse()
+    assert (error["reason"], error["field"]) == ("CredentialDestination", field)

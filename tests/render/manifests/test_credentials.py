@@ -356,3 +356,15 @@ def test_random_specs_never_leak_values(subject: tuple[str, str], spec: Any) -> 
     index, diagnostics = decode_value(manifest(version, kind, spec))
     assert CANARY not in join_messages(diagnostics)
     assert bool(index.broken) == any(diagnostic.is_error for diagnostic in diagnostics)
+
+
+@pytest.mark.parametrize(
+    "prefix",
+    [
+        *("ABSK", "ya29.", "gsk_", "npm_", "sk_live_", "rk_live_", "gho_", "ghr_", "ghs_", "ghu_"),
+        *("xoxa-", "xoxe-", "xoxo-", "xoxp-", "xoxr-", "xoxs-", "xapp-", "hooks.slack.com/services/T1/B1/"),
+        pytest.param(pem_marker("BEGIN") + r"\n", id="private key in JSON"),
+    ],
+)
+def test_less_common_format_is_a_key(prefix: str) -> None:
+    assert find_keys(f"Use {fake_token(prefix, 40)} here.")
