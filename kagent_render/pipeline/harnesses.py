@@ -32,9 +32,7 @@ def check_harness_locks(preparation: Preparation, config: RenderConfig) -> Itera
     """Report the keys that would be copied into a Harness's lock, which exists even if it has no agent."""
     checker = LockChecker(preparation.documents, config.document)
     for harness, spec in _list_harness_locks(preparation, config):
-        secrets = [entry.credential for entry in harness.env if entry.credential]
-        names = [text for secret in secrets for text in (secret.name, secret.key)]
-        yield from checker.check_keys(PairRef(harness.namespace, harness.name, harness.name), spec, names)
+        yield from checker.check_keys(PairRef(harness.namespace, harness.name, harness.name), spec)
 
 
 def _list_harness_locks(preparation: Preparation, config: RenderConfig) -> Iterator[tuple[Harness, Fields]]:

@@ -28,6 +28,16 @@ PASTED = {
     "name of a 0.x Secret": (config(target="kagent/v0"), OLD_AGENTS.replace("openai", OPAQUE)),
     "name in an unused Harness": (config(), spare_harness(name=OPAQUE)),
     "key in an unused Harness": (config(), spare_harness(key=OPAQUE)),
+    "key of an unused Harness's model": (
+        config(),
+        "---".join(AGENTS.split("---")[:2])
+        .replace("token", OPAQUE)
+        .replace("kagent: {}", "kagent: {memory: {modelConfigRef: {name: model}}}"),
+    ),
+    "key of an AgentPlugin's Secret": (
+        OPERATOR_CONFIG,
+        plugin("pager", env=[{"name": "A", "valueFrom": {"secretKeyRef": {"name": "a", "key": OPAQUE}}}]),
+    ),
     "name of a header": (config(), AGENTS.replace("provider: OpenAI", f"defaultHeaders: {{{KEY}: a}}")),
     "AgentPlugin": (OPERATOR_CONFIG, plugin("pager", env=[{"name": "A", "value": KEY}])),
 }
