@@ -9,18 +9,22 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import grpc
 import pytest
 import trustme
+from mcp import MCPError, types
 
 from kagent_apply.loop import run_on_loop
 from kagent_local.conformance.mcp_server import RecordingServer, serving_mcp
 from kagent_local.conformance.model import Raw, ScriptedModel, scripted_model
 from kagent_render.manifests.packages.package import Package, PackageFile, tree_digest
+from kagent_runtime import mcp as runtime_mcp
 from kagent_runtime import protocol
 from kagent_runtime.protocol.approvals import pending_calls
 from kagent_runtime.providers import PLACEHOLDER
+from kagent_runtime.tools import ToolError
 from tests.runtime.actors import Caller, Outcome, message, running
 from tests.runtime.tool_calls import DIGEST, SKILL, archive, call, obey
 from tests.servers import serving
@@ -231,3 +235,19 @@ def test_only_the_agents_own_skills_can_be_uploaded(tmp_path: Path, monkeypatch:
                 with pytest.raises(grpc.aio.AioRpcError, match="INVALID_ARGUMENT"):
                     run_on_loop(caller.upload_skill(DIGEST, archive(SKILL)))
     assert not list(tmp_path.glob("skills/*"))
+
+
+@pytest.mark.parametrize(
+    ("statuses", "may_repeat"), [([404], True), ([200], False), ([200, 404], False), ([], False)]
+)
+def test_expiry_of_a_session_repeats_no_call_that_may_have_run(statuses: list[int], may_repeat: bool) -> None:
+    """A parallel call can find the session expired while the server is still running this one."""
+
+    async def call_tool(*_: object, **_options: object) -> None:
+        runtime_mcp._STATUSES.get().extend(statuses)
+        raise MCPError(types.REQUEST_TIMEOUT, "no result")
+
+    session = Mock(has_expired=True, _client=Mock(call_tool=call_tool), _call_seconds=1)
+    with pytest.raises(ToolError) as caught:
+        run_on_loop(runtime_mcp._Session.call(session, "delete", {}))
+    assert isinstance(caught.value, runtime_mcp._ExpiredError) is may_repeat
