@@ -23,6 +23,7 @@ from tests.review.access.objects import (
     model,
     pin,
     remote,
+    role,
     rule,
     server,
     to_yaml,
@@ -1059,6 +1060,14 @@ GAINS: dict[str, dict[str, Scenario]] = {
             in_dev(files(more=agent(uses("find", headersFrom=header("${DOMAIN}")), name="new"))),
         ),
         "stronger role": ({}, files(roles=ADMIN)),
+        "variable inside the name of a resource": (
+            files(
+                roles=binding("a", "custom"),
+                more=role("custom", {"verbs": ["get"], "apiGroups": [""], "resources": ["pods"]}),
+            )
+            | tools("k8s_get_resources"),
+            files(more=role("custom", {"verbs": ["get"], "apiGroups": [""], "resources": ["secret${S}"]})),
+        ),
         "another verb": (files(roles=ADMIN) | tools("k8s_scale"), tools("k8s_scale k8s_delete_resource")),
         "another namespace": (files(roles=binding("a/x", "edit")), files(more=binding("b/x", "edit"))),
         "what another agent has": (
