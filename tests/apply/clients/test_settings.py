@@ -94,6 +94,20 @@ def test_large_request_with_a_bad_token_gets_its_401(service: Service, proxy: Ru
                 assert response.will_close or server is proxy
 
 
+def test_refused_client_can_finish_its_upload_even_if_it_asked_to_close(service: Service) -> None:
+    """nginx asks for that by default, and answers 502 if its upload is cut off."""
+    with socket.create_connection(("127.0.0.1", port_of(service.server.http_url)), 60) as connection:
+        connection.sendall(
+            b"POST /agents/agent-team/assistant/ HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n"
+            b"content-type: application/json\r\ncontent-length: 4194304\r\n\r\n"
+        )
+        response = http.client.HTTPResponse(connection)
+        response.begin()
+        assert (response.status, bool(response.read())) == (401, True)
+        connection.sendall(bytes(4 << 20))
+        assert connection.recv(1) == b""
+
+
 def test_client_may_ping_without_a_call(service: Service) -> None:
     # These are HTTP/2's preface and frames. See RFC 9113, sections 3.4, 6.5 and 6.7.
     preface, settings, ping = (
