@@ -11,6 +11,7 @@ import pytest
 
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_review.diff.skill_files import compare_skill_files, list_unshown_files
 from tests.cached import cache_package
 from tests.git_repositories import commit_all
 from tests.publishing import AGENT, URL, Shop, skill_text, source
@@ -228,3 +229,20 @@ def test_changed_copy_under_the_same_pin_fails_without_a_download(shop: Shop) ->
     shop.unpublish()
     done = review(shop, *CI)
     assert (done.status, rules(done), "may be forged" in done.out) == (1, ["unreviewed"], True)
+
+
+@pytest.mark.parametrize(
+    ("path", "file", "is_exempt"),
+    [
+        ("logo.png", PackageFile(b"\x89PNG\0"), True),
+        ("logo.png", PackageFile(b"\x89PNG\0", executable=True), False),
+        ("logo.png", PackageFile(b"\x7fELF\0"), False),
+        ("logo", PackageFile(b"\x89PNG\0"), False),
+        ("logo.gif", PackageFile(b"GIF8=1\n" * 50_000), False),
+    ],
+    ids=["image", "executable", "program", "no extension", "long script"],
+)
+def test_only_a_real_image_needs_no_review(path: str, file: PackageFile, is_exempt: bool) -> None:
+    skill = Package({path: file})
+    unshown = list(list_unshown_files(compare_skill_files(None, skill), skill, has_copy=False))
+    assert (not unshown) is is_exempt

@@ -276,3 +276,8 @@ def test_quoted_key_in_unparsed_values_describes_an_agent(values: object) -> Non
 def test_agent_is_found_in_values_with_several_documents() -> None:
     assert describes_agents(b"replicas: 1\n---\nhelper: {toolNames: [get]}\n")
     assert not describes_agents(b"replicas: 1\n---\nhelper: {color: red}\n")
+
+
+def test_edit_is_listed_even_if_another_file_already_has_that_content(bare: Repository) -> None:
+    files = {"dev/values.yaml": "scrape: [kagent, after]", "prod/values.yaml": "scrape: [kagent, before]"}
+    assert [entry["path"] for entry in edit(bare, files).json["unreviewed"]] == ["prod/values.yaml"]
