@@ -22,6 +22,7 @@ from kagent_review.inventory.links.references import (
     ANY,
     RBAC_GROUP,
     Reference,
+    is_agent,
     list_references,
     list_subjects,
 )
@@ -92,6 +93,13 @@ def find_needs(graph: ObjectGraph, start: Sequence[Document], is_built: Callable
     # An Ingress to kagent's UI or to a tool server matters even if we have not found that Service.
     for service in (*graph.list_chart_services(), *graph.dead_ends):
         reached.update(graph.list_in_front(*service))
+    # kagent creates a Service with each agent's name. If Git defines that Service, it may lead to other Pods,
+    # and the rule `exposure` then reads their policies.
+    for agent in filter(is_agent, start):
+        namespace, name = agent.ref.namespace or "", agent.ref.name or ""
+        if graph.select(namespace, "Service", name):
+            for hop in graph.trace(f"{name}.{namespace}.svc", namespace).objects:
+                reached.update([hop, *graph.list_policies(hop, namespace)])
     needs = Needs(reached, _list_missing_names(graph), _list_targets(graph, reached))
     needs.aliases.update(_list_aliases(graph, reached))
     needs.references.update(graph.list_followed())

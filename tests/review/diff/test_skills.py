@@ -236,7 +236,7 @@ def test_changed_copy_under_the_same_pin_fails_without_a_download(shop: Shop) ->
     [
         ("logo.png", PackageFile(b"\x89PNG\0"), True),
         ("logo.png", PackageFile(b"\x89PNG\0", executable=True), False),
-        ("logo.png", PackageFile(b"\x7fELF\0"), False),
+        ("logo.png", PackageFile(b"\x7fELF\0\xff"), False),
         ("logo", PackageFile(b"\x89PNG\0"), False),
         ("logo.gif", PackageFile(b"GIF8=1\n" * 50_000), False),
     ],
