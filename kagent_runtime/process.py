@@ -19,7 +19,7 @@ from kagent_runtime import missing_extra
 from kagent_runtime.engine import EchoEngine, Engine, redact
 from kagent_runtime.errors import ConfigError
 from kagent_runtime.server import CARD_VARIABLE, create_server
-from kagent_runtime.tasks import TaskRunner
+from kagent_runtime.tasks import Actor
 
 _logger = logging.getLogger(__name__)
 
@@ -37,7 +37,7 @@ def run(engine_name: str | None) -> None:
     logging.getLogger(__package__).setLevel(logging.DEBUG)
     directory = Path(os.environ.get("KAGENT_DATA_DIR", "/data"))
     engine = load_engine(engine_name, os.environ)
-    asyncio.run(_serve(TaskRunner(engine, directory, os.environ.get(CARD_VARIABLE, "{}"))))
+    asyncio.run(_serve(Actor(engine, directory, os.environ.get(CARD_VARIABLE, "{}"))))
 
 
 def preload(outline: str) -> None:
@@ -72,8 +72,8 @@ def load_engine(name: str | None, variables: Mapping[str, str]) -> Engine:
     return AgentEngine(config)
 
 
-async def _serve(actor: TaskRunner) -> None:
-    async def resolve(_context: object) -> TaskRunner:
+async def _serve(actor: Actor) -> None:
+    async def resolve(_context: object) -> Actor:
         return actor
 
     # Everything is already on disk, so a shutdown is handled like a crash.

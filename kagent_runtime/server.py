@@ -1,6 +1,6 @@
 """The gRPC server inside a sandbox, which kagent-apply calls through `protocol.ActorClient`.
 
-This is where a message enters the runtime. The handlers check the request, pass it to the `TaskRunner` in
+This is where a message enters the runtime. The handlers check the request, pass it to the `Actor` in
 `tasks.py`, and convert errors to gRPC statuses. There are three services:
 
 - A2A, the Agent2Agent protocol, sends messages and reads or cancels tasks.
@@ -30,11 +30,11 @@ from kagent_runtime import protocol
 from kagent_runtime.engine import TurnError
 from kagent_runtime.protocol.approvals import InvalidAnswerError
 from kagent_runtime.skills import MAX_SKILL_BYTES, read_skill, save_skill
-from kagent_runtime.tasks import EventFile, StalePermitError, TaskRunner
+from kagent_runtime.tasks import Actor, EventFile, StalePermitError
 
 CARD_VARIABLE: Final = "KAGENT_AGENT_CARD_JSON"
 
-ActorResolver = Callable[[ServicerContext], Awaitable[TaskRunner]]
+ActorResolver = Callable[[ServicerContext], Awaitable[Actor]]
 
 
 def create_server(resolve: ActorResolver) -> grpc.aio.Server:

@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from kagent_apply.backends.driver import Actor, ActorName, ActorRoute, ActorState
+from kagent_apply.backends.driver import ActorName, ActorRoute, ActorState, ObservedActor
 from kagent_apply.instances.actors import InstanceActors, delete_spare, find_own_actor
 from kagent_apply.model.errors import DriverError, DriverUnavailableError, StartFailedError
 from kagent_apply.model.instance import Instance, Member, SpareActor, admits_messages
@@ -37,7 +37,7 @@ class ActorReplacement:
         self._revision = actors.revision(instance.agent, instance.revision)
         self._prepared = next(member for member in self._revision.members if member.path == path)
 
-    def replace_lost(self) -> Actor:
+    def replace_lost(self) -> ObservedActor:
         """Replace an actor that is gone or has another revision. Return the new one, which is suspended."""
         self._prepare()
         if old := find_own_actor(self._driver, self._instance, self._member):
@@ -49,7 +49,7 @@ class ActorReplacement:
         self._record(replace(self._member, uid=new.uid))
         return new
 
-    def replace_if_damaged(self, old: Actor) -> tuple[Actor, ActorRoute]:
+    def replace_if_damaged(self, old: ObservedActor) -> tuple[ObservedActor, ActorRoute]:
         """Replace an actor that crashes when it starts, if its own snapshot turns out to be the cause.
 
         Substrate also crashes a healthy actor if the registry, the bucket or the node is at fault. A snapshot
@@ -82,7 +82,7 @@ class ActorReplacement:
             fields = {"instance": self._instance.id, "error": error.message}
             _LOGGER.warning("cannot delete an unused Actor; will retry", extra=fields)
 
-    def _start_either(self, old: Actor, new: Actor) -> tuple[Actor, ActorRoute]:
+    def _start_either(self, old: ObservedActor, new: ObservedActor) -> tuple[ObservedActor, ActorRoute]:
         """Try the new actor and then the old one. Switch to the new one only if the old one still fails."""
         self._start(new)
         # The old actor may need this worker. The second start will also show that the bucket can be read.
@@ -98,7 +98,7 @@ class ActorReplacement:
         self._record(replace(self._member, actor=new.name.name, uid=new.uid, spare=retired))
         return new, route
 
-    def _start(self, actor: Actor) -> ActorRoute:
+    def _start(self, actor: ObservedActor) -> ActorRoute:
         route, _ = self._driver.wake(actor, self._prepared, self._timeout)
         return route
 

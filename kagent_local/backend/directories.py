@@ -29,7 +29,7 @@ from typing import Final
 
 import filelock
 
-from kagent_apply.backends.driver import Actor, ActorName, ActorState
+from kagent_apply.backends.driver import ActorName, ActorState, ObservedActor
 from kagent_apply.model.errors import SnapshotUnusableError
 from kagent_apply.model.instance import Snapshot
 from kagent_render.common.atomic import replace_file
@@ -77,15 +77,17 @@ class Directories:
         scratch.mkdir(mode=0o700)
         return scratch
 
-    def read_actor(self, name: ActorName) -> Actor | None:
+    def read_actor(self, name: ActorName) -> ObservedActor | None:
         """Read an actor, or return None if it does not exist. The state is always given as SUSPENDED."""
         try:
             record = json.loads((self._actor(name) / "actor.json").read_bytes())
         except FileNotFoundError:
             return None
-        return Actor(name, record["uid"], record["atespace"], record["template"], ActorState.SUSPENDED)
+        return ObservedActor(
+            name, record["uid"], record["atespace"], record["template"], ActorState.SUSPENDED
+        )
 
-    def create_actor(self, name: ActorName, template: str, source: Snapshot | None) -> Actor:
+    def create_actor(self, name: ActorName, template: str, source: Snapshot | None) -> ObservedActor:
         """Create an actor whose data directory is empty, or a copy of the snapshot `source`.
 
         Raises:
@@ -98,9 +100,9 @@ class Directories:
             else:
                 _copy_directory(self._verified_data(source), draft / "data")
             _write_record(draft / "actor.json", uid=uid, atespace=name.atespace, template=template)
-        return Actor(name, uid, name.atespace, template, ActorState.SUSPENDED)
+        return ObservedActor(name, uid, name.atespace, template, ActorState.SUSPENDED)
 
-    def set_template(self, actor: Actor, template: str) -> None:
+    def set_template(self, actor: ObservedActor, template: str) -> None:
         """Replace the name of an actor's ActorTemplate."""
         record = {"uid": actor.uid, "atespace": actor.template_namespace, "template": template}
         replace_file(self._actor(actor.name) / "actor.json", json.dumps(record).encode())

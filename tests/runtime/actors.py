@@ -18,7 +18,7 @@ from kagent_runtime.process import load_engine
 from kagent_runtime.protocol.approvals import Decision, answer_message, pending_calls
 from kagent_runtime.protocol.usage import read_usage
 from kagent_runtime.server import create_server
-from kagent_runtime.tasks import TaskRunner
+from kagent_runtime.tasks import Actor
 
 TOKEN = "member-token-1234"
 NO_CA_BUNDLE = {"SSL_CERT_DIR": str(Path(__file__).parent)}
@@ -95,9 +95,9 @@ def connect(port: int) -> Iterator[Caller]:
 @contextlib.contextmanager
 def running(env: Mapping[str, str], directory: Path) -> Iterator[Caller]:
     """Serve an engine in this process, with `env` as its whole environment."""
-    actor = TaskRunner(load_engine(None, env), directory)
+    actor = Actor(load_engine(None, env), directory)
 
-    async def resolve(_context: object) -> TaskRunner:
+    async def resolve(_context: object) -> Actor:
         return actor
 
     async def start() -> tuple[grpc.aio.Server, int]:

@@ -27,7 +27,7 @@ from kagent_runtime.replay import read_turns
 from kagent_runtime.requests import PromptContext, build_request
 from kagent_runtime.sdk import claude, codex, relay
 from kagent_runtime.sdk.session import cli_environment
-from kagent_runtime.tasks import MAX_REPLY_BYTES, StalePermitError, TaskRunner
+from kagent_runtime.tasks import MAX_REPLY_BYTES, Actor, StalePermitError
 from tests.runtime.actors import TOKEN, message
 from tests.servers import serving
 
@@ -38,7 +38,7 @@ def run_turn(directory: Path, behavior: Any, task_id: str = "task") -> a2a_pb2.T
     """Run one task on an engine that calls or raises `behavior`."""
 
     async def run() -> a2a_pb2.Task:
-        runner = TaskRunner(Mock(run=AsyncMock(side_effect=behavior)), directory)
+        runner = Actor(Mock(run=AsyncMock(side_effect=behavior)), directory)
         return await (await runner.start(message("hello", task_id), TOKEN)).result()
 
     return run_on_loop(run())
@@ -123,7 +123,7 @@ def test_reply_and_request_for_approval_are_limited(tmp_path: Path) -> None:
 
 def test_repeated_answer_does_not_approve_the_next_call(tmp_path: Path) -> None:
     engine = Mock(run=AsyncMock(side_effect=ApprovalRequiredError(CALLS)))
-    runner, answer = TaskRunner(engine, tmp_path), message("approve")
+    runner, answer = Actor(engine, tmp_path), message("approve")
     answer.task_id = "task"
     for sent in message("hello", "task"), answer, answer:
         run_on_loop(run_on_loop(runner.start(sent, "")).result())
@@ -131,7 +131,7 @@ def test_repeated_answer_does_not_approve_the_next_call(tmp_path: Path) -> None:
 
 
 def test_permit_admits_one_message(tmp_path: Path) -> None:
-    runner = TaskRunner(Mock(run=AsyncMock()), tmp_path)
+    runner = Actor(Mock(run=AsyncMock()), tmp_path)
     permit = run_on_loop(runner.issue_permit())
     run_on_loop(run_on_loop(runner.start(message("first"), "", permit=permit)).result())
     with pytest.raises(StalePermitError):
@@ -143,9 +143,9 @@ def test_restore_stops_an_abandoned_turn_but_a_late_copy_stops_nothing(tmp_path:
         await asyncio.Event().wait()
 
     async def check() -> None:
-        lost = await TaskRunner(Mock(run=AsyncMock()), tmp_path / "lost").start(message("lost"), "")
+        lost = await Actor(Mock(run=AsyncMock()), tmp_path / "lost").start(message("lost"), "")
         await lost.result()
-        runner = TaskRunner(Mock(run=hang), tmp_path)
+        runner = Actor(Mock(run=hang), tmp_path)
         abandoned = await runner.start(message("abandoned"), "")
         await runner.restore(lost.events)
         assert abandoned.finished
@@ -185,7 +185,7 @@ def test_calls_with_one_id_cannot_share_a_decision() -> None:
 
 
 def test_restored_call_is_still_denied(tmp_path: Path) -> None:
-    runner = TaskRunner(Mock(run=AsyncMock(side_effect=[ApprovalRequiredError(CALLS), None])), tmp_path)
+    runner = Actor(Mock(run=AsyncMock(side_effect=[ApprovalRequiredError(CALLS), None])), tmp_path)
     answer = message("deny")
     answer.task_id = "task"
     for sent in message("hello", "task"), answer:

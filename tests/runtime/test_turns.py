@@ -22,7 +22,7 @@ from kagent_local.conformance.model import Call, ModelRequest, Raw, Reply, Scrip
 from kagent_runtime.engine import EchoEngine, Turn
 from kagent_runtime.protocol import event_number
 from kagent_runtime.protocol.attachments import MAX_INPUT_BYTES
-from kagent_runtime.tasks import MAX_REPLY_BYTES, TaskRunner
+from kagent_runtime.tasks import MAX_REPLY_BYTES, Actor
 from tests.ports import free_port
 from tests.runtime.actors import Caller, Outcome, connect, message, running
 from tests.support import REPOSITORY
@@ -114,7 +114,7 @@ def test_text_written_after_cancellation_does_not_reopen_the_task(tmp_path: Path
             await asyncio.Event().wait()
 
     async def cancel_then_write() -> None:
-        actor = TaskRunner(StalledEngine(), tmp_path)
+        actor = Actor(StalledEngine(), tmp_path)
         log = await actor.start(message("wait", "t"), "")
         turn = await turns.get()
         await actor.cancel("t")

@@ -31,7 +31,7 @@ from kagent_runtime.engine import ApprovalRequiredError, Turn
 from kagent_runtime.protocol.approvals import ToolCall
 from kagent_runtime.replay import PastTurn
 from kagent_runtime.server import create_server, read_header
-from kagent_runtime.tasks import TaskRunner
+from kagent_runtime.tasks import Actor
 from tests.apply.store.builders import insert_ready
 
 CHILD = "find/logs"
@@ -109,7 +109,7 @@ class Harness:
         self.tasks = TaskStore(self.store.database)
         self.instance = insert_ready(self.store)
         self.engine = GatedEngine()
-        self.actors = {path: TaskRunner(self.engine, directory / (path or "root")) for path in ("", CHILD)}
+        self.actors = {path: Actor(self.engine, directory / (path or "root")) for path in ("", CHILD)}
         self.stack = stack
         self.suspended: list[str] = []
         self.error: Exception | None = None
@@ -155,12 +155,12 @@ class Harness:
     async def wait(self, task_id: str, path: str = "") -> a2a_pb2.Task:
         return await self.gateway.wait(self.instance, task_id, path=path)
 
-    def snapshot(self) -> TaskRunner:
+    def snapshot(self) -> Actor:
         """Return an actor with a copy of the root's data directory."""
         directory = self.actors[""].directory
-        return TaskRunner(self.engine, shutil.copytree(directory, directory.with_name("snapshot")))
+        return Actor(self.engine, shutil.copytree(directory, directory.with_name("snapshot")))
 
-    async def resolve(self, context: grpc.aio.ServicerContext) -> TaskRunner:
+    async def resolve(self, context: grpc.aio.ServicerContext) -> Actor:
         return self.actors[read_header(context, protocol.ACTOR_HEADER)]
 
     @asynccontextmanager

@@ -12,7 +12,7 @@ from a2a.types.a2a_pb2 import TASK_STATE_CANCELED, Task, TaskStatus
 from google.protobuf.message import DecodeError
 
 from kagent_apply.backends.channels import CALL_CHECK, open_async_channel
-from kagent_apply.backends.driver import Actor, ActorName, ActorState, ClientTLS
+from kagent_apply.backends.driver import ActorName, ActorState, ClientTLS, ObservedActor
 from kagent_apply.conversations.actors import Actors, _require_actor
 from kagent_apply.conversations.endings import stop_actor
 from kagent_apply.conversations.replacement import ActorReplacement
@@ -53,7 +53,7 @@ def test_actor_is_not_used_if_the_lease_ends_while_it_wakes(monkeypatch: pytest.
 @pytest.mark.parametrize("field", ["uid", "template_namespace", "actor_template"])
 def test_actor_with_another_identity_or_template_gets_no_message(field: str) -> None:
     member = replace(instance().members[0], uid="uid")
-    own = Actor(
+    own = ObservedActor(
         ActorName("payments", member.actor), "uid", "payments", member.actor_template, ActorState.RUNNING
     )
     change: dict[str, Any] = {field: "other"}

@@ -12,7 +12,7 @@ from a2a.types.a2a_pb2 import Message, StreamResponse, Task
 
 from kagent_runtime.protocol import TRANSCRIPT_EXTENSION, event_number, reply_text
 from kagent_runtime.protocol.approvals import EXTENSION, Decision, answer_message, pending_calls
-from kagent_runtime.tasks import TaskRunner
+from kagent_runtime.tasks import Actor
 from tests.apply.conversations.harness import CHILD, Harness, message, outcome, rejection, until, with_harness
 from tests.apply.store.builders import delete
 
@@ -129,7 +129,7 @@ async def test_approval_is_not_repeated_to_a_restored_actor(h: Harness) -> None:
 @with_harness
 async def test_answer_to_a_forgotten_question_restores_it(h: Harness) -> None:
     task = await h.ask("ask delete")
-    h.actors[""] = TaskRunner(h.engine, h.actors[""].directory / "empty")
+    h.actors[""] = Actor(h.engine, h.actors[""].directory / "empty")
     await h.gateway.send(h.instance, approval(task))
     assert outcome(await h.wait(task.id)) == "COMPLETED"
     assert h.engine.started == ["ask delete", "delete"]

@@ -35,7 +35,7 @@ from kagent_runtime.protocol import (
     status_event,
 )
 from kagent_runtime.server import create_server
-from kagent_runtime.tasks import TaskRunner
+from kagent_runtime.tasks import Actor
 from tests.apply.conversations.harness import CHILD, Harness, message, outcome, rejection, until, with_harness
 from tests.apply.store.builders import delete, insert_ready, with_state
 
@@ -148,7 +148,7 @@ async def test_call_to_a_busy_child_waits_for_the_earlier_calls_deadline(h: Harn
 async def test_cancel_ends_the_task_of_an_unresponsive_actor(h: Harness) -> None:
     await h.restart(stop_timeout=0.1)
     task = await h.begin("wait")
-    with patch.object(TaskRunner, "cancel", lambda *_: h.engine.gate.wait()):
+    with patch.object(Actor, "cancel", lambda *_: h.engine.gate.wait()):
         assert outcome(await h.gateway.cancel(h.instance, task)) == "CANCELED STOP_UNCONFIRMED"
     assert reply_text(await h.ask("next")) == "next"
 

@@ -9,7 +9,7 @@ from enum import StrEnum
 from threading import RLock
 from typing import Any, TypeVar
 
-from kagent_apply.backends.driver import Actor, ActorName, ActorRoute, ActorState
+from kagent_apply.backends.driver import ActorName, ActorRoute, ActorState, ObservedActor
 from kagent_apply.model.errors import (
     ActorGoneError,
     DriverDeniedError,
@@ -53,7 +53,7 @@ class MemoryDriver:
     """A fake driver that checks each call against the stored instance."""
 
     def __init__(self, store: Any, seconds: ManualClock) -> None:
-        self.actors: dict[ActorName, Actor] = {}
+        self.actors: dict[ActorName, ObservedActor] = {}
         self.created: Counter[ActorName] = Counter()
         self.calls: list[tuple[str, str]] = []
         self.faults: dict[int, Fault] = {}
@@ -70,29 +70,31 @@ class MemoryDriver:
     def check(self, revision: PreparedRevision) -> None:
         pass
 
-    def actor(self, name: ActorName, timeout: float) -> Actor | None:
+    def actor(self, name: ActorName, timeout: float) -> ObservedActor | None:
         return self._call(name, "actor", timeout, lambda: self.actors.get(name))
 
-    def create(self, name: ActorName, member: PreparedMember, timeout: float) -> Actor:
+    def create(self, name: ActorName, member: PreparedMember, timeout: float) -> ObservedActor:
         return self._call(name, "create", timeout, lambda: self._create(name, member.actor_template))
 
-    def restrict(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+    def restrict(self, actor: ObservedActor, member: PreparedMember, timeout: float) -> ObservedActor:
         assert actor.actor_template == member.actor_template
         return self._call(actor.name, "restrict", timeout, lambda: self._require_actor(actor))
 
-    def wake(self, actor: Actor, member: PreparedMember, timeout: float) -> tuple[ActorRoute, bool]:
+    def wake(self, actor: ObservedActor, member: PreparedMember, timeout: float) -> tuple[ActorRoute, bool]:
         raise AssertionError("only a turn starts an actor")
 
-    def suspend(self, actor: Actor, timeout: float) -> Actor:
+    def suspend(self, actor: ObservedActor, timeout: float) -> ObservedActor:
         return self._call(actor.name, "suspend", timeout, lambda: self._suspend(actor))
 
-    def delete(self, actor: Actor, timeout: float) -> None:
+    def delete(self, actor: ObservedActor, timeout: float) -> None:
         self._call(actor.name, "delete", timeout, lambda: self._delete(actor))
 
-    def save_snapshot(self, actor: Actor, name: str, timeout: float) -> Snapshot:
+    def save_snapshot(self, actor: ObservedActor, name: str, timeout: float) -> Snapshot:
         raise NotImplementedError
 
-    def restore(self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float) -> Actor:
+    def restore(
+        self, name: ActorName, member: PreparedMember, source: Snapshot, timeout: float
+    ) -> ObservedActor:
         raise NotImplementedError
 
     def delete_snapshot(self, atespace: str, snapshot: Snapshot, timeout: float) -> None:
@@ -101,7 +103,7 @@ class MemoryDriver:
     def can_update(self, before: PreparedMember, after: PreparedMember) -> bool:
         raise NotImplementedError
 
-    def update(self, actor: Actor, member: PreparedMember, timeout: float) -> Actor:
+    def update(self, actor: ObservedActor, member: PreparedMember, timeout: float) -> ObservedActor:
         raise NotImplementedError
 
     def ping(self, timeout: float) -> None:
@@ -110,15 +112,15 @@ class MemoryDriver:
     def close(self) -> None:
         raise NotImplementedError
 
-    def put(self, name: ActorName, template: str, state: ActorState = ActorState.SUSPENDED) -> Actor:
+    def put(self, name: ActorName, template: str, state: ActorState = ActorState.SUSPENDED) -> ObservedActor:
         """Add an actor that belongs to no instance."""
         self._uids += 1
-        actor = Actor(name, f"uid-{self._uids}", name.atespace, template, state)
+        actor = ObservedActor(name, f"uid-{self._uids}", name.atespace, template, state)
         self.foreign.add(actor.uid)
         self.actors[name] = actor
         return actor
 
-    def _create(self, name: ActorName, template: str) -> Actor:
+    def _create(self, name: ActorName, template: str) -> ObservedActor:
         if name not in self.actors:
             self._owner(name)
             self.put(name, template)
@@ -126,12 +128,12 @@ class MemoryDriver:
             self.created[name] += 1
         return self.actors[name]
 
-    def _suspend(self, actor: Actor) -> Actor:
+    def _suspend(self, actor: ObservedActor) -> ObservedActor:
         self._require_actor(actor)
         self._assert_fenced(actor)
         return self._move(actor, ActorState.SUSPENDED)
 
-    def _delete(self, actor: Actor) -> None:
+    def _delete(self, actor: ObservedActor) -> None:
         self._assert_fenced(actor)
         assert self._owner(actor.name).status.state is State.DELETING
         now = self.actors.get(actor.name)
@@ -140,17 +142,17 @@ class MemoryDriver:
             assert tried or now.state in STOPPED_STATES, "it is deleted without an attempt to suspend it"
             del self.actors[actor.name]
 
-    def _assert_fenced(self, actor: Actor) -> None:
+    def _assert_fenced(self, actor: ObservedActor) -> None:
         owner = self._owner(actor.name)
         assert owner.status.issued
         assert all(member.progress is MemberProgress.FENCED for member in owner.members), "not all are fenced"
 
-    def _move(self, actor: Actor, state: ActorState) -> Actor:
+    def _move(self, actor: ObservedActor, state: ActorState) -> ObservedActor:
         if self.actors[actor.name].state is not ActorState.CRASHED:
             self.actors[actor.name] = replace(self.actors[actor.name], state=state)
         return self.actors[actor.name]
 
-    def _require_actor(self, actor: Actor) -> Actor:
+    def _require_actor(self, actor: ObservedActor) -> ObservedActor:
         now = self.actors.get(actor.name)
         if now is None or now.uid != actor.uid:
             raise ActorGoneError("there is no such Actor", "look for it")

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from kagent_apply.backends.driver import Actor, ActorName
+from kagent_apply.backends.driver import ActorName, ObservedActor
 from kagent_apply.model.instance import PreparedMember
 from kagent_local.backend.commands import LocalCommand
 from kagent_local.backend.directories import Directories
@@ -37,7 +37,7 @@ def open_driver(directory: Path, command: Sequence[str]) -> LocalDriver:
     return LocalDriver(directories, ProcessRunner(directories, commands, os.environ), LocalOptions())
 
 
-def create(driver: LocalDriver, name: str = "a", **variables: str) -> Actor:
+def create(driver: LocalDriver, name: str = "a", **variables: str) -> ObservedActor:
     """Create an actor that is ready to be resumed."""
     prepared = member(**variables)
     return driver.restrict(driver.create(ActorName("team", name), prepared, TIMEOUT), prepared, TIMEOUT)

@@ -14,7 +14,7 @@ import grpc
 import pytest
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
-from kagent_apply.backends.driver import Actor, ActorName
+from kagent_apply.backends.driver import ActorName, ObservedActor
 from kagent_apply.errors import ApplyError
 from kagent_apply.model.errors import ActorGoneError, DriverRejectedError, DriverUnavailableError
 from kagent_apply.settings.model import Settings
@@ -38,7 +38,7 @@ def driver(tmp_path: Path) -> Iterator[LocalDriver]:
 
 
 @pytest.fixture
-def actor(driver: LocalDriver, tmp_path: Path) -> Actor:
+def actor(driver: LocalDriver, tmp_path: Path) -> ObservedActor:
     """Create a suspended actor with a program, a link and a pipe."""
     created, data = create(driver), tmp_path / "actors/a/data"
     (data / "program").touch(0o700)
@@ -47,7 +47,7 @@ def actor(driver: LocalDriver, tmp_path: Path) -> Actor:
     return created
 
 
-def test_calls_are_idempotent(driver: LocalDriver, actor: Actor, tmp_path: Path) -> None:
+def test_calls_are_idempotent(driver: LocalDriver, actor: ObservedActor, tmp_path: Path) -> None:
     assert create(driver) == driver.suspend(actor, TIMEOUT) == actor
     snapshot = driver.save_snapshot(actor, "saved", TIMEOUT)
     assert driver.save_snapshot(actor, "saved", TIMEOUT) == snapshot
@@ -58,7 +58,7 @@ def test_calls_are_idempotent(driver: LocalDriver, actor: Actor, tmp_path: Path)
     assert _stored(tmp_path) == []
 
 
-def test_actor_with_another_uid_is_not_touched(driver: LocalDriver, actor: Actor) -> None:
+def test_actor_with_another_uid_is_not_touched(driver: LocalDriver, actor: ObservedActor) -> None:
     earlier = replace(actor, uid="earlier")
     for change in (driver.resume, driver.suspend):
         with pytest.raises(ActorGoneError):
@@ -68,7 +68,7 @@ def test_actor_with_another_uid_is_not_touched(driver: LocalDriver, actor: Actor
 
 
 def test_fork_has_the_data_and_does_not_follow_links(
-    driver: LocalDriver, actor: Actor, tmp_path: Path
+    driver: LocalDriver, actor: ObservedActor, tmp_path: Path
 ) -> None:
     snapshot = driver.save_snapshot(actor, "saved", TIMEOUT)
     driver.delete(actor, TIMEOUT)
@@ -80,7 +80,7 @@ def test_fork_has_the_data_and_does_not_follow_links(
 
 
 def test_snapshot_is_flushed_before_and_after_its_rename(
-    driver: LocalDriver, actor: Actor, tmp_path: Path
+    driver: LocalDriver, actor: ObservedActor, tmp_path: Path
 ) -> None:
     flushed, saved = [], tmp_path / "snapshots/saved"
     with patch("os.fsync", lambda file: flushed.append((os.fstat(file).st_ino, saved.exists()))):
@@ -91,7 +91,9 @@ def test_snapshot_is_flushed_before_and_after_its_rename(
     }
 
 
-def test_full_disk_is_reported_and_leaves_no_files(driver: LocalDriver, actor: Actor, tmp_path: Path) -> None:
+def test_full_disk_is_reported_and_leaves_no_files(
+    driver: LocalDriver, actor: ObservedActor, tmp_path: Path
+) -> None:
     with patch("os.fsync", side_effect=OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))):
         with pytest.raises(DriverRejectedError, match="space"):
             driver.save_snapshot(actor, "saved", TIMEOUT)

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.backends.driver import Actor, ActorState
+from kagent_apply.backends.driver import ActorState, ObservedActor
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
 from kagent_local.backend.directories import Directories
 from kagent_local.backend.driver import LocalDriver, LocalOptions
@@ -49,13 +49,13 @@ def opened(tmp_path: Path) -> Iterator[Open]:
     assert until(lambda: not living(tmp_path)), "processes were left behind"
 
 
-def _start(driver: LocalDriver, name: str = "a") -> Actor:
+def _start(driver: LocalDriver, name: str = "a") -> ObservedActor:
     actor = driver.resume(create(driver, name), TIMEOUT)
     assert actor.state is ActorState.RUNNING
     return actor
 
 
-def _is_suspended(driver: LocalDriver, actor: Actor) -> bool:
+def _is_suspended(driver: LocalDriver, actor: ObservedActor) -> bool:
     return driver.actor(actor.name, TIMEOUT) == replace(actor, state=ActorState.SUSPENDED)
 
 

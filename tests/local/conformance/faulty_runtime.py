@@ -13,7 +13,7 @@ from unittest.mock import patch
 from kagent_runtime import process
 from kagent_runtime.engine import Engine, Turn
 from kagent_runtime.replay import PastTurn
-from kagent_runtime.tasks import TaskRunner
+from kagent_runtime.tasks import Actor
 
 FAULT = sys.argv[1]
 
@@ -45,5 +45,5 @@ if __name__ == "__main__":
     if FAULT == "shares-tools-with-children":
         config["sub_agents"][0]["http_tools"] = config["http_tools"]
     os.environ["KAGENT_CONFIG_JSON"] = json.dumps(config)
-    with patch.object(process, "TaskRunner", lambda engine, *rest: TaskRunner(FaultyEngine(engine), *rest)):
+    with patch.object(process, "Actor", lambda engine, *rest: Actor(FaultyEngine(engine), *rest)):
         process.run(None)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kagent_apply.backends.driver import Actor, ActorName, ActorState
+from kagent_apply.backends.driver import ActorName, ActorState, ObservedActor
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.model.instance import AgentName, PreparedMember, PreparedRevision
 from kagent_render.common.formats.yaml_writer import dump_yaml
@@ -73,7 +73,7 @@ class DriverHarness:
     clock: FakeClock
     transport: FakeTransport
 
-    def create_actor(self, state: int | None = None) -> Actor:
+    def create_actor(self, state: int | None = None) -> ObservedActor:
         """Create an actor, optionally set its state, and clear the recorded calls."""
         self.driver.prepare(revision(), 10)
         actor = self.driver.create(NAME, member(), 10)
@@ -111,7 +111,7 @@ def state_number(state: ActorState) -> int:
     return ateapi_v1_pb2.ActorState.Value(f"ACTOR_STATE_{state.name}")
 
 
-METHODS: dict[str, tuple[str, Callable[[V1Driver, Actor], Any]]] = {
+METHODS: dict[str, tuple[str, Callable[[V1Driver, ObservedActor], Any]]] = {
     "prepare": ("CreateAtespace", lambda driver, _: driver.prepare(elsewhere(), TIMEOUT)),
     "prepare, reading": ("GetActorTemplate", lambda driver, _: driver.prepare(revision(), TIMEOUT)),
     "actor": (GET, lambda driver, _: driver.actor(NAME, TIMEOUT)),

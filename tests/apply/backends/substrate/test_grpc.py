@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from kagent_apply.backends.channels import MAX_MESSAGE_BYTES, StatusError
-from kagent_apply.backends.driver import Actor, ActorState
+from kagent_apply.backends.driver import ActorState, ObservedActor
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.model.errors import DriverDeniedError, DriverRejectedError, DriverUnavailableError
@@ -142,7 +142,7 @@ def test_reconnects_during_resume() -> None:
         driver.prepare(revision(), TIMEOUT)
         actor = driver.create(NAME, member(), TIMEOUT)
         control.fail("ResumeActor", HANG)
-        moved: list[Actor] = []
+        moved: list[ObservedActor] = []
         thread = threading.Thread(target=lambda: moved.append(driver.resume(actor, TIMEOUT)))
         thread.start()
         assert served.hanging.acquire(timeout=TIMEOUT)

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as some
 
-from kagent_apply.backends.driver import Actor, ActorState
+from kagent_apply.backends.driver import ActorState, ObservedActor
 from kagent_apply.backends.substrate.v1 import rule_set
 from kagent_apply.model.errors import DriverUnavailableError
 from tests.apply.backends.substrate.fake_control import HANG, Fault
@@ -116,7 +116,7 @@ def test_lifecycle_converges_despite_faults(script: dict[str, list[Fault | None]
     assert not harness.control.templates
 
 
-def _create(harness: DriverHarness) -> Actor:
+def _create(harness: DriverHarness) -> ObservedActor:
     harness.driver.prepare(revision(), 2)
     actor = harness.driver.create(NAME, member(), 2)
     harness.driver.restrict(actor, member(), 2)
