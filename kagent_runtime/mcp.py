@@ -130,9 +130,9 @@ class Servers:
         for problem in problems:
             turn.notify(problem)
         # Lost sessions are added after the notices, because only the model needs to know about them.
-        for server in bindings:
-            if server.has_lost_state:
-                problems.append(f"the MCP server `{server.name}` {_STATE_LOST}")
+        problems += [
+            f"the MCP server `{server.name}` {_STATE_LOST}" for server in bindings if server.has_lost_state
+        ]
         return [tool for tools in found for tool in tools], sorted(map(redact, problems))
 
 

@@ -14,7 +14,7 @@ from a2a.types.a2a_pb2 import TASK_STATE_CANCELED
 from kagent_apply.loop import run_on_loop
 from kagent_local.conformance.model import Call, Raw
 from kagent_render.compiler.targets.ateapi_v1 import PLACEHOLDER
-from kagent_runtime.model_errors import RATE_LIMITED, model_error
+from kagent_runtime.model_errors import RATE_LIMITED, REJECTED, TOO_LARGE, model_error
 from kagent_runtime.protocol import read_activity
 from kagent_runtime.rate_limits import QuotaWait
 from kagent_runtime.sdk import claude
@@ -397,6 +397,21 @@ def test_cause_has_no_part_of_a_key(key: str, caplog: pytest.LogCaptureFixture) 
     failure = model_error("MODEL_AUTHENTICATION_FAILED", "m", "", 401, {"message": f"The key {key} expired."})
     for text in failure.message, caplog.text:
         assert "The key [redacted] expired." in text
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({"message": "Bad request", "input": "Hello", "code": "context_length_exceeded"}, TOO_LARGE),
+        ({"message": "Bad request", "input": "What is a context window?"}, REJECTED),
+        ({"message": "Bad request", "tools": [{"description": "Reads the context size"}]}, REJECTED),
+        ({"message": "Unknown option", "max_model_len": 4096}, REJECTED),
+        ({"explanation": "Too many requests"}, RATE_LIMITED),
+    ],
+)
+def test_reason_depends_only_on_the_providers_own_words(fields: dict[str, object], reason: str) -> None:
+    for body in fields, dict(reversed(fields.items())), f"API Error: {json.dumps(fields)}":
+        assert model_error(REJECTED, "m", "", 400, body).failure.reason == reason
 
 
 def test_denial_points_to_the_egress_gateway(world: World, tmp_path: Path) -> None:
