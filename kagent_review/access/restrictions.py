@@ -133,7 +133,7 @@ def list_rule_restrictions(route: Document, rule: object) -> Iterator[Restrictio
     # A rule may match only some callers, as Traefik's ClientIP(`10.0.0.0/8`) does.
     condition = get_field(rule, "match")
     if any("ClientIP" in text or "Header" in text for text in walk_keys_and_strings(condition)):
-        yield Restriction(str(condition), step._replace(text=f"the match of {step.text}"))
+        yield Restriction(freeze(condition), step._replace(text=f"the match of {step.text}"))
     # A route that names no listener is served by all of them.
     listeners = [get_field(parent, "sectionName") for parent in get_list(route.value, "spec", "parentRefs")]
     if listeners and all(listeners):
