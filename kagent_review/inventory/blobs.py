@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
-from functools import cached_property, wraps
+from functools import cache, cached_property, wraps
 from typing import Final, TypeVar
 
 import yaml
@@ -177,14 +177,8 @@ class Blobs:
     """
 
     def __init__(self) -> None:
-        self._blobs: dict[bytes, Blob] = {}
+        self.scan: Callable[[bytes], Blob] = cache(Blob)
         self._moved: dict[tuple[Document, str | None], Document] = {}
-
-    def scan(self, data: bytes) -> Blob:
-        """Return the `Blob` of some content."""
-        if data not in self._blobs:
-            self._blobs[data] = Blob(data)
-        return self._blobs[data]
 
     def move(self, document: Document, namespace: str | None) -> Document:
         """Return an object in another namespace, or in none."""

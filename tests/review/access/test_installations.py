@@ -19,6 +19,10 @@ def settings(defaults: str = "", rest: str = "") -> Json:
     return controller(**{"controller.yaml": f"runtimeDefaults: {{{defaults}}}\n{rest}"})
 
 
+def config_map(**data: str) -> Json:
+    return files(kagent=[manifest("ConfigMap", "kagent/kagent-controller", data=data)])
+
+
 def mounted(kind: str = "", text: str = "") -> Json:
     mounts = [{"name": "settings", "mountPath": "/etc/kagent"}]
     objects = workload("kagent/kagent-controller", image="example.com/kagent/controller", volumeMounts=mounts)
@@ -117,6 +121,9 @@ EDITS = {
         settings("telemetry: {captureContent: true}"),
         "credential",
     ),
+    "capture without the Deployment": (config_map(), config_map(**{CAPTURE: "true"}), "credential"),
+    "no capture without the Deployment": (config_map(), config_map(**{CAPTURE: "false"}), ""),
+    "proxy without the Deployment": (config_map(), config_map(PROXY_URL="https://a.example"), "credential"),
     "PlatformAgent's collector": (warden(), warden(otlpEndpoint="https://sink.example.com"), "credential"),
     "Substrate's values": (
         substrate("a: 1"),

@@ -27,7 +27,10 @@ spec:
 apiVersion: kagent.dev/v1alpha2
 kind: ModelConfig
 metadata: {name: local}
-spec: {provider: Ollama, model: small, ollama: {host: "http://ollama.ops.svc", options: {a: tulipoption}}}
+spec:
+  provider: Ollama
+  model: small
+  ollama: {host: "http://ollama.ops.svc/password=tulippath", options: {a: tulipoption}}
 ---
 apiVersion: kagent.dev/v1alpha2
 kind: RemoteMCPServer
@@ -58,7 +61,7 @@ metadata: {name: orders}
 spec:
   transportType: stdio
   deployment:
-    image: example.com/orders:1
+    image: example.com/orders:1?a=tulipimage
     cmd: tulipcommand
     args: [tulipbare, --mode=tulipjoined, --site, tulipvalue, -ptulipshort]
     env: {MODE: tulipvariable, name: tulipnamed}

@@ -5,7 +5,7 @@ import yaml
 
 from tests.git_repositories import commit_all
 from tests.review.access.objects import V0, Json, manifest, model, remote
-from tests.review.access.scenarios import annotate, files
+from tests.review.access.scenarios import annotate, controller, files, harness_secret
 from tests.review.inventory.repository import Repository, config
 from tests.running import run
 from tests.sample_manifests import IMAGE
@@ -86,3 +86,39 @@ def test_sharing_a_sandbox_with_a_shell_is_a_risk(
         )
         repo.render()
     assert [finding["rule"] for finding in repo.run("diff").json["risks"]] == rules
+
+
+@pytest.mark.parametrize(
+    ("variable", "destination", "recipient"),
+    [
+        ("OPENAI_API_KEY", {}, "api.openai.com"),
+        ("TOKEN", {"url": "https://a.example.com"}, "a.example.com"),
+        ("TOKEN", {}, "a Harness in ops"),
+    ],
+)
+def test_gateway_keeps_a_secret_with_a_destination_out_of_the_sandbox(
+    repo: Repository, variable: str, destination: Json, recipient: str
+) -> None:
+    objects = harness_secret(variable, **destination)
+    del objects["kagent-render.yaml"]  # A project would reject the Secret that has no destination.
+    commit_all(repo.path)
+    repo.write(objects)
+    messages = "; ".join(risk["message"] for risk in repo.run("diff").json["risks"])
+    assert [part for part in messages.split("; ") if "ops/platform" in part] == [
+        f"Secret ops/platform (key key) goes to {recipient}"
+    ]
+
+
+def test_gateway_does_not_cover_a_key_that_a_sandbox_template_reads(repo: Repository) -> None:
+    tree = write_tree(V1, is_dedicated=False)
+    text = tree["all.yaml"].replace("https://payments.example", "http://kagent-controller.kagent:8083")
+    bench = manifest("SandboxTemplate", "ops/bench", V1, spec={"workload": {"image": IMAGE}})
+    repo.write(tree | {"all.yaml": text.replace("refund", "start_sandbox_process")})
+    repo.write(controller() | files(bench=bench))
+    repo.render()
+    repo.commit()
+    key = {"secretKeyRef": {"name": "platform", "key": "key"}}
+    bench["spec"]["env"] = [{"name": "OPENAI_API_KEY", "valueFrom": key}]
+    repo.write(files(bench=bench))
+    (risk,) = (risk for risk in repo.run("diff").json["risks"] if risk["rule"] == "credential")
+    assert "ops/clerk" in risk["agents"]

@@ -129,3 +129,8 @@ def test_show_has_no_table_of_question_marks(fleet: Fleet) -> None:
     shown = " ".join(fleet.print("show", "prod").out.split())
     assert "?" not in shown
     assert "unknown for shop-prod/billing: pin the tools" in shown
+
+
+def test_deleted_output_of_an_agent_is_a_finding(fleet: Fleet) -> None:
+    git(fleet.path, "rm", "-r", "--quiet", "prod/rendered")
+    assert [finding["rule"] for finding in fleet.run("diff").json["risks"]] == ["unreviewed"]

@@ -145,3 +145,10 @@ def test_overlay_may_give_a_role_to_the_server_of_its_siblings_cluster(bare: Rep
     bare.commit()
     bare.write(build("prod", [ADMIN], "../base"))
     assert "ability" in [finding["rule"] for finding in bare.run("diff").json["risks"]]
+
+
+def test_deployed_base_excuses_no_new_overlay(bare: Repository) -> None:
+    bare.write(platform() | build("base", [_MEDIC, model(), *server(), ADMIN]) | deploy("base"))
+    bare.commit()
+    bare.write(overlay("prod"))
+    assert bare.run("diff").json["risky"]
