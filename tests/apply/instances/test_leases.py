@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
+from unittest.mock import Mock, patch
 
 import pytest
 
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
-from kagent_apply.instances.lease import OperationLimits
+from kagent_apply.instances.lease import LeaseLostError, OperationLimits
 from kagent_apply.instances.service import Operations
-from kagent_apply.model.errors import StatusCode
+from kagent_apply.instances.workers import WorkerPool
+from kagent_apply.model.errors import StatusCode, SubstrateUnreachableError
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.store.interface import StoreError
 from tests.apply.instances.memory_driver import Fault
@@ -310,3 +313,51 @@ def test_unexpected_exception_is_reported_as_internal() -> None:
     scenario.driver.hook = no_hook
     scenario.settle()
     scenario.assert_consistent()
+
+
+def test_slow_reply_from_the_store_does_not_lengthen_the_lease() -> None:
+    scenario = _orphan_operation(Operation.SUSPEND)
+    scenario.seconds.now += scenario.limits.lease_seconds + 1
+
+    def delay_reply(moment: str, call: str) -> None:
+        if (moment, call) == ("after", "replace"):
+            scenario.seconds.now += scenario.limits.lease_seconds / 2
+
+    scenario.store.hook = delay_reply
+    run = scenario.process(submit=lambda _work: None).executor.take_over(scenario.instance())
+    assert run is not None
+    assert run.lease is not None
+    assert run.lease.remaining() < scenario.store.left()
+
+
+def test_operation_that_waits_for_a_retry_does_not_hide_others() -> None:
+    scenario = Scenario(limits=OperationLimits(max_recovering=1))
+    for creator in ("first", "second"):
+        scenario.driver.faults[len(scenario.driver.calls)] = Fault.REQUEST_LOST
+        with pytest.raises(OperationError):
+            scenario.process().create(creator, CREATION, 10)
+    scenario.seconds.now += scenario.limits.lease_seconds + 1
+    (oldest,) = scenario.store.list_orphaned(1)
+    process = scenario.process()
+    process.executor.retries.record_failure(oldest)
+    assert process.recover() == 1
+    assert scenario.store.list_orphaned(2) == [oldest]
+
+
+def test_replica_that_cannot_reach_substrate_leaves_operations_to_others() -> None:
+    scenario = _orphan_operation(Operation.SUSPEND)
+    scenario.seconds.now += scenario.limits.lease_seconds + 1
+    cut_off = SubstrateUnreachableError("no answer", "check the network")
+    with patch.object(scenario.driver, "ping", side_effect=cut_off), pytest.raises(SubstrateUnreachableError):
+        scenario.process().recover()
+    assert scenario.process().recover() == 1
+
+
+def test_checkpoint_that_loses_its_lease_is_watched_for_late_starts() -> None:
+    scenario, workers = Scenario(), Mock(WorkerPool)
+    process = scenario.process(workers=workers)
+    ready = scenario.request(process, Operation.CREATE)
+    saving = replace(ready, status=replace(ready.status, operation=Operation.CHECKPOINT))
+    process.executor.steps[Operation.CHECKPOINT] = Mock(side_effect=LeaseLostError)
+    process.executor.claim(scenario.instance_name(), partial(scenario.store.replace, ready, saving))
+    assert [call.args[0].id for call in workers.watch.call_args_list] == [ready.id]

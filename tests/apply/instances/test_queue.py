@@ -220,3 +220,29 @@ def test_attempts_multiply_only_when_the_pool_has_grown(found_free: bool, rounds
             pool.queue.started(ticket, found_free=found_free)
         pool.queue.advance({}, pool.now + 1)
     assert seen == rounds
+
+
+def test_awake_instance_does_not_give_way_to_a_busier_caller() -> None:
+    pool = Simulation(1)
+    pool.send("batch", count=2)
+    assert pool.queue.admit(pool.ticket("oncall"), is_awake=True, now=pool.now)
+
+
+def test_failed_start_lets_the_next_ticket_try_at_once() -> None:
+    pool = Simulation(0)
+    first, second = pool.send("first"), pool.send("second")
+    pool.now += rules.RETRY_SECONDS
+    pool.queue.advance({}, pool.now)
+    assert pool.queue.starting == {first}
+    pool.queue.failed(first)
+    pool.queue.advance({}, pool.now)
+    assert pool.queue.starting == {second}
+
+
+def test_newcomer_does_not_race_a_ticket_that_is_trying_again() -> None:
+    pool = Simulation(0)
+    first = pool.send("first")
+    pool.now += rules.RETRY_SECONDS
+    pool.queue.advance({}, pool.now)
+    assert pool.queue.starting == {first}
+    assert not pool.queue.admit(pool.ticket("newcomer"), is_awake=False, now=pool.now)
