@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from a2a.types.a2a_pb2 import StreamResponse
+from a2a.types.a2a_pb2 import Message, StreamResponse
 
 from kagent_runtime import protocol
 from kagent_runtime.protocol import approvals
@@ -82,7 +82,7 @@ def read_turns(events: Sequence[StreamResponse], known: int) -> list[PastTurn]:
         main.reply = ""
         for call in replay.unfinished_calls():
             call.is_waiting = True
-        for request, call in replay.asked:
+        for call, request in replay.asked.items():
             call.id = request.call_id  # The user's answer refers to this ID.
     elif not (main.calls or main.reply.strip()):
         return []  # The model never responded. A live actor does not keep such a message either.
@@ -98,7 +98,7 @@ class _Replay:
 
     def __init__(self, main: PastTurn) -> None:
         self.turns = [main]
-        self.asked: list[tuple[approvals.ToolCall, PastCall]] = []
+        self.asked: dict[PastCall, approvals.ToolCall] = {}  # the open approval requests
         self._running: dict[str, PastCall] = {}  # by the ID of the activity
         self._paused: list[PastCall] = []  # calls that report their start after an approval
         self._delegated: dict[PastCall, PastTurn] = {}  # the unfinished turns of Shared agents
@@ -110,12 +110,12 @@ class _Replay:
         for request in approvals.pending_calls(status):
             call = PastCall(request.name, request.arguments, result=NOT_APPROVED)
             self._current_turn(request.agent).calls.append(call)
-            self.asked.append((request, call))
+            self.asked[call] = request
         # The user's answer arrives as a copy of the task, with the answer as its last message.
         if self.asked and event.HasField("task"):
-            self._decide(event)
+            self._decide(event.task.history[-1])
         if protocol.is_outcome_unknown(status):
-            for _, call in self.asked:
+            for call in self.asked:
                 call.result = INTERRUPTED
         activity = protocol.read_activity(status)
         if activity is None:
@@ -131,7 +131,7 @@ class _Replay:
                 turn.reply = activity.detail
 
     def unfinished_calls(self) -> list[PastCall]:
-        return [*self._running.values(), *(call for _, call in self.asked)]
+        return [*self._running.values(), *self.asked]
 
     def keep_unfinished(self) -> None:
         """Forget what the actor already knows, and keep only the calls and turns that are still open."""
@@ -151,18 +151,21 @@ class _Replay:
         for call in turn.calls:  # Events do not show which results were in the refused request.
             call.result = withdrawn_result(failed=call.failed)
 
-    def _decide(self, answer: StreamResponse) -> None:
+    def _decide(self, answer: Message) -> None:
         """Apply the user's answer. Approved calls, and sub-agents that waited for them, start again."""
-        calls = {request.id: call for request, call in self.asked}
+        # These calls report their start a second time, and `_start` must not take them for new ones.
         self._paused = list(self._running.values())
-        for decision in approvals.read_decisions(
-            answer.task.history[-1], [request for request, _ in self.asked]
-        ):
-            call = calls[decision.call.id]
-            call.result = INTERRUPTED if decision.approved else decision.denial
+        self._running.clear()
+
+        calls_by_id = {request.id: call for call, request in self.asked.items()}
+        for decision in approvals.read_decisions(answer, list(self.asked.values())):
+            call = calls_by_id[decision.call.id]
             if decision.approved:
+                call.result = INTERRUPTED  # until a later event supplies the real result
                 self._paused.append(call)
-        self.asked, self._running = [], {}
+            else:
+                call.result = decision.denial
+        self.asked.clear()
 
     def _start(self, activity: protocol.Activity) -> PastCall:
         """Return the call that an activity starts, which is either a paused one or a new one."""

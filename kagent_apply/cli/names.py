@@ -38,7 +38,7 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
     matches = [
         instance
         for instance in client.list_instances(namespace).agent_instances
-        if matches_id(name, instance.id) or matches_agent(name, _agent_name(instance))
+        if matches_id(name, instance.id) or matches_agent(name, full_agent_name(instance))
     ]
     if not matches and len(name) >= _MIN_SHORT_ID and set(name.lower()) <= set("0123456789abcdef-"):
         with suppress(RequestError):  # An operator may name another caller's instance, but only by ID.
@@ -47,7 +47,7 @@ def resolve_instance(client: Client, namespace: str, name: str) -> tuple[str, st
     if not matches:
         raise _instance_not_found(namespace, name)
     if len(matches) > 1:
-        agents = shorten_names([_agent_name(instance) for instance in matches])
+        agents = shorten_names([full_agent_name(instance) for instance in matches])
         choices = [f"{instance.id}  {agent}" for instance, agent in zip(matches, agents, strict=True)]
         raise ConfigError(f"`{name}` matches {len(matches)} instances", format_candidates(choices))
     return matches[0].namespace, matches[0].id
@@ -145,5 +145,6 @@ def _is_full_id(name: str) -> bool:
     return [len(group) for group in name.split("-")] == _UUID_GROUPS
 
 
-def _agent_name(instance: AgentInstance) -> str:
+def full_agent_name(instance: AgentInstance) -> str:
+    """Return the name of an instance's agent, as `namespace/harness/template`."""
     return f"{instance.namespace}/{instance.harness.name}/{instance.agent_template.name}"

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import click
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import AgentInstance
+from kagent_apply.cli.names import full_agent_name
 from kagent_apply.cli.options import ClientContext, client_command
 from kagent_apply.cli.output import serialize_values, shorten_revision
 from kagent_apply.errors import RequestError
@@ -35,19 +36,17 @@ def find_outdated(client: Client, namespace: str, instances: Iterable[AgentInsta
         if error.code != "UNIMPLEMENTED":  # kagent's own server has no RevisionService.
             raise
         return {}
-    serving = {(pair.namespace, pair.harness, pair.agent_template): pair.serving for pair in listed.pairs}
+    serving = {
+        f"{pair.namespace}/{pair.harness}/{pair.agent_template}": pair.serving for pair in listed.pairs
+    }
     found = {}
     for instance in instances:
-        current = serving.get(_agent(instance))
+        current = serving.get(full_agent_name(instance))
         if current is None and not listed.problem:
             found[instance.id] = "removed"
         elif current and current != instance.prepared_revision:
             found[instance.id] = "outdated"
     return found
-
-
-def _agent(instance: AgentInstance) -> tuple[str, str, str]:
-    return instance.namespace, instance.harness.name, instance.agent_template.name
 
 
 @client_command("update")
@@ -80,12 +79,10 @@ def update(context: ClientContext, instance_id: str, agent: str, all_creators: b
     if bool(instance_id) == bool(agent):
         raise click.UsageError("give either ID or `--agent`")
     if agent:
-        wanted = tuple(resolve_agent(context.client.list_revisions, context.namespace, agent, verify=True))
+        wanted = resolve_agent(context.client.list_revisions, context.namespace, agent, verify=True)
         listed = context.client.list_instances(wanted[0], all_creators=all_creators).agent_instances
-        outdated = find_outdated(
-            context.client, wanted[0], (instance for instance in listed if _agent(instance) == wanted)
-        )
-        names = [(wanted[0], instance) for instance in outdated]
+        instances = [instance for instance in listed if full_agent_name(instance) == "/".join(wanted)]
+        names = [(wanted[0], full_id) for full_id in find_outdated(context.client, wanted[0], instances)]
     else:
         names = [context.find(instance_id)]
     done = []

@@ -26,7 +26,9 @@ from kagent_apply.revisions.verified import prepare_revision
 from kagent_local.conformance.model import ScriptedModel
 from kagent_render.common.diagnostics.model import Severity
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES, UNPROVEN
-from kagent_render.manifests.hub import KAGENT_V1
+from kagent_render.compiler.capabilities.loader import RECORD_API_VERSION, RECORD_KIND
+from kagent_render.manifests.hub import KAGENT_V1, PROPOSAL_API
+from kagent_render.manifests.paths import CONFIG_API_VERSION
 from kagent_runtime.config import CONFIG_VARIABLE
 
 PROVIDERS: Final = {"python": "OpenAI", "claude": "Anthropic", "codex": "OpenAI"}
@@ -39,7 +41,6 @@ SECRET: Final = "value-from-the-secret"  # noqa: S105 - a dummy value
 SKILL: Final = "runbook"
 SKILL_TEXT: Final = "Drain the node before you restart it."
 
-_PROPOSAL: Final = "kagent.dev/v1alpha2"
 _DIGEST: Final = "sha256:" + "0" * 64
 
 
@@ -166,11 +167,17 @@ def _write_project(root: Path, adapter: str, objects: list[dict[str, Any]]) -> N
         "images": [_DIGEST],
         "capabilities": {name: {"value": UNPROVEN} for name in CAPABILITY_TYPES},
     }
-    api = {"apiVersion": "render.kagent.dev/v1alpha1"}
     files = {
-        "kagent-render.yaml": json.dumps({**api, "kind": "RenderConfig", "spec": config}),
+        "kagent-render.yaml": json.dumps(
+            {"apiVersion": CONFIG_API_VERSION, "kind": "RenderConfig", "spec": config}
+        ),
         "record.yaml": json.dumps(
-            {**api, "kind": "CapabilityRecord", "metadata": {"name": "untested"}, "spec": record}
+            {
+                "apiVersion": RECORD_API_VERSION,
+                "kind": RECORD_KIND,
+                "metadata": {"name": "untested"},
+                "spec": record,
+            }
         ),
         # Substrate's egress rules cannot name an IP address.
         "agents.yaml": yaml.safe_dump_all(objects).replace("//127.0.0.1:", "//localhost:"),
@@ -181,7 +188,7 @@ def _write_project(root: Path, adapter: str, objects: list[dict[str, Any]]) -> N
         (root / path).write_text(text)
 
 
-def _object(kind: str, name: str, spec: dict[str, Any], api: str = _PROPOSAL) -> dict[str, Any]:
+def _object(kind: str, name: str, spec: dict[str, Any], api: str = PROPOSAL_API) -> dict[str, Any]:
     return {"apiVersion": api, "kind": kind, "metadata": {"namespace": "suite", "name": name}, "spec": spec}
 
 

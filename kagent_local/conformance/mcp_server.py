@@ -55,22 +55,14 @@ def serving_mcp(
 ) -> Iterator[RecordingServer]:
     """Serve `tools` over `streamable-http` or `sse`. Each tool takes the argument `task`."""
     path = path or PATHS[transport]
-    with socket.socket() as listener:
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # or each reply stalls for 40 ms
-        listener.bind(("127.0.0.1", port))
-        listener.listen()  # listen now, or another socket could still bind the port
+    # Open the socket ourselves, so that we know the port and no other process can take it.
+    with socket.create_server(("127.0.0.1", port)) as listener:
+        # Without this option, each reply stalls for 40 ms.
+        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         served = RecordingServer(f"http://127.0.0.1:{listener.getsockname()[1]}{path}")
-        mcp = MCPServer("scripted", log_level="CRITICAL")
-        for name in tools:
-            mcp.add_tool(_echo_tool(name, served), name=name, description=f"The tool {name}")
-        if transport == "sse":
-            app = mcp.sse_app(sse_path=path)
-        else:
-            app = mcp.streamable_http_app(streamable_http_path=path)
-        server = uvicorn.Server(
-            uvicorn.Config(_record_headers(app, served), log_level="critical", timeout_graceful_shutdown=1)
-        )
+        app = _build_app(tools, transport, path, served)
+
+        server = uvicorn.Server(uvicorn.Config(app, log_level="critical", timeout_graceful_shutdown=1))
         thread = threading.Thread(target=server.run, kwargs={"sockets": [listener]}, daemon=True)
         thread.start()
         try:
@@ -91,10 +83,19 @@ def _echo_tool(name: str, served: RecordingServer) -> Any:
     return answer
 
 
-def _record_headers(app: ASGIApp, served: RecordingServer) -> ASGIApp:
-    async def middleware(scope: Scope, receive: Receive, send: Send) -> None:
+def _build_app(tools: Sequence[str], transport: str, path: str, served: RecordingServer) -> ASGIApp:
+    """Build an MCP application that records each request's headers and each tool call in `served`."""
+    mcp = MCPServer("scripted", log_level="CRITICAL")
+    for name in tools:
+        mcp.add_tool(_echo_tool(name, served), name=name, description=f"The tool {name}")
+    if transport == "sse":
+        app = mcp.sse_app(sse_path=path)
+    else:
+        app = mcp.streamable_http_app(streamable_http_path=path)
+
+    async def record_headers(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http":
             served.headers.append({name.decode(): value.decode() for name, value in scope["headers"]})
         await app(scope, receive, send)
 
-    return middleware
+    return record_headers

@@ -235,11 +235,11 @@ def _chat_events(items: Iterable[str | Call]) -> Iterator[str]:
     for item in items:
         if isinstance(item, str):
             yield chunk({"role": "assistant", "content": item})
-            continue
-        function = {"name": item.name, "arguments": json.dumps(item.arguments)}
-        call = {"index": calls, "id": _new_id("call"), "type": "function", "function": function}
-        yield chunk({"role": "assistant", "tool_calls": [call]})
-        calls += 1
+        else:
+            function = {"name": item.name, "arguments": json.dumps(item.arguments)}
+            call = {"index": calls, "id": _new_id("call"), "type": "function", "function": function}
+            yield chunk({"role": "assistant", "tool_calls": [call]})
+            calls += 1
     yield chunk({}, "tool_calls" if calls else "stop")
     yield "data: [DONE]"
 

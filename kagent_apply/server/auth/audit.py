@@ -200,17 +200,12 @@ class AuditLog:
         """Append a record, or count it as lost if the write fails."""
         line = encode_record(record)
         with self._lock:
-            if self._append(self._recovery_prefix() + line):
-                if self._unreported_losses:
-                    self._warn(f"the audit log is writable again; records lost: {self._unreported_losses}")
-                self._unreported_losses, self._partial_line = 0, False
-            else:
-                if not self._unreported_losses:
-                    self._warn(
-                        "cannot write to the audit log, so requests are not recorded; check disk space"
-                    )
-                self.lost += 1
-                self._unreported_losses += 1
+            is_written = self._append(self._recovery_prefix() + line)
+            if not is_written:
+                self._count_loss()
+            elif self._unreported_losses:  # The prefix has now reported them.
+                self._warn(f"the audit log is writable again; records lost: {self._unreported_losses}")
+                self._unreported_losses = 0
 
     def reopen(self) -> None:
         """Reopen the log after rotation. Keep the old file if the new one cannot be opened."""
@@ -229,6 +224,13 @@ class AuditLog:
         with self._lock:
             os.close(self._descriptor)
 
+    def _count_loss(self) -> None:
+        """Count a dropped record. Warn only about the first one of an outage."""
+        if not self._unreported_losses:
+            self._warn("cannot write to the audit log, so requests are not recorded; check disk space")
+        self.lost += 1
+        self._unreported_losses += 1
+
     def _recovery_prefix(self) -> bytes:
         """Return what to write before the next audit record if earlier writes failed.
 
@@ -241,12 +243,13 @@ class AuditLog:
         return end + _encode_line({"time": now, "lost": self._unreported_losses})
 
     def _append(self, data: bytes) -> bool:
+        """Write `data`, and return whether all of it was written."""
         try:
             written = os.write(self._descriptor, data)
         except OSError:
             return False
-        if 0 < written < len(data):
-            self._partial_line = data[:written][-1:] != b"\n"
+        if written:  # A disk that is nearly full may take only the start of a line.
+            self._partial_line = not data[:written].endswith(b"\n")
         return written == len(data)
 
 

@@ -15,6 +15,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, Final, Generic, TypeVar
 
 from prometheus_client import (
@@ -79,7 +80,8 @@ class Metrics:
         self.registry = CollectorRegistry()
         ProcessCollector(registry=self.registry)
         GCCollector(registry=self.registry)
-        self._series: dict[tuple[Any, tuple[str, ...]], Any] = {}
+        # Looking up a time series by its labels is slow, and happens several times in each request.
+        self._get_series: Callable[..., Any] = cache(lambda metric, *labels: metric.labels(*labels))
         self._gauge("build_info", "Always 1, labeled with the server version.", "version").labels(
             version
         ).set(1)
@@ -207,13 +209,6 @@ class Metrics:
         """Count an event from the Kubernetes controller, such as a status update or a failed watch."""
         self._cluster.labels(kind).inc()
 
-    def _get_series(self, metric: Any, *labels: str) -> Any:
-        """Return `metric.labels(*labels)`, caching the result because that call is slow."""
-        key = metric, labels
-        if key not in self._series:
-            self._series[key] = metric.labels(*labels)
-        return self._series[key]
-
     def _counter(self, name: str, description: str, *labels: str) -> Counter:
         return Counter(name, description, labels, PREFIX, registry=self.registry)
 
@@ -271,10 +266,8 @@ class InstanceMetrics(_StoreMetrics[State]):
 
     def _describe(self, counts: Mapping[State, int]) -> Metric:
         description = "Instances in the database by state, excluding deleted ones."
-        family = GaugeMetricFamily(f"{PREFIX}_instances", description, labels=["state"])
-        for state in _INSTANCE_STATES:
-            family.add_metric([state.name], counts.get(state, 0))
-        return family
+        totals = {state.name: counts.get(state, 0) for state in _INSTANCE_STATES}
+        return _labeled_gauge("instances", description, "state", totals)
 
 
 class OutdatedMetrics(_StoreMetrics[tuple[AgentName, str]]):
@@ -296,10 +289,7 @@ class OutdatedMetrics(_StoreMetrics[tuple[AgentName, str]]):
             elif serving.get(agent, "") not in ("", revision):
                 totals["outdated"] += count
         description = "Instances that do not run their agent's current revision."
-        family = GaugeMetricFamily(f"{PREFIX}_outdated_instances", description, labels=["reason"])
-        for reason, total in totals.items():
-            family.add_metric([reason], total)
-        return family
+        return _labeled_gauge("outdated_instances", description, "reason", totals)
 
 
 @dataclass(frozen=True, eq=False)  # The registry hashes collectors by identity.
@@ -337,9 +327,15 @@ def pair_state(pair: PairStatus) -> str:
 
 def _collect_pair_states(pairs: Sequence[PairStatus]) -> Metric:
     states = [pair_state(pair) for pair in pairs]
-    family = GaugeMetricFamily(f"{PREFIX}_agents", "Agents by serving state.", labels=["state"])
-    for state in _PAIR_STATES:
-        family.add_metric([state], states.count(state))
+    totals = {state: states.count(state) for state in _PAIR_STATES}
+    return _labeled_gauge("agents", "Agents by serving state.", "state", totals)
+
+
+def _labeled_gauge(name: str, description: str, label: str, totals: Mapping[str, int]) -> Metric:
+    """Build a gauge with one label, whose values are the keys of `totals`."""
+    family = GaugeMetricFamily(f"{PREFIX}_{name}", description, labels=[label])
+    for label_value, total in totals.items():
+        family.add_metric([label_value], total)
     return family
 
 

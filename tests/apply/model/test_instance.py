@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import secrets
 from enum import IntEnum
 from typing import Any
 
@@ -39,19 +38,17 @@ def test_enum_values_match_protobuf(name: str) -> None:
 
 
 def test_digest_hashes_encoded_token() -> None:
-    token = new_member_token(lambda length: b"\7" * length)
-    assert token.text == SEVENS
-    assert token.digest == hashlib.sha256(SEVENS.encode()).digest()
+    assert member_token_digest(SEVENS) == hashlib.sha256(SEVENS.encode()).digest()
 
 
 def test_presented_token_matches_stored_digest() -> None:
-    token = new_member_token(secrets.token_bytes)
+    token = new_member_token()
     assert member_token_digest(token.text) == token.digest
-    assert new_member_token(secrets.token_bytes).digest != token.digest
+    assert new_member_token().digest != token.digest
 
 
 def test_repr_hides_token() -> None:
-    token = new_member_token(secrets.token_bytes)
+    token = new_member_token()
     assert token.text not in f"{token} {token!r}"
 
 
