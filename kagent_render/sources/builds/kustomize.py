@@ -386,7 +386,7 @@ class _Scanner:
 
     def _scan_options(self, at: FieldPath, options: object, *, secret: bool = False) -> None:
         """Add the files that a patch, a generator or a built-in plugin reads."""
-        paths = [path for path in select_values(options, "paths") if not _parse_inline(path)]
+        paths = [path for path in select_values(options, "paths") if not parse_inline(path)]
         for name in (*select_values(options, "path"), *paths):
             self._plan.patches += self._add_file(at, name)
         # A generator's file may be given with its key, as in `prompt=prompts/medic.md`.
@@ -410,7 +410,7 @@ class _Scanner:
 
     def _scan_plugins(self, at: FieldPath, entry: object) -> None:
         """Check an entry of `generators`, `transformers` or `validators`, which could run a program."""
-        for config in _parse_inline(entry) or self._load_plugins(at, entry):
+        for config in parse_inline(entry) or self._load_plugins(at, entry):
             kind = " ".join(map(str, select_values(config, "kind")))
             if select_values(config, "apiversion") == ["builtin"] and _BUILTIN_PLUGIN.fullmatch(kind):
                 self._scan_options(at, config, secret=kind == "SecretGenerator")
@@ -465,7 +465,7 @@ def _parse(data: bytes) -> list[Any]:
     return [document.value for document in read_valid_yaml(data) if document.value is not None]
 
 
-def _parse_inline(entry: object) -> list[Any]:
+def parse_inline(entry: object) -> list[Any]:
     """Parse a kustomization entry that holds inline YAML objects. Return [] if the entry is a path.
 
     kustomize reads any text that it cannot parse as a path, so text that would be an unsafe path also gives
@@ -480,6 +480,6 @@ def _parse_inline(entry: object) -> list[Any]:
 def _normalize_inline(entry: object) -> object:
     """Rewrite an inline plugin configuration without YAML features that parsers disagree on, such as `<<`."""
     try:
-        return "".join(f"---\n{dump_yaml(value)}" for value in _parse_inline(entry)) or entry
+        return "".join(f"---\n{dump_yaml(value)}" for value in parse_inline(entry)) or entry
     except CanonicalFormError:
         return {}  # This is reported as an invalid entry.

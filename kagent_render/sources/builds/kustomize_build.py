@@ -29,6 +29,7 @@ from kagent_render.sources.builds.programs import COPY, cache_build, run_builder
 from kagent_render.sources.builds.secrets import (
     blank_file,
     blank_secrets,
+    blank_sources,
     blank_value,
     find_copies,
     is_encrypted,
@@ -123,7 +124,10 @@ class KustomizeBuild:
     def _blank_files(self, output: Sequence[str]) -> dict[str, bytes]:
         """Return the input files with dummy values in their Secrets. `output` is that of the real build."""
         plan = self._plan
-        rewritten = {path: list(map(blank_value, values)) for path, values in plan.rewritten.items()}
+        rewritten = {
+            path: list(map(blank_sources, map(blank_value, values)))
+            for path, values in plan.rewritten.items()
+        }
         files = self._read_files(rewritten) if rewritten != plan.rewritten else dict(self._files)
         # SOPS writes each value as `ENC[...]`, so it takes no second build to see that none was copied.
         has_copied_ciphertext = any("ENC[" in text and "\nsops:" not in text for text in output)

@@ -6,7 +6,9 @@ nothing in the output says where that text came from. So the build is run a seco
 Secret's value.
 
 The `blank_*` functions cover the places where such a value can be written: a manifest, an inline patch, and
-the literals and files of a `secretGenerator`. `find_copies` compares the two results.
+the literals and files of a `secretGenerator`. A JSON patch can set a value too, but only kustomize knows
+whether its target is a Secret. So `blank_sources` also has kustomize blank each value just before it copies
+it, wherever that value came from. `find_copies` compares the two results.
 """
 
 from __future__ import annotations
@@ -20,8 +22,10 @@ import yaml
 
 from kagent_render.common.formats.document import as_list, as_mapping
 from kagent_render.common.formats.yaml_reader import contains_secret, keep_account_annotation
+from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.values import fingerprint
 from kagent_render.sources.builds.built import split_stream
+from kagent_render.sources.builds.kustomize import parse_inline
 
 NAME_HASH: Final = re.compile(r"-[24-9bcdfghkmt]{10}\b")
 """Matches the hash that kustomize appends to a generated Secret or ConfigMap, as in `db-7g2c9k5m4t`."""
@@ -29,6 +33,10 @@ NAME_HASH: Final = re.compile(r"-[24-9bcdfghkmt]{10}\b")
 _BLANK: Final = "AAAA"  # valid as base64 and as text
 _SECRET_KIND: Final = re.compile(r"""kind["']?\s*:\s*["']?Secret(?:Generator)?\b""")
 """Matches `kind: Secret` or `"kind": "SecretGenerator"`. Text without either need not be parsed."""
+_VALUE_PATH: Final = re.compile(r"\W*(?:data|stringData)\b\W*(?P<key>.*)")
+"""Matches the path of one value, such as `data.token` or `.data.[tls.key]`, or of all, such as `data`."""
+_MARKER_KEY: Final = "kagent-render-blanked"
+"""The key that the second build adds to a Secret whose values are copied all at once, so that copies differ."""
 
 
 def blank_secrets(text: str) -> str:
@@ -63,7 +71,7 @@ def blank_value(value: Any, *, is_generator: bool = False) -> Any:
     for key, item in value.items():
         name = str(key).casefold()
         if kind == "Secret" and key in ("data", "stringData"):
-            result[key] = dict.fromkeys(as_mapping(item), _BLANK)
+            result[key] = {entry: _BLANK for entry in as_mapping(item) if entry != _MARKER_KEY}
         elif kind == "Secret" and isinstance(item, dict):  # Its annotations may repeat its values.
             result[key] = {**item, "annotations": keep_account_annotation(item)}
         elif name == "literals" and (is_generator or kind == "SecretGenerator"):
@@ -73,6 +81,44 @@ def blank_value(value: Any, *, is_generator: bool = False) -> Any:
         elif name == "patch":
             result[key] = blank_value(item)
     return result
+
+
+def blank_sources(value: Any) -> Any:
+    """Make `replacements` and `vars` read the word `Secret` wherever they would read a Secret's value.
+
+    `value` is a kustomization, a plugin's configuration, a file of replacements, or a part of one of them.
+    """
+    if isinstance(value, list):  # One replacement can become two.
+        return [entry for result in map(blank_sources, value) for entry in as_list(result) or [result]]
+    if not isinstance(value, dict):  # An entry of `transformers` can be inline YAML.
+        plugins = parse_inline(value)
+        blanked = blank_sources(plugins)
+        return value if blanked == plugins else "".join(f"---\n{dump_yaml(plugin)}" for plugin in blanked)
+
+    fields = _lower_keys(value)
+    # A replacement has its object and path in `source`, and a variable in `objref` and `fieldref`.
+    source = _lower_keys(fields.get("source") or fields.get("objref")) | _lower_keys(fields.get("fieldref"))
+    path = _VALUE_PATH.match(str(source.get("fieldpath")))
+    if path is None or source.get("kind") not in ("Secret", "", None):
+        nested = [key for key in value if key.casefold() in ("replacements", "vars", "transformers")]
+        return value | {key: blank_sources(value[key]) for key in nested}
+    if "objref" in fields:
+        return fields | {"fieldref": {"fieldpath": "kind"}}
+
+    # Put another replacement first, which overwrites the value with the object's kind. A source may be given
+    # by name alone. If that turns out to be a ConfigMap, the new replacement selects nothing.
+    selector = {key: item for key, item in source.items() if key not in ("fieldpath", "options")}
+    target = {
+        "select": selector | {"kind": "Secret"},
+        "fieldPaths": [path[0] if path["key"] else f"{path[0]}.{_MARKER_KEY}"],
+        "options": {"create": True},
+    }
+    return [{"source": selector | {"fieldPath": "kind"}, "targets": [target]}, value]
+
+
+def _lower_keys(value: object) -> dict[str, Any]:
+    """Return a mapping with its keys in lower case, because kustomize accepts field names in any case."""
+    return {key.casefold(): item for key, item in as_mapping(value).items()}
 
 
 def blank_file(data: bytes, *, is_env: bool) -> bytes:

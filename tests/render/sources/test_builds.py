@@ -109,6 +109,86 @@ def test_build_cannot_copy_a_secret_from_a_file(
     assert repo.findings() == [("BuildUnsupported", "kustomization.yaml")]
 
 
+OPERATIONS = "- {op: add, path: /data/key, value: tulip}"
+PATCH = {"target": {"name": "db"}, "patch": OPERATIONS}
+
+
+def _copy(field: str = "spec.model", **source: str) -> dict[str, Any]:
+    target = {"select": {"kind": "ModelConfig"}, "fieldPaths": [field], "options": {"create": True}}
+    return {"source": {"name": "db", "fieldPath": "data.key", **source}, "targets": [target]}
+
+
+def _plugin(kind: str, **fields: Any) -> str:
+    return yaml.safe_dump({"apiVersion": "builtin", "kind": kind, "metadata": {"name": "a"}, **fields})
+
+
+def _write_patched(repo: Repository, kind: str, fields: dict[str, Any]) -> None:
+    """Write a build that patches the object `db` and copies the value, with `fields` as overrides."""
+    find_program("kustomize")
+    defaults = {"resources": ["agents.yaml", "db.yaml"], "patches": [PATCH], "replacements": [_copy()]}
+    repo.write(
+        {
+            "agents.yaml": AGENTS,
+            "db.yaml": {**SECRET, "kind": kind},
+            "kustomization.yaml": defaults | fields,
+            "part/kustomization.yaml": {"kind": "Component", "patches": [PATCH], "replacements": [_copy()]},
+            "operations.yaml": OPERATIONS,
+            "copy.yaml": _copy(),
+            "copies.yaml": yaml.safe_dump([_copy()]),
+            "plugin.yaml": _plugin("ReplacementTransformer", replacements=[_copy()]),
+            "variables.yaml": {"varReference": [{"kind": "ModelConfig", "path": "spec/model"}]},
+        }
+    )
+
+
+PATCHED_COPIES: dict[str, dict[str, Any]] = {
+    "inline patch": {},
+    "patch file": {"patches": [{"target": {"kind": "Secret|ConfigMap"}, "path": "operations.yaml"}]},
+    "patchesJson6902": {"patches": [], "patchesJson6902": [PATCH]},
+    "merge patch": {"patches": [{**PATCH, "patch": "{kind: Any, metadata: {name: a}, data: {key: tulip}}"}]},
+    "component": {"patches": [], "replacements": [], "components": ["part"]},
+    "replacement file": {"replacements": [{"path": "copy.yaml"}]},
+    "file of replacements": {"replacements": [{"path": "copies.yaml"}]},
+    "plugin file": {
+        "replacements": [],
+        "transformers": [_plugin("PatchTransformer", **PATCH), "plugin.yaml"],
+    },
+    "inline plugin": {
+        "replacements": [],
+        "transformers": [_plugin("ReplacementTransformer", replacements=[_copy()])],
+    },
+    "rare spelling": {"replacements": [_copy(fieldPath=".data.key")]},
+    "all values": {"replacements": [_copy("spec.defaultHeaders", fieldPath="data")]},
+}
+
+
+@pytest.mark.oracle
+@pytest.mark.parametrize("kind", ["Secret", "ConfigMap"])
+@pytest.mark.parametrize("case", PATCHED_COPIES)
+def test_patched_value_can_be_copied_only_from_a_config_map(repo: Repository, kind: str, case: str) -> None:
+    _write_patched(repo, kind, PATCHED_COPIES[case])
+    assert repo.findings() == ([("BuildUnsupported", "kustomization.yaml")] if kind == "Secret" else [])
+
+
+@pytest.mark.oracle
+@pytest.mark.parametrize("is_variable", [False, True])
+@pytest.mark.parametrize("path", ["stringData.key", "metadata.name"])
+def test_only_name_of_patched_secret_can_be_copied(repo: Repository, path: str, is_variable: bool) -> None:
+    patches = [
+        {"target": {"kind": "Secret"}, "patch": "- {op: add, path: /stringData, value: {key: tulip}}"},
+        {"target": {"kind": "ModelConfig"}, "patch": "- {op: add, path: /spec/model, value: $(KEY)}"},
+    ]
+    fields: dict[str, Any] = {"replacements": [_copy(kind="Secret", fieldPath=path)]}
+    if is_variable:
+        secret = {"apiVersion": "v1", "kind": "Secret", "name": "db"}
+        variable = {"name": "KEY", "objref": secret, "fieldref": {"fieldPath": path}}
+        fields = {"replacements": [], "vars": [variable], "configurations": ["variables.yaml"]}
+    _write_patched(repo, "Secret", {"patches": patches, **fields})
+    assert repo.findings() == (
+        [] if path == "metadata.name" else [("BuildUnsupported", "kustomization.yaml")]
+    )
+
+
 @pytest.mark.parametrize(
     "fields",
     [
