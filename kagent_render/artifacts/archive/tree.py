@@ -80,8 +80,6 @@ def parse_entry_path(raw: bytes) -> str:
         ArchiveError: The name is unsafe or not portable.
     """
     text = decode_name(raw)
-    if not text:
-        raise ArchiveError(Violation.EMPTY_NAME, text)
     if _CONTROL_CHARACTER.search(text):
         raise ArchiveError(Violation.CONTROL_CHARACTER, text)
     if "\\" in text:

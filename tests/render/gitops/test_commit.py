@@ -318,3 +318,43 @@ def test_text_output_reports_new_tip(repository: Path) -> None:
     tip = git(repository, "rev-parse", BRANCH)
     assert f"`{BRANCH}` is at {tip[:12]}: rendered {source[:12]}, changed 2 files" in reported
     assert f"`{BRANCH}` is up to date at {tip[:12]}" in run("commit", "--branch", BRANCH, cwd=repository).err
+
+
+def test_commit_of_nested_project_keeps_output_of_outer_one(repository: Path) -> None:
+    before = set(list_files(repository))
+    write_platform(repository / "inner")
+    git(repository, "add", ".")
+    git(repository, "commit", "--quiet", "--message", "add a project")
+    commit_ok(repository, "inner", "--allow-empty")
+    assert set(list_files(repository)) > before
+
+
+def test_keep_going_does_not_lose_failed_agent_when_output_moves(repository: Path) -> None:
+    edit_and_commit(repository, "modelConfig: {name: aws}", "modelConfig: {name: gone}", "critic.yaml")
+    edit_and_commit(repository, "spec:\n", "spec:\n  output: moved\n", "kagent-render.yaml")
+    assert commit(repository, "--keep-going").status == 1
+    assert LOCK in list_files(repository)
+
+
+def test_removing_every_agent_needs_allow_empty(repository: Path) -> None:
+    git(repository, "rm", "--quiet", "lead.yaml", "helper.yaml", "critic.yaml")
+    git(repository, "commit", "--quiet", "--message", "remove the agents")
+    assert commit(repository).status == 2
+    assert LOCK in list_files(repository)
+    commit_ok(repository, "--allow-empty")
+    assert LOCK not in list_files(repository)
+
+
+def test_invalid_configuration_on_branch_blocks_commit(repository: Path) -> None:
+    tip = add_files(repository, {BRANCH_CONFIG: b"{"})
+    assert commit(repository).status == 2
+    assert git(repository, "rev-parse", BRANCH) == tip
+
+
+def test_configuration_cannot_choose_branch_with_sources_of_another_project(repository: Path) -> None:
+    tip = add_files(
+        repository, {"other/kagent-render.yaml": (repository / "kagent-render.yaml").read_bytes()}
+    )
+    edit_and_commit(repository, "spec:\n", f"spec:\n  outputBranch: {BRANCH}\n", "kagent-render.yaml")
+    assert run("commit", "--offline", cwd=repository).status == 2
+    assert git(repository, "rev-parse", BRANCH) == tip

@@ -154,6 +154,11 @@ def _tars() -> Iterator[Case]:
         ("root-file", [tar_entry(b"./", b"x")], Violation.FILE_AND_DIRECTORY),
         ("huge-size", [tar_entry(b"b", size=b"\x80" + b"\xff" * 11)], Violation.MALFORMED),
         ("negative-size", [good, tar_entry(b"b", size=b"\xff" * 12)], Violation.MALFORMED),
+        (
+            "negative-pax-size",
+            [tar_entry(b"x", pax(size="-1"), b"x"), tar_entry(b"d", kind=b"5")],
+            Violation.MALFORMED,
+        ),
         ("bad-checksum", [good, tar_entry(b"b", checksum=1)], Violation.MALFORMED),
         ("entry-after-the-end", [good, END, tar_entry(b"b")], Violation.MALFORMED),
         ("huge-pax-header", [tar_entry(b"x", pax(a="b") * 20_000, b"x"), good], Violation.MALFORMED),
