@@ -144,11 +144,10 @@ class Survey:
         paths = (*listing.paths, *(skipped.path for skipped in listing.skipped))
         numbered = (f"rendered-agents-{number}" for number in itertools.count(1))
         names = itertools.chain([DEFAULT_OUTPUT, "rendered-agents"], numbered)
-        return next(
-            name
-            for name in names
-            if not any(is_within(path, posixpath.join(directory, name)) for path in paths)
-        )
+        name = next(names)
+        while any(is_within(path, posixpath.join(directory, name)) for path in paths):
+            name = next(names)
+        return name
 
 
 def survey_directory(path: Path, namespace: str | None) -> Survey | None:
@@ -190,9 +189,10 @@ def _add_charts(survey: Survey, built: Sources) -> Survey:
     """Add the `built` charts that have kagent objects, and the errors of those that failed."""
     with_objects = [entry for entry in built.entrypoints if any(map(is_primary, entry.documents))]
     # A `file://` dependency is built as part of the chart that depends on it.
-    charts = [
-        chart for chart in with_objects if not any(chart.inputs < other.inputs for other in with_objects)
-    ]
+    charts = []
+    for chart in with_objects:
+        if not any(chart.inputs < other.inputs for other in with_objects):
+            charts.append(chart)
     objects = [document for chart in charts for document in filter(is_primary, chart.documents)]
     return replace(
         survey,
@@ -209,11 +209,11 @@ def _merge_diagnostics(
     """Add the new errors from `later`, and drop the warnings that `charts` were not built."""
     errors = [problem for problem in later if problem.is_error and problem not in earlier]
     built_files = {path for chart in charts for path in chart.inputs}
-    return [
-        problem
-        for problem in (*earlier, *errors)
-        if not (problem.source and problem.source.path in built_files)
-    ]
+    kept = []
+    for problem in (*earlier, *errors):
+        if problem.source is None or problem.source.path not in built_files:
+            kept.append(problem)
+    return kept
 
 
 def _may_hide_agent(problem: Diagnostic) -> bool:

@@ -151,7 +151,7 @@ def _build_edits(updates: Iterable[Update]) -> Iterator[FileEdit]:
         # Work backwards, so that a replacement does not move the spans that are still to come.
         for (start, end), text in sorted(replacements.items(), reverse=True):
             after = after[:start] + text + after[end:]
-        yield FileEdit(path, *(text.encode(errors="surrogateescape") for text in (before, after)))
+        yield FileEdit(path, before.encode(errors="surrogateescape"), after.encode(errors="surrogateescape"))
 
 
 class _UpdateFinder:
@@ -229,7 +229,6 @@ def _read_unpinned_config(project: OpenedProject, pins: Iterable[Pin]) -> Render
 
     We need its settings to look up those digests, so we read a copy that has placeholders for them.
     """
-    edit = next(
-        _build_edits(Update(project, pin, "", f"sha256:{'0' * 64}") for pin in pins if pin.tracks), None
-    )
+    placeholders = [Update(project, pin, "", f"sha256:{'0' * 64}") for pin in pins if pin.tracks]
+    edit = next(_build_edits(placeholders), None)
     return read_config(MemoryFiles({CONFIG_FILE: edit.after or b""}))[0] if edit else None

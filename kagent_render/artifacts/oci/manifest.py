@@ -116,7 +116,7 @@ class Descriptor:
 
     digest: str
     size: int | None = None
-    media_type: str | None = None
+    media_type: str = ""
     annotations: Mapping[str, str] = field(default_factory=dict)
     platform: Platform | None = None
     urls: bool = False
@@ -286,15 +286,19 @@ def check_layer(layer: Descriptor) -> None:
 
     It must be empty, a tar archive, or a file that is named by a title annotation.
     """
-    media_type = layer.media_type or ""
     if layer.urls:
         raise unsafe_error(
             f"its layer `{layer.digest}` is hosted outside the registry (`urls`)",
             "publish the artifact again with all of its layers in the registry",
         )
-    if media_type != EMPTY and TITLE not in layer.annotations and tar_compression(media_type) is None:
+    if (
+        layer.media_type != EMPTY
+        and TITLE not in layer.annotations
+        and tar_compression(layer.media_type) is None
+    ):
         raise unsafe_error(
-            f"a layer of the media type `{sanitize_text(media_type)}` is not a tar archive and has no title",
+            f"a layer of the media type `{sanitize_text(layer.media_type)}` is not a tar archive"
+            " and has no title",
             f"publish the artifact as an image, a tar archive, or files with the annotation `{TITLE}`",
         )
 
@@ -302,11 +306,10 @@ def check_layer(layer: Descriptor) -> None:
 def to_layer(layer: Descriptor, data: bytes) -> TarLayer | FileLayer | None:
     """Wrap a downloaded blob as a tar or file layer. Return None for OCI's empty placeholder layer."""
     title = layer.annotations.get(TITLE)
-    media_type = layer.media_type or ""
-    if title is None and media_type == EMPTY:
+    if title is None and layer.media_type == EMPTY:
         return None
     if title is None or _is_directory(layer):
-        return TarLayer(data, tar_compression(media_type) or Compression.GZIP)
+        return TarLayer(data, tar_compression(layer.media_type) or Compression.GZIP)
     return FileLayer(title, data)
 
 
@@ -316,6 +319,5 @@ def _is_directory(layer: Descriptor) -> bool:
     The ORAS CLI marks directories with an extra annotation. The ORAS Python client instead gives them the
     media type of an image layer, and tools for skills give them a tar type of their own.
     """
-    media_type = layer.media_type or ""
-    is_own_tar = "skill" in media_type and tar_compression(media_type) is not None
-    return layer.annotations.get(UNPACK) == "true" or media_type == IMAGE_LAYER or is_own_tar
+    is_own_tar = "skill" in layer.media_type and tar_compression(layer.media_type) is not None
+    return layer.annotations.get(UNPACK) == "true" or layer.media_type == IMAGE_LAYER or is_own_tar

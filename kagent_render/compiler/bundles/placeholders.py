@@ -18,6 +18,7 @@ from kagent_render.compiler.adapters.base import AdapterOutput, agent_strings
 from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
 from kagent_render.compiler.model.env import Provenance
 from kagent_render.manifests.hub import SecretKeyRef
+from kagent_render.manifests.objects import walk_fields
 from kagent_render.manifests.providers import PROVIDERS
 
 _MARKER: Final = "__KAGENT_ENV["
@@ -72,14 +73,6 @@ def _find_sources(agent: AgentConfiguration) -> Iterator[Provenance]:
         servers = (tool.server.server for tool in member.mcp_tools)
         models = [member.provider.model] if member.optional_provider else []
         for manifest in (member.template, *models, *servers):
-            for field in _find_fields(manifest.spec, ("spec",)):
-                yield Provenance(manifest.document, field)
-
-
-def _find_fields(value: object, field: FieldPath) -> Iterator[FieldPath]:
-    if isinstance(value, dict | list):
-        entries = value.items() if isinstance(value, dict) else enumerate(value)
-        for key, item in entries:
-            yield from _find_fields(item, (*field, key))
-    elif _MARKER in str(value) or _MARKER in str(field[-1]):
-        yield field
+            for field, text in walk_fields(manifest.spec, ("spec",)):
+                if _MARKER in text or _MARKER in str(field[-1]):
+                    yield Provenance(manifest.document, field)

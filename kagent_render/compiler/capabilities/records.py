@@ -47,8 +47,8 @@ def read_records(reader: Reader, config: RenderConfig, built_in: Sequence[Capabi
     loader = _RecordLoader(built_in)
     paths, errors = find_record_files(reader, config)
     for path in paths:
-        loader.add_file(reader, path)
-    return RecordSet(tuple(loader.known.values()), (*errors, *loader.errors), loader.custom)
+        errors += loader.add_file(reader, path)
+    return RecordSet(tuple(loader.known.values()), tuple(errors), loader.custom)
 
 
 class _RecordLoader:
@@ -57,35 +57,33 @@ class _RecordLoader:
     def __init__(self, built_in: Sequence[CapabilityRecord]) -> None:
         self.known = {record.name: record for record in built_in}
         self.custom: dict[str, Document] = {}
-        self.errors: list[Diagnostic] = []
         self._built_in = dict(self.known)
         self._images = {(record.adapter, image): record for record in built_in for image in record.images}
 
-    def add_file(self, reader: Reader, path: str) -> None:
-        """Load one runtime's list of features from a YAML file, adding any problems to `errors`."""
+    def add_file(self, reader: Reader, path: str) -> list[Diagnostic]:
+        """Load one runtime's list of features from a YAML file, and return any errors."""
         try:
             documents = [document for document in read_yaml(reader.read(path)) if document.value is not None]
         except ReadError as error:
-            self._add_error(path, str(error), "correct the path or the file's permissions")
-            return
+            return [_file_error(path, str(error), "correct the path or the file's permissions")]
         except YAMLInvalidError as error:
-            self._add_error(path, error.message, error.hint or "correct the file", error.line, error.column)
-            return
+            return [
+                _file_error(path, error.message, error.hint or "correct the file", error.line, error.column)
+            ]
         if len(documents) != 1 or not isinstance(documents[0].value, dict):
-            self._add_error(
-                path,
-                "expected exactly one CapabilityRecord",
-                "put each capability record in a separate file",
-            )
-            return
+            return [
+                _file_error(
+                    path,
+                    "expected exactly one CapabilityRecord",
+                    "put each capability record in a separate file",
+                )
+            ]
         document = Document(path, documents[0].value, documents[0].locator)
         try:
             self._add(document)
         except RecordInvalidError as error:
-            diagnostic = document.diagnostic(
-                Reason.CONFIG_INVALID, error.field, error.message, hint=error.hint
-            )
-            self.errors.append(diagnostic)
+            return [document.diagnostic(Reason.CONFIG_INVALID, error.field, error.message, hint=error.hint)]
+        return []
 
     def _add(self, document: Document) -> None:
         record = read_custom_record(document.value, self._built_in)
@@ -110,10 +108,6 @@ class _RecordLoader:
         self.known[record.name] = record
         self.custom[record.name] = document
 
-    def _add_error(self, path: str, message: str, hint: str, line: int = 1, column: int = 1) -> None:
-        source = SourcePosition(path, line, column)
-        self.errors.append(Diagnostic(Reason.CONFIG_INVALID, message, hint=hint, source=source))
-
 
 def find_record_files(reader: Reader, config: RenderConfig) -> tuple[list[str], list[Diagnostic]]:
     """Return the files that `spec.capabilities` matches, and an error for each pattern without a match."""
@@ -131,7 +125,8 @@ def find_record_files(reader: Reader, config: RenderConfig) -> tuple[list[str], 
             if path_filter.matches(path) and _is_project_input(reader, path, config)
         ]
         paths.update(dict.fromkeys(matches))
-        errors += [_unreadable_directory_error(error) for error in listing.unreadable]
+        hint = "correct the directory's permissions or the patterns in `spec.capabilities`"
+        errors += [_file_error(error.path, str(error), hint) for error in listing.unreadable]
         if not matches:
             errors.append(_no_match_error(config, (index,), f"no file matches `{pattern}`"))
     if excluded and len(excluded) == len(config.capabilities):
@@ -162,17 +157,8 @@ def _no_match_error(config: RenderConfig, entry: FieldPath, message: str) -> Dia
     )
 
 
-def _unreadable_directory_error(error: ReadError) -> Diagnostic:
-    """Build the error for an unreadable directory that `spec.capabilities` may match.
-
-    Skipping the directory could miss an image's list of features, and the default list would be used.
-    """
-    return Diagnostic(
-        Reason.CONFIG_INVALID,
-        str(error),
-        hint="correct the directory's permissions or the patterns in `spec.capabilities`",
-        source=SourcePosition(error.path, 1, 1),
-    )
+def _file_error(path: str, message: str, hint: str, line: int = 1, column: int = 1) -> Diagnostic:
+    return Diagnostic(Reason.CONFIG_INVALID, message, hint=hint, source=SourcePosition(path, line, column))
 
 
 def choose_delivery(record: CapabilityRecord, policy: Policy) -> SkillDelivery:

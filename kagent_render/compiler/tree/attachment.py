@@ -9,7 +9,6 @@ listed too, marked as `blocked`. If it were left out, it would look deleted, and
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, islice
 from typing import Final
@@ -17,7 +16,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, PairRef, deduplicate
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
-from kagent_render.common.values import group_by, value_class
+from kagent_render.common.values import group_by, index_by, value_class
 from kagent_render.compiler.tree.boundaries import (
     Boundary,
     check_binding_names,
@@ -257,10 +256,7 @@ class _SelectorIndex:
     """An index of Harnesses by required label, which avoids testing every selector on every template."""
 
     def __init__(self, harnesses: Iterable[Harness | BrokenHarness]) -> None:
-        self._by_label: defaultdict[tuple[str, str] | None, list[Harness | BrokenHarness]] = defaultdict(list)
-        for harness in harnesses:
-            for label in _index_keys(harness):
-                self._by_label[label].append(harness)
+        self._by_label = index_by(harnesses, _index_keys)
 
     def find_matching(self, labels: Mapping[str, str]) -> Iterator[Harness | BrokenHarness]:
         """Yield each Harness whose selector matches `labels`."""

@@ -36,7 +36,7 @@ _SECRET_KIND: Final = re.compile(r"""kind["']?\s*:\s*["']?Secret(?:Generator)?\b
 _VALUE_PATH: Final = re.compile(r"\W*(?:data|stringData)\b\W*(?P<key>.*)")
 """Matches the path of one value, such as `data.token` or `.data.[tls.key]`, or of all, such as `data`."""
 _MARKER_KEY: Final = "kagent-render-blanked"
-"""The key that the second build adds to a Secret whose values are copied all at once, so that copies differ."""
+"""The key that the second build adds if all values of a Secret are copied at once, so the copy differs."""
 
 
 def blank_secrets(text: str) -> str:

@@ -20,7 +20,13 @@ from kagent_render.compiler.controller.v0.model import CallNode, Use, V0Agent, l
 from kagent_render.compiler.lock.fields import Fields, copy_fields, copy_metadata, copy_spec, format_key
 from kagent_render.compiler.lock.io import seal_lock
 from kagent_render.compiler.lock.model import IN_PROMPT, OBJECT_SECTIONS, Lock, object_key, tool_key
-from kagent_render.compiler.lock.write import MISSING_NOTE, OWN_IMAGE_NOTE, describe_approval, describe_pins
+from kagent_render.compiler.lock.write import (
+    MISSING_NOTE,
+    OWN_IMAGE_NOTE,
+    describe_approval,
+    describe_pins,
+    omit_empty,
+)
 from kagent_render.manifests import v0
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.decoding import check_variables
@@ -54,10 +60,8 @@ def _describe_header(document: Document, kind: str, version: str) -> Fields:
         entry["kind"] = document.ref.kind
     if document.ref.api_version != version:
         entry["apiVersion"] = document.ref.api_version
-    if is_external(document):
-        entry["external"] = True
-    if unresolved := [problem.field or "" for problem in check_variables(document)]:
-        entry["unresolved"] = unresolved
+    unresolved = [problem.field or "" for problem in check_variables(document)]
+    entry |= omit_empty(external=is_external(document), unresolved=unresolved)
     # kagent copies an agent's annotations to its ServiceAccount, and those of a Service choose its port.
     return entry | copy_metadata({"annotations": get_field(document.value, "metadata", "annotations")})
 
@@ -77,11 +81,7 @@ def _describe_member(member: CallNode, version: str) -> Fields:
             key: value for key, value in declarative.items() if key not in ("systemMessage", "tools")
         }
     entry |= copy_spec(spec)
-    if member.prompt:
-        entry["systemPrompt"] = member.prompt
-    if tools := list(_describe_tools(member)):
-        entry["tools"] = tools
-    return entry
+    return entry | omit_empty(systemPrompt=member.prompt, tools=list(_describe_tools(member)))
 
 
 def _describe_tools(member: CallNode) -> Iterator[Fields]:
@@ -151,4 +151,4 @@ def _describe_config_map(member: CallNode, use: Use, document: Document, known: 
             lines.setdefault(name, IN_PROMPT)
         else:
             lines[name] = text
-    return ({"external": True} if is_external(document) else {}) | dict(sorted(lines.items()))
+    return omit_empty(external=is_external(document)) | dict(sorted(lines.items()))
