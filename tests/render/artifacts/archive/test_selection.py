@@ -69,3 +69,10 @@ def test_refuses_what_affects_the_selected_directory(member: bytes, violation: V
 def test_finds_the_shell_as_a_container_would() -> None:
     assert build().listing.has_file("bin/sh")
     assert not build(whiteout(b"usr/bin/busybox")).listing.has_file("bin/sh")
+
+
+def test_work_on_unselected_entries_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_render.artifacts.archive.selection._MAX_STEPS", 10)
+    with pytest.raises(ArchiveError) as raised:
+        build().read(["skills/triage"])
+    assert raised.value.violation is Violation.TOO_MANY_ENTRIES
