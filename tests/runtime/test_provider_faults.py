@@ -406,6 +406,7 @@ def test_cause_has_no_part_of_a_key(key: str, caplog: pytest.LogCaptureFixture) 
         ({"message": "Bad request", "input": "What is a context window?"}, REJECTED),
         ({"message": "Bad request", "tools": [{"description": "Reads the context size"}]}, REJECTED),
         ({"message": "Unknown option", "max_model_len": 4096}, REJECTED),
+        ({"error": {"messages": ["prompt is too long"]}}, TOO_LARGE),
         ({"explanation": "Too many requests"}, RATE_LIMITED),
     ],
 )

@@ -97,28 +97,34 @@ def blank_sources(value: Any) -> Any:
 
     fields = _lower_keys(value)
     # A replacement has its object and path in `source`, and a variable in `objref` and `fieldref`.
-    source = _lower_keys(fields.get("source") or fields.get("objref")) | _lower_keys(fields.get("fieldref"))
+    source = _lower_keys(
+        fields.get("source") or _lower_keys(fields.get("objref")) | _lower_keys(fields.get("fieldref"))
+    )
     path = _VALUE_PATH.match(str(source.get("fieldpath")))
     if path is None or source.get("kind") not in ("Secret", "", None):
         nested = [key for key in value if key.casefold() in ("replacements", "vars", "transformers")]
         return value | {key: blank_sources(value[key]) for key in nested}
-    if "objref" in fields:
+    if "source" not in fields:
         return fields | {"fieldref": {"fieldpath": "kind"}}
 
     # Put another replacement first, which overwrites the value with the object's kind. A source may be given
     # by name alone. If that turns out to be a ConfigMap, the new replacement selects nothing.
-    selector = {key: item for key, item in source.items() if key not in ("fieldpath", "options")}
+    selector = {
+        key: source[key] for key in ("group", "version", "kind", "name", "namespace") if key in source
+    }
     target = {
         "select": selector | {"kind": "Secret"},
         "fieldPaths": [path[0] if path["key"] else f"{path[0]}.{_MARKER_KEY}"],
         "options": {"create": True},
     }
-    return [{"source": selector | {"fieldPath": "kind"}, "targets": [target]}, value]
+    # A source's `options` can ask for the part after a delimiter, which the dummy value does not have.
+    copy = fields | {"source": source | {"options": None}} if source.get("kind") else value
+    return [{"source": selector | {"fieldPath": "kind"}, "targets": [target]}, copy]
 
 
 def _lower_keys(value: object) -> dict[str, Any]:
     """Return a mapping with its keys in lower case, because kustomize accepts field names in any case."""
-    return {key.casefold(): item for key, item in as_mapping(value).items()}
+    return {key.casefold(): item for key, item in as_mapping(value).items() if item is not None}
 
 
 def blank_file(data: bytes, *, is_env: bool) -> bytes:

@@ -113,7 +113,7 @@ OPERATIONS = "- {op: add, path: /data/key, value: tulip}"
 PATCH = {"target": {"name": "db"}, "patch": OPERATIONS}
 
 
-def _copy(field: str = "spec.model", **source: str) -> dict[str, Any]:
+def _copy(field: str = "spec.model", **source: object) -> dict[str, Any]:
     target = {"select": {"kind": "ModelConfig"}, "fieldPaths": [field], "options": {"create": True}}
     return {"source": {"name": "db", "fieldPath": "data.key", **source}, "targets": [target]}
 
@@ -158,6 +158,13 @@ PATCHED_COPIES: dict[str, dict[str, Any]] = {
         "transformers": [_plugin("ReplacementTransformer", replacements=[_copy()])],
     },
     "rare spelling": {"replacements": [_copy(fieldPath=".data.key")]},
+    "second spelling that is null": {"replacements": [_copy(fieldpath=None)]},
+    "fields that a plugin ignores": {
+        "replacements": [],
+        "transformers": [
+            _plugin("ReplacementTransformer", replacements=[_copy(labelSelector="a=b") | {"objref": {}}])
+        ],
+    },
     "all values": {"replacements": [_copy("spec.defaultHeaders", fieldPath="data")]},
 }
 
@@ -168,6 +175,18 @@ PATCHED_COPIES: dict[str, dict[str, Any]] = {
 def test_patched_value_can_be_copied_only_from_a_config_map(repo: Repository, kind: str, case: str) -> None:
     _write_patched(repo, kind, PATCHED_COPIES[case])
     assert repo.findings() == ([("BuildUnsupported", "kustomization.yaml")] if kind == "Secret" else [])
+
+
+@pytest.mark.oracle
+@pytest.mark.parametrize("kind", ["ModelConfig", "Job"])
+def test_part_of_a_secret_can_be_copied_only_to_unrelated_objects(repo: Repository, kind: str) -> None:
+    replacement = _copy(kind="Secret", options={"delimiter": "l", "index": 1})
+    replacement["targets"][0]["select"]["kind"] = kind
+    repo.write({"job.yaml": {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "backup"}}})
+    _write_patched(
+        repo, "Secret", {"resources": ["agents.yaml", "db.yaml", "job.yaml"], "replacements": [replacement]}
+    )
+    assert repo.findings() == ([] if kind == "Job" else [("BuildUnsupported", "kustomization.yaml")])
 
 
 @pytest.mark.oracle
