@@ -110,7 +110,7 @@ def parse_platform(text: str) -> Platform:
 class Descriptor:
     """A reference to content by digest.
 
-    `size` and `media_type` are None if the digest comes from an image reference instead of a manifest.
+    `size` is None and `media_type` is empty if the digest comes from an image reference, not a manifest.
     `urls` is true for a foreign layer, which is hosted outside the registry.
     """
 
