@@ -96,6 +96,8 @@ def test_key_in_the_path_of_a_skill_is_in_no_output(repo: Repository, command: s
         "env:\n- value: tulip\n  name: DB_PASS",
         "env:\n- name: METRICS_KEY\n   value: tulip",
         "- op: add\n  path: /spec/apiKey\n  value: tulip",
+        "- patch: '- {op: add, path: /stringData/host, value: tulip}'",
+        "- target: {kind: Secret}\n  patch: |\n    - op: add\n      path: /data/host\n      value: tulip",
         "extraObjects: [{kind: Secret, stringData: {name: tulip}}]",
         "args:\n- --client-secret\n- tulip",
         'args: ["--api-key", "tulip"]',
