@@ -166,8 +166,7 @@ class History(BaseModel):
         """Return the files that the prompts and results among `messages` refer to."""
         if not self.files:
             return {}
-        requests = [message for message in messages if isinstance(message, ModelRequest)]
-        labels = find_labels("\n".join(map(part_text, _parts(requests))))
+        labels = find_labels("\n".join(map(part_text, request_parts(messages))))
         return {label: data for label, data in self.files.items() if label in labels}
 
     def add_response(self, response: ModelResponse) -> None:
@@ -348,6 +347,11 @@ def repair_call(call: ToolCallPart) -> None:
 
 def _parts(messages: Sequence[ModelMessage]) -> Iterator[Any]:
     return (part for message in messages for part in message.parts)
+
+
+def request_parts(messages: Sequence[ModelMessage]) -> Iterator[Any]:
+    """Yield the prompts and tool results in `messages`, without what the model wrote."""
+    return _parts([message for message in messages if isinstance(message, ModelRequest)])
 
 
 def part_text(part: Any) -> str:

@@ -39,7 +39,7 @@ from pydantic_ai.usage import RequestUsage
 
 from kagent_runtime.config import ModelConfig, OutputConfig
 from kagent_runtime.engine import Turn
-from kagent_runtime.history import History, is_prompt, measure, part_text, read_arguments
+from kagent_runtime.history import History, is_prompt, measure, part_text, read_arguments, request_parts
 from kagent_runtime.model_errors import ModelError, model_error
 from kagent_runtime.protocol import Activity
 from kagent_runtime.protocol.attachments import LABEL, Files, find_labels, media_type
@@ -220,13 +220,8 @@ def _add_files(messages: Sequence[ModelMessage], files: Files) -> None:
     def mark_if_missing(label: re.Match[str]) -> str:
         return label[0] if label[0] in files else label[0] + _NOT_VISIBLE
 
-    parts: list[Any] = []
-    for message in messages:
-        if isinstance(message, ModelRequest):
-            parts.extend(message.parts)
-
     unsent = dict(files)
-    for part in parts:
+    for part in request_parts(messages):
         labels = [label for label in find_labels(part.content) if label in unsent]
         text = LABEL.sub(mark_if_missing, part.content)
         attachments = []
