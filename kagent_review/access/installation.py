@@ -137,9 +137,9 @@ def read_installation(environment: Environment) -> Installation:
     for controller in controllers:
         pod = read_pod(controller, controller.ref.namespace or "", environment)
         settings += pod.list_container_settings()
-        for part in environment.graph.list_configuration(controller):
-            if part not in environment.assumed or controller in environment.assumed:
-                config_maps.append(part)
+        config_maps += environment.list_dependable(
+            environment.graph.list_configuration(controller), controller
+        )
     for config_map in config_maps:
         for key, text in as_mapping(config_map.value.get("data")).items():
             step = step_at(config_map, "data", key)

@@ -23,15 +23,9 @@ from kagent_render.common.values import group_by, value_class
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.toolpins import Ability
 from kagent_review.access.environments import Environment
-from kagent_review.access.rbac import (
-    ANY,
-    EVERYTHING,
-    BoundRole,
-    Permission,
-    Permissions,
-    parse_permissions,
-)
+from kagent_review.access.rbac import EVERYTHING, BoundRole, Permission, Permissions, parse_permissions
 from kagent_review.access.steps import Step
+from kagent_review.inventory.links.references import ANY
 from kagent_review.inventory.links.routes import NamespacedName
 
 _SECRET_READS: Final = parse_permissions("get,list,watch secrets")
@@ -232,12 +226,10 @@ def _list_escalations(allowed: Permissions, scope: str) -> Iterator[Power]:
 
 def _drop_repeated(powers: Iterable[Power]) -> list[Power]:
     """Keep only the first, and so the most direct, way in which a role gives an ability."""
-    distinct: dict[object, Power] = {}
-    for power in powers:
-        distinct.setdefault(
-            (power.ability, power.namespace, power.extent, power.bound, power.assumptions), power
-        )
-    return list(distinct.values())
+    alike = group_by(
+        powers, lambda power: (power.ability, power.namespace, power.extent, power.bound, power.assumptions)
+    )
+    return [group[0] for group in alike.values()]
 
 
 class Accounts:
@@ -257,10 +249,8 @@ class Accounts:
         environment, title = self._environment, f"ServiceAccount {'/'.join(name)}"
         roles = environment.rbac.list_roles(name)
         # A binding in Git is no proof that there is no other. Kubernetes creates `default` without roles.
-        copies = set(environment.find("ServiceAccount", *name))
-        # An account that may not be deployed counts only for a Pod that may not be either.
-        is_defined = bool(copies if user.document in environment.assumed else copies - environment.assumed)
-        if not (is_defined or is_generated or name[1] == "default"):
+        copies = environment.list_dependable(environment.find("ServiceAccount", *name), user.document)
+        if not (copies or is_generated or name[1] == "default"):
             assumption = assumption or f"{title} was not found"
         if assumption := assumption or environment.assumption:
             roles.append(BoundRole(ANY, EVERYTHING, assumption=assumption))

@@ -49,10 +49,15 @@ from kagent_review.access.profiles import (
     Tool,
     read_connection,
 )
-from kagent_review.access.rbac import ANY, EVERYTHING
+from kagent_review.access.rbac import EVERYTHING
 from kagent_review.access.servers import CHART_SERVER, Headers, Login, Server
 from kagent_review.access.steps import Step, freeze, step_at
-from kagent_review.inventory.links.references import is_installation, list_references, list_token_accounts
+from kagent_review.inventory.links.references import (
+    ANY,
+    is_installation,
+    list_references,
+    list_token_accounts,
+)
 from kagent_review.inventory.links.routes import matches_selector
 from kagent_review.inventory.needs import DEFAULT_NAMESPACE
 
@@ -134,8 +139,7 @@ class Profiler:
 
     def _is_missing(self, referrer: Document, found: Sequence[Document]) -> bool:
         """Return whether the cluster may have another object than those that a reference found in Git."""
-        assumed = self.environment.assumed
-        return not found or (referrer not in assumed and assumed.issuperset(found))
+        return not self.environment.list_dependable(found, referrer)
 
     def _add_models_and_prompts(self, profile: Profile, document: Document, home: str) -> None:
         """Add the ModelConfigs and prompts that an object in the namespace `home` refers to."""
@@ -221,11 +225,9 @@ class Profiler:
         # Tool lists and approvals are enforced by the runtime, so a command that calls the server skips them.
         for server in dict.fromkeys(servers):
             origin = shell.origin._replace(text=f"{server.name}, through {shell.origin.text}")
-            for name in server.list_tools():
-                gained = server.list_powers(name)
-                profile.tools.append(
-                    Tool(name, shell.member, origin, gained, shell.needs_approval, server, is_bypass=True)
-                )
+            profile.add_tools(
+                server, shell.member, origin, needs_approval=shell.needs_approval, is_bypass=True
+            )
 
     # kagent 1.0 and Substrate
 
@@ -323,10 +325,7 @@ class Profiler:
         reference = {"kind": "RemoteMCPServer", **as_mapping(binding.get("server"))}
         for server in self._connect(profile, entry, reference, profile.namespace):
             origin = Step(server.name, entry.document, (*entry.field, "mcp"))
-            for name in map(str, names or server.list_tools()):
-                profile.tools.append(
-                    Tool(name, member, origin, server.list_powers(name), needs_approval, server)
-                )
+            profile.add_tools(server, member, origin, names, needs_approval=needs_approval)
 
     def _add_plugin_servers(self, profile: Profile, template: Document, at: FieldPath, member: str) -> None:
         """Record the servers in the `mcp.json` of a template's plugins. No tool of theirs needs approval."""
@@ -344,8 +343,7 @@ class Profiler:
                 Step(found.name), profile.namespace, found.url, connection.login, profile.project
             )
             profile.bindings.append((server, connection))
-            for name in server.list_tools():
-                profile.tools.append(Tool(name, member, origin, server.list_powers(name), server=server))
+            profile.add_tools(server, member, origin)
 
     def _add_standalone_sandboxes(self, profile: Profile) -> None:
         """Record a tool that runs commands in sandboxes. The model chooses the template and its namespace."""
@@ -499,7 +497,7 @@ class Profiler:
         """Record a PlatformAgent and its plugins. It always has a shell, which can use all of its roles."""
         pod = read_pod(agent, profile.namespace, self.environment)
         user = step_at(agent, "spec", "security", "serviceAccountName")
-        named = get_field(agent.value, *user.field)
+        named = user.read()
         # The operator creates the account, unless it is named and has no annotations.
         is_generated = not named or bool(
             get_field(agent.value, "spec", "security", "serviceAccountAnnotations")

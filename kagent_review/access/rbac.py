@@ -25,16 +25,15 @@ from typing import Final, NamedTuple, TypeVar
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
 from kagent_render.manifests.objects import get_field, get_list
-from kagent_review.inventory.links.references import list_subjects
+from kagent_review.inventory.links.references import ANY, list_subjects
 from kagent_review.inventory.links.routes import NamespacedName, matches_selector
+from kagent_review.inventory.needs import ROLE_KINDS
 
 _T = TypeVar("_T")
 
-ANY: Final = "*"
 URL_GROUP: Final = "(URL)"
 """Stands for the API group in a permission for one of `nonResourceURLs`."""
 
-_KINDS: Final = ("Role", "ClusterRole", "RoleBinding", "ClusterRoleBinding")
 _MAX_PERMISSIONS_PER_RULE: Final = 100_000
 
 _OPERATOR_ROLES: Final = {
@@ -152,7 +151,7 @@ class Rbac:
             # The operator creates roles for each PlatformAgent, which are therefore not in Git.
             if (ref.group, ref.kind) == ("kubeagents.x-k8s.io", "PlatformAgent"):
                 pending += _generate_operator_roles(document)
-            if ref.kind not in _KINDS or ref.group not in ("", "rbac.authorization.k8s.io"):
+            if ref.kind not in ROLE_KINDS or ref.group not in ("", "rbac.authorization.k8s.io"):
                 continue
             by_namespace = self._objects[ref.kind, ref.name or ""]
             by_namespace.setdefault(_namespace_key(ref.namespace), []).append(document)

@@ -198,9 +198,7 @@ def _group_policies(
             name += freeze(switches)
         yield name, policies
         # An example in `docs/`, or another application's policy, must not make up for a weaker real one.
-        deployed = [
-            policy for policy in policies if policy not in environment.assumed or hop in environment.assumed
-        ]
+        deployed = environment.list_dependable(policies, hop)
         yield f"{name} for certain", [policy for policy in deployed if policy.ref.namespace]
 
 

@@ -36,9 +36,9 @@ from kagent_review.access.claims import Claims
 from kagent_review.access.environments import Environment
 from kagent_review.access.pods import Pod, read_pod
 from kagent_review.access.powers import Account, Accounts, Power, describe_role, named_extent
-from kagent_review.access.rbac import ANY, EVERYTHING
+from kagent_review.access.rbac import EVERYTHING
 from kagent_review.access.steps import Step
-from kagent_review.inventory.links.references import is_installation
+from kagent_review.inventory.links.references import ANY, is_installation
 from kagent_review.inventory.links.routes import NamespacedName
 
 CHART_SERVER: Final = "kagent-tool-server"

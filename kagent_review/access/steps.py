@@ -12,11 +12,12 @@ import json
 from collections.abc import Hashable
 from dataclasses import field
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.common.formats.document import Document
 from kagent_render.common.values import value_class
+from kagent_render.manifests.objects import get_field
 
 # Two reasons why a grant may not be in effect. See `Grant.assumptions`.
 MAY_NOT_BE_DEPLOYED: Final = "a file on this path may not be deployed"
@@ -35,6 +36,10 @@ class Step(NamedTuple):
     def position(self) -> SourcePosition | None:
         """The file and line. Finding them is slow, so ask only in order to display them."""
         return _locate(self.document, self.field) if self.document else self.place
+
+    def read(self, *at: str | int) -> Any:
+        """Return the value of the field, or of a field inside it. Return None if there is no such field."""
+        return get_field(self.document and self.document.value, *self.field, *at)
 
     def __str__(self) -> str:
         position = self.position

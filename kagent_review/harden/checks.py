@@ -15,7 +15,7 @@ from kagent_review.access.comparison import compare_access
 from kagent_review.access.evaluation import Access
 from kagent_review.access.powers import Account, Accounts
 from kagent_review.access.profiles import Profile
-from kagent_review.access.rbac import ANY, EVERYTHING
+from kagent_review.access.rbac import EVERYTHING
 from kagent_review.access.report import format_permissions, format_scope
 from kagent_review.harden import effects
 from kagent_review.harden.places import FixError
@@ -25,6 +25,7 @@ from kagent_review.harden.recipes import (
     list_tool_accounts,
 )
 from kagent_review.harden.version import FixTarget, Version
+from kagent_review.inventory.links.references import ANY
 
 _SYSTEM_NAMESPACES: Final = ("kube-system", "kagent", "flux-system", "argocd")
 """The namespaces that we assume to have an administrator's account, even if the repository shows none."""

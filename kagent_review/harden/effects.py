@@ -17,8 +17,9 @@ from kagent_render.manifests.objects import get_field, get_list
 from kagent_review.access.catalog import load_catalog
 from kagent_review.access.evaluation import Access
 from kagent_review.access.profiles import Profile
-from kagent_review.access.rbac import ANY, Permission, parse_permissions
+from kagent_review.access.rbac import Permission, parse_permissions
 from kagent_review.access.servers import Server
+from kagent_review.inventory.links.references import ANY
 
 Reach = defaultdict[tuple[str, str], set[str]]
 """Maps an ability or a tool, and an agent that has it, to the namespaces in which the agent can use it."""

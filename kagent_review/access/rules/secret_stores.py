@@ -20,8 +20,8 @@ from kagent_render.manifests.objects import (
 from kagent_review.access.environments import Environment
 from kagent_review.access.grants import Grant, Wording
 from kagent_review.access.pods import SecretUse
-from kagent_review.access.rbac import ANY
 from kagent_review.access.steps import freeze, step_at
+from kagent_review.inventory.links.references import ANY
 
 
 def list_origins(secret: SecretUse, environment: Environment) -> Iterator[Grant]:
