@@ -27,7 +27,7 @@ from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.common.values import fingerprint
-from kagent_render.manifests.objects import PRIMARY_KINDS, SUPPORTING_KINDS, get_field
+from kagent_render.manifests.objects import PRIMARY_KINDS, SUPPORTING_KINDS, get_field, get_list
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
 from kagent_render.sources.builds.built import (
     build_diagnostic,
@@ -178,7 +178,7 @@ def find_deployers(document: Document) -> list[Deployer]:
 
 def list_source_fields(application: Document) -> list[FieldPath]:
     """Return the fields that may hold an Argo CD Application's sources. `sources` overrides the others."""
-    count = len(as_list(get_field(application.value, "spec", "sources")))
+    count = len(get_list(application.value, "spec", "sources"))
     fields: list[FieldPath] = [("spec", "sources", index) for index in range(count)]
     return fields or [("spec", "source"), ("spec", "sourceHydrator", "drySource")]
 

@@ -86,18 +86,24 @@ class Kustomizations:
             kustomization.value.keys() - _INERT_FIELDS for kustomization in self._by_directory.values()
         )
 
-    def includes(self, directory: str) -> bool:
-        """Return whether a kustomization is inside `directory`, or lists it or a path inside it."""
-        listed = (
+    @property
+    def _listed(self) -> set[str]:
+        """The paths that any kustomization lists as a resource, base or component."""
+        return {
             path
             for kustomization in self._by_directory.values()
             for path in _list_included(kustomization, INCLUDE_FIELDS)
+        }
+
+    def includes(self, directory: str) -> bool:
+        """Return whether a kustomization is inside `directory`, or lists it or a path inside it."""
+        return any(
+            is_within(path, posixpath.normpath(directory)) for path in (*self._by_directory, *self._listed)
         )
-        return any(is_within(path, posixpath.normpath(directory)) for path in (*self._by_directory, *listed))
 
     def patch_files(self) -> set[str]:
         """Return the files that are used only as patches, and therefore are not complete objects."""
-        patches, resources = set[str](), set[str]()
+        patches: set[str] = set()
         for kustomization in self._by_directory.values():
             entries = [
                 *get_list(kustomization.value, "patches"),
@@ -108,8 +114,7 @@ class Kustomizations:
                 *get_list(kustomization.value, "patchesStrategicMerge"),
             ]
             patches.update(_resolve(kustomization, name) for name in names if isinstance(name, str))
-            resources.update(_list_included(kustomization, INCLUDE_FIELDS))
-        return patches - resources
+        return patches - self._listed
 
     def report_changes(self, objects: Mapping[str, Sequence[Document]]) -> Iterator[Diagnostic]:
         """Yield an error for each kustomization field, such as `patches`, that would modify one of `objects`.

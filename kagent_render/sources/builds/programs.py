@@ -29,7 +29,7 @@ from kagent_render import __version__
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.redaction.credentials import find_key
-from kagent_render.sources.builds.built import BuildError, build_diagnostic, split_stream
+from kagent_render.sources.builds.built import BuildError, split_stream
 from kagent_render.sources.builds.secrets import blank_secrets
 from kagent_render.sources.files.checkout import BuildCache
 
@@ -143,7 +143,7 @@ def _find_command(program: str, position: SourcePosition) -> list[str]:
         if path := shutil.which(name):
             return [str(Path(path).absolute()), subcommand]
     message = f"`{program}` is needed to build these manifests, but it is not on the PATH"
-    raise BuildError(build_diagnostic(Reason.BUILD_TOOL_MISSING, position, message, _INSTALL_HINTS[program]))
+    raise BuildError.at(position, message, _INSTALL_HINTS[program], Reason.BUILD_TOOL_MISSING)
 
 
 def _run(command: Sequence[str], directory: Path, output: IO[bytes]) -> tuple[int, str]:

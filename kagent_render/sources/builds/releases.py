@@ -210,8 +210,7 @@ def read_listed(
     for name in entry.values:
         is_in_project = checkout.exists(resolve_path(checkout.project_path, name) or "")
         release.add_values_file(checkout, checkout.project_path if is_in_project else directory, name)
-    if config.kube_version:
-        release.flags.append(f"--kube-version={config.kube_version}")
+    release.flags += _capability_flags({"kubeVersion": config.kube_version})
     return release
 
 

@@ -11,7 +11,7 @@ Flux never sees an ignored file, so an agent in one is not deployed, and a kusto
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import cache, lru_cache
 from typing import Final
 
@@ -26,13 +26,13 @@ _FLUX_IGNORED_BY_DEFAULT: Final = """
 """See https://fluxcd.io/flux/components/source/gitrepositories/#default-exclusions."""
 
 
-def load_ignore_rules(checkout: Checkout, paths: Sequence[str], ignore: str) -> Callable[[str], bool]:
+def load_ignore_rules(checkout: Checkout, ignore: str) -> Callable[[str], bool]:
     """Return a function that tells whether Flux's ignore rules exclude a file from its builds.
 
-    `paths` lists the repository's files, and `ignore` is the GitRepository's `spec.ignore`.
+    `ignore` is the GitRepository's `spec.ignore`.
     """
     # Order the rules by precedence: `spec.ignore` first, then each file before those in outer directories.
-    files = [path for path in paths if posixpath.basename(path) == ".sourceignore"]
+    files = [path for path in checkout.files("") if posixpath.basename(path) == ".sourceignore"]
     texts = [(posixpath.dirname(path), checkout.peek(path)) for path in sorted(files, key=len, reverse=True)]
     rules = []
     for directory, text in (("", ignore.encode()), *texts):
