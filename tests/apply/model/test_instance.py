@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import secrets
 from enum import IntEnum
 from typing import Any
 
@@ -38,17 +39,19 @@ def test_enum_values_match_protobuf(name: str) -> None:
 
 
 def test_digest_hashes_encoded_token() -> None:
-    assert member_token_digest(SEVENS) == hashlib.sha256(SEVENS.encode()).digest()
+    token = new_member_token(lambda length: b"\7" * length)
+    assert token.text == SEVENS
+    assert token.digest == hashlib.sha256(SEVENS.encode()).digest()
 
 
 def test_presented_token_matches_stored_digest() -> None:
-    token = new_member_token()
+    token = new_member_token(secrets.token_bytes)
     assert member_token_digest(token.text) == token.digest
-    assert new_member_token().digest != token.digest
+    assert new_member_token(secrets.token_bytes).digest != token.digest
 
 
 def test_repr_hides_token() -> None:
-    token = new_member_token()
+    token = new_member_token(secrets.token_bytes)
     assert token.text not in f"{token} {token!r}"
 
 
