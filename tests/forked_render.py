@@ -20,7 +20,7 @@ from contextlib import contextmanager, suppress
 from importlib import import_module
 from pathlib import Path
 
-_COMMANDS = ("check", "commit", "diff", "harden", "render", "show")
+_COMMANDS = ("check", "commit", "diff", "render", "show")
 
 _CLIENT = """\
 import json, os, socket, sys

@@ -21,7 +21,6 @@ from kagent_render.manifests.config import (
     DEFAULT_BUCKET,
     DEFAULT_OUTPUT,
     SUBSTRATE_PLACEHOLDERS,
-    V0_TARGET,
     EntryPoint,
 )
 from kagent_render.manifests.objects import get_field
@@ -69,11 +68,7 @@ def _propose_defaults(survey: Survey, target: str | None) -> tuple[str, list[str
     """Return the lines of `spec` that supply what the Harnesses leave out, and the settings to fill in."""
     text = ""
     harnesses = [document.value.get("spec") for document in survey.objects if document.ref.kind == "Harness"]
-    if survey.needs_migration and target != V0_TARGET:
-        harnesses.append({"kagent": {}})  # `migrate` will create one.
     substrate, names = _propose_substrate(harnesses, target)
-    if substrate and survey.needs_migration:
-        text += "  # `migrate` copies `substrate` into each new Harness. After that, edit the Harnesses.\n"
     if substrate:
         text += f"  substrate:\n{substrate}"
     if images := _propose_images(harnesses, survey, target):

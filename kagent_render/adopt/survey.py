@@ -33,7 +33,7 @@ from kagent_render.manifests.hub import KUBEAGENTS_GROUP
 from kagent_render.manifests.objects import is_foreign_agent, is_primary, walk_strings
 from kagent_render.manifests.paths import parent_paths
 from kagent_render.manifests.syntax import is_dns_label
-from kagent_render.manifests.v0 import NEW_GROUP, OLD_GROUP, OLD_VERSION
+from kagent_render.manifests.v0 import NEW_GROUP, OLD_GROUP
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.projects import OpenedProject, open_directory
 from kagent_render.sources.discovery import Sources, discover_sources
@@ -88,14 +88,6 @@ class Survey:
         """Whether all objects are those of kube-agents, for which `spec.target` does not matter."""
         groups = {document.ref.group for document in self.objects}
         return groups == {KUBEAGENTS_GROUP} and not self.chart_agents
-
-    @property
-    def needs_migration(self) -> bool:
-        """Whether there are kagent 0.x Agents that `migrate` converts."""
-        return any(
-            (document.ref.api_version, document.ref.kind) == (OLD_VERSION, "Agent")
-            for document in self.objects
-        )
 
     @property
     def target(self) -> str:

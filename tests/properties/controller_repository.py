@@ -14,10 +14,10 @@ from typing import Any
 
 import yaml
 
-from tests.render.migrate.samples import agent, tool
 from tests.review.diff.pull_requests import GRANT
 from tests.review.inventory.repository import AGENTS, OLD_AGENTS, OVERLAY, config, overlay, patch
 from tests.support import find_program
+from tests.v0_manifests import agent, tool
 
 _VALUES = "chart/values.yaml"
 _EXTRA = "chart/templates/extra.yaml"

@@ -66,10 +66,6 @@ class Reason(StrEnum):
     SKILL_NEEDS_LOGIN = "SkillNeedsLogin"
     TOOL_PIN_INVALID = "ToolPinInvalid"
     TOOL_PIN_UNUSED = "ToolPinUnused"
-    FIX_REFUSED = "FixRefused"
-    MIGRATION_LOSSY = "MigrationLossy"
-    MIGRATION_BLOCKED = "MigrationBlocked"
-    MIGRATION_INCOMPLETE = "MigrationIncomplete"
     # AgentPlugins (no condition)
     AGENT_NOT_FOUND = "AgentNotFound"
     INVALID_PLUGIN_NAME = "InvalidPluginName"

@@ -199,11 +199,6 @@ def may_be_source(written: Document, built: Document) -> bool:
     return written.ref.kind == built.ref.kind and name in (built.ref.name or "")
 
 
-def source_document(document: Document) -> Document | None:
-    """Return an object as it is written in its file, or None if a generator or template produces it."""
-    return document.locator.source if isinstance(document.locator, SourceTrace) else document
-
-
 def with_metadata(document: Document, metadata: Mapping[str, Any]) -> Document:
     """Return a copy of an object in which the given fields of `metadata` are replaced."""
     existing = document.value.get("metadata")

@@ -11,8 +11,8 @@ import pytest
 from kagent_local.conformance.model import scripted_model
 from tests.git_repositories import commit_all, git
 from tests.render.compiler.targets.shop import write_shop
-from tests.render.migrate.samples import MODEL, SERVER, agent, tool, write
 from tests.running import run, tree
+from tests.v0_manifests import MODEL, SERVER, agent, tool, write
 
 pytestmark = pytest.mark.process
 

@@ -11,9 +11,9 @@ from syrupy.assertion import SnapshotAssertion
 
 from tests.git_repositories import git
 from tests.render.compiler.targets.shop import write_shop
-from tests.render.migrate.samples import MODEL, agent, manifest, migrate, project, write
 from tests.render.team import edit, lock_spec
 from tests.running import run, tree
+from tests.v0_manifests import MODEL, agent, manifest, migrate, project, write
 
 _LOCK = "rendered/shop/kagent/clerk/revision.lock.yaml"
 

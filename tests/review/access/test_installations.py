@@ -3,10 +3,10 @@
 import pytest
 import yaml
 
+from tests.review.access.charts import chart
 from tests.review.access.objects import Json, binding, grant, manifest, rule, server, to_yaml, workload
 from tests.review.access.platform_agents import platform_agent
 from tests.review.access.scenarios import BASE, V1, controller, env, files
-from tests.review.harden.charts import chart
 from tests.review.harden.running import can, harden
 from tests.review.inventory.repository import Repository, application
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.render.migrate.samples import manifest, tool
 from tests.review.diff.v0_agents import Files, clerk
+from tests.v0_manifests import manifest, tool
 
 
 def kmcp(**deployment: Any) -> Files:

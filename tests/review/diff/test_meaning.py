@@ -9,12 +9,12 @@ import pytest
 from kagent_render.manifests.redaction.display import HIDDEN
 from kagent_review.diff.edits import compare_values
 from tests.git_repositories import git
-from tests.render.migrate.samples import MODEL, SERVER, agent, manifest, tool
 from tests.review.diff.kmcp import kmcp
 from tests.review.diff.v0_agents import READ, Files, calls, changes, clerk, pod, repo, review
 from tests.review.inventory.repository import Repository
 from tests.running import run
 from tests.tokens import fake_token
+from tests.v0_manifests import MODEL, SERVER, agent, manifest, tool
 
 __all__ = ["repo"]
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.render.migrate.samples import MODEL, SERVER, agent, manifest, tool
 from tests.review.diff.v0_agents import READ, Files, calls, changes, clerk, pod, repo, review
 from tests.review.inventory.repository import Repository, config, overlay, patch
 from tests.running import run, tree
+from tests.v0_manifests import MODEL, SERVER, agent, manifest, tool
 
 __all__ = ["repo"]
 

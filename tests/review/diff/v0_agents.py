@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from tests.git_repositories import git
-from tests.render.migrate.samples import MODEL, SERVER, agent, tool
 from tests.review.inventory.repository import Repository
 from tests.running import Run
+from tests.v0_manifests import MODEL, SERVER, agent, tool
 
 Files = dict[str, Any]
 READ = tool(toolNames=["read", "write"], requireApproval=["write"])

@@ -6,9 +6,9 @@ from typing import Any
 
 import yaml
 
-from tests.render.migrate.samples import MODEL, agent, manifest, tool
 from tests.review.inventory.repository import Repository
 from tests.running import Run
+from tests.v0_manifests import MODEL, agent, manifest, tool
 
 
 def client(host: str = "orders.shop") -> dict[str, Any]:

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from tests.render.migrate.samples import agent
 from tests.review.inventory.repository import AGENTS, Repository, application, config
 from tests.support import find_program
+from tests.v0_manifests import agent
 
 pytestmark = pytest.mark.oracle
 

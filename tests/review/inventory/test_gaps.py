@@ -13,10 +13,10 @@ from kagent_render.sources.builds.releases import RemoteChart
 from kagent_review.inventory import charts
 from kagent_review.inventory.blobs import ParsedBlob
 from kagent_review.inventory.kinds.base import describes_agents
-from tests.render.migrate.samples import MODEL, agent, tool
 from tests.review.inventory.charts import application, resource, with_flux
 from tests.review.inventory.covered import CLERK, PROMPT, RELEASE_TF, client, edit
 from tests.review.inventory.repository import Repository, flux
+from tests.v0_manifests import MODEL, agent, tool
 
 pytestmark = pytest.mark.oracle
 

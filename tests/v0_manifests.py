@@ -1,4 +1,4 @@
-"""kagent 0.x manifests for the tests of `init` and `migrate`."""
+"""Build kagent 0.x manifests."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from typing import Any
 
 import yaml
 
-from tests.running import Run, run, tree
 from tests.sample_manifests import build_manifest
 
 CONFIG = """\
@@ -50,29 +49,3 @@ def project(directory: Path, agents: str) -> Path:
     return write(
         directory, {"kagent-render.yaml": CONFIG, "shared.yaml": MODEL + SERVER, "agents.yaml": agents}
     )
-
-
-def specs(text: str) -> dict[str, Any]:
-    """Return the specs in a YAML stream, by `kind/name`."""
-    return {
-        f"{manifest['kind']}/{manifest['metadata']['name']}": manifest.get("spec")
-        for manifest in yaml.safe_load_all(text)
-        if manifest
-    }
-
-
-def migrate(directory: Path, *flags: str) -> Run:
-    """Migrate a project, accepting losses, and check that the result renders."""
-    result = run("migrate", "--allow-lossy", *flags, cwd=directory)
-    assert result.status == 0, result.err
-    rendered = run("render", cwd=directory)
-    assert rendered.status == 0, rendered.err
-    return result
-
-
-def refuse(directory: Path, *flags: str) -> str:
-    """Check that `migrate` fails without writing, and return its messages."""
-    before = tree(directory)
-    result = run("migrate", "--offline", *flags, cwd=directory)
-    assert (result.status, tree(directory)) == (1, before), result.err
-    return result.err

@@ -1,3 +1,0 @@
-from tests.review.access.conftest import repo
-
-__all__ = ["repo"]
