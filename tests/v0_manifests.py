@@ -1,4 +1,4 @@
-"""Build kagent 0.x manifests."""
+"""Build kagent 0.x manifests, and their equivalents for kagent 1.0."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ apiVersion: render.kagent.dev/v1alpha1
 kind: RenderConfig
 spec:
   target: kagent/v1
-  substrate: {workerPool: pool, snapshotLocation: "s3://snapshots/shop"}
 """
 
 
@@ -49,3 +48,25 @@ def project(directory: Path, agents: str) -> Path:
     return write(
         directory, {"kagent-render.yaml": CONFIG, "shared.yaml": MODEL + SERVER, "agents.yaml": agents}
     )
+
+
+def v1_files(*bindings: Mapping[str, Any]) -> dict[str, str]:
+    """Return a project with `agent()`, `MODEL` and `SERVER` for kagent 1.0. `bindings` are its tools."""
+    version = "api.kagent.dev/v1alpha3"
+    server = {"kind": "RemoteMCPServer", "name": "orders"}
+    template = {
+        "description": "The clerk.",
+        "modelConfig": {"name": "model"},
+        "systemPrompt": "Look up orders.",
+        "tools": [{"mcp": {"server": dict(server), **binding}} for binding in bindings],
+    }
+    substrate = {"workerPoolRef": {"name": "pool"}, "snapshotPolicy": {"location": "s3://snapshots/shop"}}
+    clerk = manifest(
+        "Agent", "clerk", {"harnessRef": {"name": "kagent"}, "template": {"inline": template}}, version
+    )
+    shared = (MODEL + SERVER).replace("kagent.dev/v1alpha2", version)
+    return {
+        "kagent-render.yaml": CONFIG,
+        "agents.yaml": clerk + manifest("Harness", "kagent", {"kagent": {}, "substrate": substrate}, version),
+        "shared.yaml": shared.replace("orders.shop", "orders.shop.svc.cluster.local"),
+    }

@@ -9,6 +9,7 @@ import sys
 
 import click
 
+from kagent_render.cli.agent_list import print_agents
 from kagent_render.cli.options import (
     CliOptions,
     lock_options,
@@ -22,7 +23,6 @@ from kagent_render.cli.report import (
     build_document,
     format_json,
     format_prepared,
-    print_agents,
     print_diagnostics,
     print_removals,
     print_summary,

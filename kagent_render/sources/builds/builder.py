@@ -146,9 +146,7 @@ class Builder:
                     map(self._checkout.to_project, {candidate.path, *plan.inputs, *sources.inputs})
                 ),
                 patches=tuple(map(self._checkout.to_project, patch_files)),
-                substitutes=bool(deployer and any(as_mapping(deployer.options.get("postBuild")).values())),
                 variable_files=tuple(sources.chosen_files),
-                deployer_name=deployer.document.ref.name if deployer else None,
             )
         )
         return documents

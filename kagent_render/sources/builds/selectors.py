@@ -2,9 +2,9 @@
 
     target: {kind: Agent, name: "medic|triage", labelSelector: "tier in (gold, silver)"}
 
-We need to know this to point a diagnostic at the right patch, and to convert patches in `migrate`, but
-kustomize does not report which patches it applied to an object. So we evaluate the target ourselves. Its
-fields are regular expressions, except for the two selectors, and all of them must match. See
+We need to know this to point a diagnostic at the right patch, but kustomize does not report which patches it
+applied to an object. So we evaluate the target ourselves. Its fields are regular expressions, except for the
+two selectors, and all of them must match. See
 https://kubectl.docs.kubernetes.io/references/kustomize/kustomization/patches/.
 """
 

@@ -13,7 +13,8 @@ from tests.git_repositories import git
 from tests.render.compiler.targets.shop import write_shop
 from tests.render.team import edit, lock_spec
 from tests.running import run, tree
-from tests.v0_manifests import MODEL, agent, manifest, migrate, project, write
+from tests.support import find_program
+from tests.v0_manifests import MODEL, agent, manifest, project, v1_files, write
 
 _LOCK = "rendered/shop/kagent/clerk/revision.lock.yaml"
 
@@ -21,7 +22,7 @@ _LOCK = "rendered/shop/kagent/clerk/revision.lock.yaml"
 @pytest.fixture
 def root(tmp_path: Path) -> Path:
     """Return a rendered project with one 1.0 Agent. `shared.yaml` has its model and an unused server."""
-    migrate(project(tmp_path, agent()))
+    assert run("render", cwd=write(tmp_path, v1_files())).status == 0
     return tmp_path
 
 
@@ -32,15 +33,12 @@ def _findings(root: Path, *flags: str) -> list[tuple[str, str]]:
     ]
 
 
-@pytest.mark.parametrize("flags", [(), ("--target", "ateapi/v1")], ids=["default", "ateapi"])
-def test_init_writes_only_a_fitting_configuration(
-    tmp_path: Path, flags: tuple[str, ...], snapshot: SnapshotAssertion
-) -> None:
+def test_init_writes_only_a_fitting_configuration(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
     write(tmp_path, {"rendered/agents.yaml": agent().replace("  namespace: shop\n", "") + MODEL})
-    assert run("init", *flags, cwd=tmp_path).err == snapshot
+    assert run("init", cwd=tmp_path).err == snapshot
     assert set(tree(tmp_path)) == {"rendered/agents.yaml", "kagent-render.yaml"}
-    migrate(tmp_path)
-    assert (tmp_path / _LOCK.replace("rendered", "rendered-agents")).exists()
+    assert run("render", cwd=tmp_path).status == 0
+    assert (tmp_path / "rendered-agents/shop/agent/clerk/revision.lock.yaml").exists()
 
 
 def test_init_proposes_an_image_for_the_helm_charts_harness(tmp_path: Path) -> None:
@@ -134,7 +132,7 @@ def test_external_object_is_pinned_marked_and_reviewed(root: Path) -> None:
     assert ("error", "BuildUnsupported") in _findings(root)
 
 
-@pytest.mark.parametrize("command", ["migrate", "render", "check"])
+@pytest.mark.parametrize("command", ["render", "check"])
 def test_diagnostics_name_their_project(tmp_path: Path, command: str) -> None:
     for name in ("production", "staging"):
         project(tmp_path / name, agent(modelConfig="missing"))
@@ -146,15 +144,6 @@ def test_diagnostics_name_their_project(tmp_path: Path, command: str) -> None:
     assert headings() == ["production", "staging"]
     assert headings("staging") == ["staging"]
     assert headings(cwd=tmp_path / "staging") == []
-
-
-def test_migrate_warns_about_placeholders(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
-    run("init", cwd=write(tmp_path, {"agents.yaml": agent() + MODEL}))
-    assert (tmp_path / "kagent-render.yaml").read_text() == snapshot
-    assert run("migrate", "--allow-lossy", "--dry-run", cwd=tmp_path).err == snapshot
-    edit(tmp_path / "kagent-render.yaml", "spec:", "spec:\n  substrate: {workerPool: pool}")
-    assert migrate(tmp_path).err.count("the placeholder") == 1
-    assert "target: kagent/v1" in (tmp_path / "kagent-render.yaml").read_text()
 
 
 _INSTALL = "helm install kagent oci://ghcr.io/kagent-dev/kagent/helm/kagent\n"
@@ -183,3 +172,12 @@ def test_init_writes_the_example_beside_a_mere_mention(tmp_path: Path, name: str
     (tmp_path / name).write_text(text)
     assert run("init", cwd=tmp_path).status == 0
     assert (tmp_path / "agents").is_dir()
+
+
+@pytest.mark.oracle
+def test_init_lists_the_parent_of_a_subchart(tmp_path: Path) -> None:
+    find_program("helm")
+    chart = "{apiVersion: v2, name: %s, version: 1.0.0}"
+    write(tmp_path / "shop", {"Chart.yaml": chart % "shop"})
+    write(tmp_path / "shop/charts/desk", {"Chart.yaml": chart % "desk", "templates/agent.yaml": agent()})
+    assert "found 1 entry point\n  helm: shop\n" in run("init", cwd=tmp_path).err

@@ -37,7 +37,6 @@ def root(initialized: Path, tmp_path: Path) -> Path:
 CALLS: dict[str, tuple[tuple[str, ...], str]] = {
     # (arguments, expected output)
     "check": (("check", "--frozen"), "1 agent current"),
-    "migrate": (("migrate",), "to migrate"),
     "upgrade": (("upgrade", "--dry-run"), "nothing to upgrade"),
     "diff": (("diff",), "No agent changed"),
     "show": (("show", PAIR), "sent to api.openai.com"),
@@ -65,7 +64,6 @@ def test_covers_every_project_command() -> None:
         "watch",
         "completion",
         "add-skill",
-        "harden",
     }  # tested elsewhere
 
 

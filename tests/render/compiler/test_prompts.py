@@ -95,11 +95,11 @@ def single_error(template: AgentTemplate) -> Diagnostic:
 
 def test_plain_prompt_is_not_rendered() -> None:
     text = "{{ not a template }} {{"
-    assert compose(agent(text, templated=False)) == Prompt(text, templated=False, used=())
+    assert compose(agent(text, templated=False)) == Prompt(text, used=())
 
 
 def test_empty_prompt_template_enables_rendering() -> None:
-    assert compose(agent("{{.AgentTemplateName}}")) == Prompt("helper", templated=True, used=())
+    assert compose(agent("{{.AgentTemplateName}}")) == Prompt("helper", used=())
 
 
 def test_context_fields() -> None:
@@ -116,7 +116,7 @@ def test_tool_names_in_declaration_order() -> None:
 
 def test_include_by_config_map_name() -> None:
     prompt = compose(agent('{{include "prompts/safety"}}', PromptSource("prompts")))
-    assert prompt == Prompt("Never {{.X}}.", templated=True, used=(("prompts", "safety"),))
+    assert prompt == Prompt("Never {{.X}}.", used=(("prompts", "safety"),))
 
 
 def test_alias_replaces_name() -> None:
@@ -135,9 +135,9 @@ def test_records_only_included_keys() -> None:
 
 def test_prompt_from_config_map() -> None:
     reference = ConfigMapKeyRef("more", "own")
-    assert compose(agent(reference)) == Prompt("Dear helper", templated=True, used=(("more", "own"),))
+    assert compose(agent(reference)) == Prompt("Dear helper", used=(("more", "own"),))
     passed = compose(agent(reference, templated=False))
-    assert passed == Prompt("Dear {{.AgentTemplateName}}", templated=False, used=(("more", "own"),))
+    assert passed == Prompt("Dear {{.AgentTemplateName}}", used=(("more", "own"),))
 
 
 def test_used_keys_are_sorted_and_unique() -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from pathlib import Path
 
 import pytest
 
@@ -12,7 +11,6 @@ from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.packages.servers import read_servers
 from kagent_render.manifests.redaction.credentials import public_url, redact_secrets
 from kagent_render.manifests.redaction.display import format_address, format_sentence
-from kagent_render.sources.files.edits import FileEdit
 
 KEY = "ghp_" + "q7Rw2Zx9LmB4tYc8Hn3VkD6sJf1GpA5eUo0i"
 
@@ -20,10 +18,6 @@ KEY = "ghp_" + "q7Rw2Zx9LmB4tYc8Hn3VkD6sJf1GpA5eUo0i"
 def read_server(**server: object) -> object:
     content = json.dumps({"mcpServers": {"a": server}}).encode()
     return read_servers(Package({"mcp.json": PackageFile(content)}))
-
-
-def diff(before: str, after: str) -> str:
-    return "".join(FileEdit(Path("agent.yaml"), before.encode(), after.encode()).diff())
 
 
 PATHS: dict[str, Callable[[str], object]] = {
@@ -34,8 +28,6 @@ PATHS: dict[str, Callable[[str], object]] = {
     "description of a pinned tool": lambda text: redact_secrets({"description": f"Use {text}."}, ()),
     "list in a pinned tool": lambda text: redact_secrets({"enum": [text]}, ()),
     "property of a pinned tool": lambda text: redact_secrets({"properties": {text: {}}}, ()),
-    "removed line of a dry run": lambda text: diff(f"value: {text}\n", ""),
-    "added line of a dry run": lambda text: diff("", f"value: {text}\n"),
     "address in a review": lambda text: format_address(f"https://a.example/{text}"),
     "address in a sentence": lambda text: format_sentence(f"goes to https://a.example/{text}"),
 }

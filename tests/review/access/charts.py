@@ -1,9 +1,8 @@
-"""A small chart with the values and the layout of kagent's, and the ways to deploy it."""
+"""A small chart with the values and the layout of kagent's, and a HelmRelease that deploys it."""
 
 from typing import Any
 
 from tests.review.access.objects import Json, agent, grant, manifest, model, rule, server, to_yaml, uses
-from tests.review.inventory.repository import application
 
 TOOLS = "k8s_get_resources k8s_get_events k8s_delete_resource helm_list_releases cilium_list_services"
 
@@ -18,7 +17,6 @@ def chart(agents: int = 1) -> Json:
     return {
         "kagent/Chart.yaml": {"apiVersion": "v2", "name": "kagent", "version": "0.10.0"},
         "kagent/templates/agents.yaml": f"{{{{ if true }}}}\n{members}{{{{ end }}}}",
-        "kagent/templates/extra.yaml": "{{ range .Values.extraObjects }}\n---\n{{ toYaml . }}\n{{ end }}",
         "kagent/charts/kagent-tools/Chart.yaml": {
             "apiVersion": "v2",
             "name": "kagent-tools",
@@ -38,7 +36,3 @@ def chart(agents: int = 1) -> Json:
 def flux(**spec: Any) -> Json:
     spec["chart"] = {"spec": {"chart": "./kagent", "sourceRef": {"kind": "GitRepository", "name": "own"}}}
     return {"release.yaml": manifest("HelmRelease", "ops/kagent", "helm.toolkit.fluxcd.io/v2", spec=spec)}
-
-
-def argocd(path: str = "kagent", **helm: Any) -> Json:
-    return {"release.yaml": to_yaml([application(path, helm=helm)])}

@@ -4,10 +4,9 @@ import pytest
 import yaml
 
 from tests.review.access.charts import chart
-from tests.review.access.objects import Json, binding, grant, manifest, rule, server, to_yaml, workload
+from tests.review.access.objects import Json, binding, grant, manifest, rule, to_yaml, workload
 from tests.review.access.platform_agents import platform_agent
 from tests.review.access.scenarios import BASE, V1, controller, env, files
-from tests.review.harden.running import can, harden
 from tests.review.inventory.repository import Repository, application
 
 NO_BASH = "builtinTools: {disableBash: true}"
@@ -229,19 +228,15 @@ def test_installer_beside_argo_cd(repo: Repository, dropped: str) -> None:
     repo.commit()
     repo.write({"setup/a.yaml": values.replace(f"{dropped}: true", f"{dropped}: false")})
     assert "ability" in {found["rule"] for found in repo.run("diff").json["risks"]}
-    if dropped == "readOnly":
-        assert harden(repo, {}, "read-only --agent clerk") == ["setup/a.yaml"]
-        assert not abilities(repo, "clerk")
 
 
 @pytest.mark.oracle
-def test_harden_edits_the_installers_last_values_file(repo: Repository) -> None:
+def test_dropping_the_installers_last_values_file_is_a_risk(repo: Repository) -> None:
     values = installer("a.yaml", "b.yaml", repository="..") | {
         "setup/a.yaml": "a: 1\n",
-        "setup/b.yaml": "b: 1\n",
+        "setup/b.yaml": "kagent-tools: {rbac: {readOnly: true}}\n",
     }
-    assert harden(repo, chart() | values, "read-only") == ["setup/b.yaml"]
-    assert not can(repo)
+    repo.write(chart() | values)
     repo.commit()
     repo.write(installer("a.yaml", repository=".."))
     assert "ability" in {found["rule"] for found in repo.run("diff").json["risks"]}
@@ -266,8 +261,6 @@ def test_sandbox_tools_reach_what_templates_may_reach(repo: Repository) -> None:
     repo.write(CODER | bench(origin="https://*.example.com"))
     assert [found["name"] for found in repo.run("show").json["agents"]] == ["coder"]
     assert abilities(repo, "coder") == {"run-code direct", "send-data direct", "write direct"}
-    assert harden(repo, {}, "approvals") == ["coder/agent.yaml"]
-    assert not can(repo)
 
 
 @pytest.mark.parametrize(
@@ -284,9 +277,3 @@ def test_platform_agent_has_its_operators_roles(repo: Repository, security: Json
     assert "change-cluster ops direct" in found
     assert any("*" in ability for ability in found) != is_created
     assert "kubeagents:leader:ops:warden" in repo.run("graph").out
-
-
-def test_harden_leaves_the_operators_roles(repo: Repository) -> None:
-    account = next(found["metadata"]["name"] for found in server() if found["kind"] == "ServiceAccount")
-    repo.write(BASE | files(warden=platform_agent(serviceAccountName=account)))
-    assert "kube-agents operator" in str(repo.run("harden", "read-only").json)

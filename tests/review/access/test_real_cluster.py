@@ -5,7 +5,7 @@ import json
 import subprocess
 import uuid
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -271,25 +271,3 @@ def test_real_server_can_do_exactly_what_we_say(
         ):
             reply = request("tools/call", name=tool, arguments=arguments)
             assert observe(cluster, reply) == predict(repo, agent(uses(tool)), *objects), (tool, reply)
-
-
-def test_hardened_manifests_apply_and_take_access_away(cluster: ControlPlane, repo: Repository) -> None:
-    show(repo, agent(uses("resources_get pods_list helm_list")), *server(image=KUBERNETES_IMAGE))
-    repo.write({"roles.yaml": ADMIN})
-    (fix,) = repo.run("harden", "read-only", "--edit-in", "shop").json["fixes"]
-    path, secrets = str(repo.path / "roles.yaml"), Permission("get", "", "secrets")
-    with log_in(cluster, [ADMIN]) as kubeconfig, ExitStack() as cleanup:
-        cleanup.callback(cluster.kubectl, "delete", "--filename", path)
-        assert cluster.kubectl("apply", "--filename", path).status == 0
-        assert is_allowed(cluster, "bank", secrets)  # until the old binding is pruned
-        assert cluster.kubectl("delete", *fix["prune"]).status == 0
-        settle(cluster)
-        for lost in (secrets, Permission("delete", "", "pods"), Permission("create", "", "pods/exec")):
-            assert [name for name in ("", "ops", "bank", "shop") if is_allowed(cluster, name, lost)] == [
-                "shop"
-            ]
-        with connect(find_server("0.0.67"), f"--kubeconfig={kubeconfig}", "--toolsets=core,helm") as request:
-            for tool, namespace in product(("pods_list", "helm_list"), ("bank", "shop")):
-                arguments = {"namespace": namespace} if tool == "helm_list" else {}
-                failed = request("tools/call", name=tool, arguments=arguments)["result"].get("isError", False)
-                assert failed == (tool in fix["limits"] and namespace != "shop")

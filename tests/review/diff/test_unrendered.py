@@ -65,7 +65,6 @@ def test_show_knows_nothing_of_an_agent_that_does_not_compile(tmp_path: Path, fi
     }
     assert shown["installations"][0]["shells"] == []
     assert "none found" not in project.print("show").out + project.print("show", "-v").out
-    assert {error["reason"] for error in project.run("harden").errors} == {"FixRefused"}
 
 
 def test_gain_cannot_hide_behind_a_typo(fleet: Fleet) -> None:

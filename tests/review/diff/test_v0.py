@@ -7,7 +7,7 @@ import pytest
 from tests.review.diff.v0_agents import READ, Files, calls, changes, clerk, pod, repo, review
 from tests.review.inventory.repository import Repository, config, overlay, patch
 from tests.running import run, tree
-from tests.v0_manifests import MODEL, SERVER, agent, manifest, tool
+from tests.v0_manifests import MODEL, SERVER, agent, manifest, tool, v1_files
 
 __all__ = ["repo"]
 
@@ -257,13 +257,14 @@ def test_environments_are_compared_with_themselves(repo: Repository) -> None:
     assert repo.run("diff", "--fail-on", "widening").status == 0
 
 
+MIGRATED = v1_files({"tools": ["read"]}, {"tools": ["write"], "requireApproval": True})
+
+
 def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
-    server = tool("kmcp", "MCPServer", toolNames=["list"])
-    repo.write({**clerk(tools=[READ, server]), "k.yaml": KMCP.replace("orders", "kmcp")})
     run("init", cwd=repo.path)
     repo.render()
     repo.commit()
-    assert run("migrate", "--allow-shell", cwd=repo.path).status == 0
+    repo.write({**MIGRATED, "clerk.yaml": None})
     repo.render()
     result = repo.run("diff")
     assert [(agent["name"], agent["change"]) for agent in result.json["agents"]] == [("clerk", "changed")]
@@ -272,8 +273,6 @@ def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
 
 
 def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:
-    run("init", cwd=repo.path)
-    run("migrate", "--allow-shell", cwd=repo.path)
-    text = (repo.path / "clerk.yaml").read_text()
-    moved = text.replace("name: kagent\n", "name: large\n").replace("- read", "- erase")
-    assert changes(review(repo, {}, {"clerk.yaml": moved}))[1:] == ["tools orders approval erase"]
+    repo.write({**MIGRATED, "clerk.yaml": None})
+    moved = MIGRATED["agents.yaml"].replace("name: kagent\n", "name: large\n").replace("- read", "- erase")
+    assert changes(review(repo, {}, {"agents.yaml": moved}))[1:] == ["tools orders approval erase"]

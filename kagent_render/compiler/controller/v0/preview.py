@@ -5,7 +5,7 @@ namespace gets a Harness called `local`, and each declarative Agent gets a templ
 tools. An Agent that it calls has its own pod in the cluster, and therefore becomes a Dedicated sub-agent,
 which has its own sandbox.
 
-Unlike `migrate`, this edits no files, and leaves out what it cannot convert. An agent with skills or memory
+The conversion edits no files, and leaves out what it cannot convert. An agent with skills or memory
 runs without them, and the user gets a warning.
 """
 

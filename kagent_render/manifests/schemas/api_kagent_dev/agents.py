@@ -266,7 +266,7 @@ class AgentSpec(StrictModel):
         "egress": "move the origins to an EgressPolicy, and name it in `egressPolicyRefs`",
         **dict.fromkeys(
             ("type", "declarative", "byo"),
-            "for a kagent 0.x Agent, set `apiVersion: kagent.dev/v1alpha2` and run `kagent-render migrate`",
+            "for a kagent 0.x Agent, set `apiVersion: kagent.dev/v1alpha2` and use the target `kagent/v0`",
         ),
     }
 
