@@ -96,9 +96,8 @@ INVALID: dict[str, dict[str, Any]] = {
     "only-cert": {"flags": {"tls_cert": "k"}},
     "only-identity": {"flags": {"client_cert_identity": "uri"}},
     "only-kubeconfig": {"flags": {"kubeconfig": "f"}},
-    "only-exclusive": {"flags": {"exclusive_namespaces": "team"}},
     "only-namespaces": {"env": {"KAGENT_APPLY_NAMESPACES": "team"}},
-    "namespace-name": {"flags": {"cluster": True, "exclusive_namespaces": "team,A b"}},
+    "namespace-name": {"flags": {"cluster": True, "namespaces": "team,A b"}},
     "only-issuer": {"flags": {"oidc_issuer": "https://i"}},
     "only-substrate-key": {"flags": {"substrate_key": "f", "substrate": "dns:///s:443"}},
     "token-without-tls": {

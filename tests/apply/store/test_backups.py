@@ -12,6 +12,7 @@ import psycopg
 import pytest
 from sqlalchemy import text
 
+from kagent_apply.model.instance import AgentName
 from kagent_apply.store.sql import check_store, open_store
 from kagent_apply.store.tasks import NewTask, Status, TaskStore
 from tests import postgresql
@@ -96,7 +97,7 @@ def test_promoted_standby_is_not_a_restore() -> None:
 
 def test_restore_begins_the_grace_period_of_templates_again(url: str, tmp_path: Path) -> None:
     with closing(open_store(url)) as store:
-        store.add_template("shop", "old", None)
+        store.add_template("shop", "old", AgentName("shop", "runtime", "clerk"))
         store.mark_template("shop", "old", is_used=False)
     back_up(url, tmp_path / "backup")
     restore(url, tmp_path / "backup")
