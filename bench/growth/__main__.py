@@ -8,13 +8,13 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from bench.growth.agents import agents
-from bench.growth.floods import floods
 from bench.growth.forks import forks
 from bench.growth.history import history
 from bench.growth.leaks import leaks
 from bench.growth.open_streams import open_streams
 from bench.growth.pages import pages
 from bench.growth.questions import questions
+from bench.growth.renewals import renewals
 from bench.growth.results import Result, Size
 from bench.growth.review import bindings, routes, vendored
 from bench.growth.rollout import rollout
@@ -35,7 +35,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "questions": questions,
     "waiting-files": waiting_files,
     "unread-replies": unread_replies,
-    "floods": floods,
+    "renewals": renewals,
     "round-trips": round_trips,
     "fork": forks,
     "leaks": leaks,

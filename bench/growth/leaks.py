@@ -10,7 +10,8 @@ from bench.growth.results import Result, Size
 from bench.measure import read_memory
 from bench.repository import FIRST_AGENT
 from bench.server import Server, run_server
-from kagent_apply import Client
+from tests import postgresql
+from tests.apply.shipped import ShippedSettings
 
 LIMITS = {
     "memory": 1.1,
@@ -24,10 +25,14 @@ _CALLERS = 16
 def leaks(directory: Path, size: Size) -> Iterator[Result]:
     """Compare the server's resource usage after a warm-up and after ten times as many lifecycles."""
     first = size.templates
-    with run_server(directory) as server:
-        _run_lifecycles(server, first)
+    shipped = ShippedSettings(directory)
+    with (
+        postgresql.running() as database,
+        run_server(directory, *shipped.flags, "--store", database.fresh_database()) as server,
+    ):
+        _run_lifecycles(shipped, server, first)
         before = _measure_usage(server, directory / "state")
-        _run_lifecycles(server, 9 * first)
+        _run_lifecycles(shipped, server, 9 * first)
         after = _measure_usage(server, directory / "state")
     for resource, limit in LIMITS.items():
         name = f"{resource}, {10 * first:,} instance lifecycles"
@@ -44,9 +49,9 @@ def _measure_usage(server: Server, state: Path) -> dict[str, int]:
     }
 
 
-def _run_lifecycles(server: Server, count: int) -> None:
+def _run_lifecycles(shipped: ShippedSettings, server: Server, count: int) -> None:
     namespace, harness, template = FIRST_AGENT
-    with Client(server.address) as client, ThreadPoolExecutor(_CALLERS) as pool:
+    with shipped.client(server.address) as client, ThreadPoolExecutor(_CALLERS) as pool:
 
         def run_one(_number: int) -> None:
             instance = client.create(namespace, harness=harness, template=template)

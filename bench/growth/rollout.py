@@ -22,6 +22,7 @@ from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.workers import serve_router
 from tests.apply.cli.real_server import running, wait_for
 from tests.apply.e2e.actors import substrate
+from tests.apply.shipped import ShippedSettings
 from tests.fleets import publish_fleet, write_fleet_team
 
 NAMESPACES = ("port", "quay", "yard")
@@ -90,7 +91,9 @@ def _commit_image(repository: Path, version: int) -> None:
 
 def _start_replicas(directory: Path, control: V1Control, stack: ExitStack) -> list[Client]:
     router = stack.enter_context(serve_router(control, directory / "workers", _SlowEngine()))
+    shipped = ShippedSettings(directory)
     flags = (
+        *shipped.flags,
         f"--repo={directory / 'repository'}",
         f"--store={stack.enter_context(postgresql.running()).fresh_database()}",
         f"--substrate={stack.enter_context(substrate(control))}",
@@ -100,7 +103,9 @@ def _start_replicas(directory: Path, control: V1Control, stack: ExitStack) -> li
         "--poll=10",  # as in a cluster
     )
     servers = [stack.enter_context(running(directory / name, *flags)) for name in ("first", "second")]
-    return [stack.enter_context(Client(server.address, timeout=_GIVE_UP_SECONDS)) for server in servers]
+    return [
+        stack.enter_context(shipped.client(server.address, timeout=_GIVE_UP_SECONDS)) for server in servers
+    ]
 
 
 def _all_agents(clients: Sequence[Client], condition: Callable[[Any], object]) -> bool:

@@ -10,16 +10,16 @@ from unittest.mock import Mock
 from bench.growth.results import Result, Size
 from bench.measure import read_peak_memory
 from tests.apply.agents.harness import agent, commit_agents
-from tests.apply.cli.real_server import running
 from tests.apply.clients.unread import leave_unread
 from tests.apply.server.a2a_calls import Caller, message
+from tests.apply.shipped import ShippedSettings, read_http_url
 
 REQUESTS = 350
 LIMIT_MIB = 400
 
 
 def unread_replies(directory: Path, _: Size) -> Iterator[Result]:
-    """Send 350 requests at once to a server with default settings, and read its peak memory. Needs Linux.
+    """Send 350 requests at once to a server with the shipped settings, and read its peak memory. Needs Linux.
 
     A full page of tasks has 3 MB, and took 8 MiB with its copies before unread replies were limited.
     """
@@ -32,12 +32,14 @@ def unread_replies(directory: Path, _: Size) -> Iterator[Result]:
 
 
 def _measure_peak_mib(directory: Path, binding: str, method: str) -> int:
+    shipped = ShippedSettings(directory / binding / method)
     with (
-        running(directory / binding / method, f"--repo={directory}/repo", "--echo") as server,
+        shipped.serve(f"--repo={directory}/repo", "--echo") as server,
         ExitStack() as unread,
     ):
-        addresses = Mock(address=server.address, http_url=server.until(r"http://\S+(?=/agents/)"))
-        caller = Caller(addresses, binding, "agent-team/assistant", {"x-kagent-after-event": "0"})
+        addresses = Mock(address=server.address, http_url=read_http_url(server))
+        headers = shipped.headers | {"x-kagent-after-event": "0"}
+        caller = Caller(addresses, binding, "agent-team/assistant", headers, ca_file=shipped.ca_file)
         task = {"contextId": ""}
         for _ in range(3):
             sent = message("x" * 480_000) | {"contextId": task["contextId"]}

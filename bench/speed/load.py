@@ -19,6 +19,7 @@ from bench.server import run_server
 from bench.speed.service import send_short_message
 from kagent_apply import Client
 from tests import postgresql
+from tests.apply.shipped import ShippedSettings
 
 CALLS = 1000
 """The number of calls in each measurement, which leaves ten calls above the 99th percentile."""
@@ -38,16 +39,16 @@ class Load:
 
 def print_load(calls: int) -> None:
     """Measure and print the creation of instances and short turns, with one caller and with many."""
-    print(f"\n{'one replica on PostgreSQL':40}{'calls/s':>10}{'median':>10}{'99th':>10}")
+    print(f"\n{'one replica with the shipped settings':40}{'calls/s':>10}{'median':>10}{'99th':>10}")
     for title, prepare in (("create an instance", _prepare_creation), ("a short turn", _prepare_turn)):
         for caller_count in _CALLER_COUNTS:
-            with (
-                temporary_directory() as directory,
-                postgresql.running(fsync=True) as database,
-                run_server(directory, "--store", database.fresh_database()) as server,
-                Client(server.address) as client,
-            ):
-                load = measure_load([prepare(client) for _ in range(caller_count)], calls)
+            with temporary_directory() as directory, postgresql.running(fsync=True) as database:
+                shipped = ShippedSettings(directory)
+                with (
+                    run_server(directory, *shipped.flags, "--store", database.fresh_database()) as server,
+                    shipped.client(server.address) as client,
+                ):
+                    load = measure_load([prepare(client) for _ in range(caller_count)], calls)
             label = f"  {title}, {caller_count} at once"
             latencies = f"{load.median_seconds * 1000:7.0f} ms{load.p99_seconds * 1000:7.0f} ms"
             print(f"{label:40}{load.calls_per_second:10.0f}{latencies}", flush=True)

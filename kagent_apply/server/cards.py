@@ -89,6 +89,9 @@ class PublicEndpoint:
         # The client may know us as `localhost` or by a forwarded port, and may refuse any other origin.
         if origin:
             return origin
+        # gRPC does not tell us the origin. A client that needs an advertised address cannot reach our own.
+        if settings.advertise_grpc:
+            return ""
         # A server for remote clients must not send them to an HTTP port that is only on loopback.
         hidden = is_loopback_address(settings.http_listen) and not is_loopback_address(settings.listen)
         return "" if hidden else _replace_wildcard(self.http_url)

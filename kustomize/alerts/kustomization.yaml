@@ -1,6 +1,7 @@
-# Alerts for the Prometheus operator. Prometheus must scrape the `metrics` port of kagent-apply.
+# Alerts and scraping for the Prometheus operator.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kagent
 resources:
 - rules.yaml
+- podmonitor.yaml

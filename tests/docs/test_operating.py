@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import json
 import re
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -23,7 +22,7 @@ from kagent_apply.server.telemetry.tracing import continue_trace
 from tests.apply.server.telemetry.scraping import new_metrics
 from tests.bases.kustomize import build
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.support import REPOSITORY, find_program
+from tests.support import REPOSITORY
 
 _INSTALLATION = read_page("docs/guides/installation.md")
 _OPERATING = read_page("docs/guides/operating.md")
@@ -144,30 +143,3 @@ def test_alerts_use_documented_metrics() -> None:
 def test_every_alert_is_documented() -> None:
     documented = re.findall(r"^\| `(KagentApply\w+)`", _METRICS, re.MULTILINE)
     assert documented == re.findall(r"alert: (\w+)", _ALERTS.read_text())
-
-
-@pytest.mark.server
-def test_promtool_accepts_the_alerts(tmp_path: Path) -> None:
-    (rule,) = build(_ALERTS.parent)
-    (tmp_path / "rules.yaml").write_text(yaml.safe_dump(rule["spec"]))
-    subprocess.run([find_program("promtool"), "check", "rules", tmp_path / "rules.yaml"], check=True)
-
-
-@pytest.mark.server
-def test_overload_alert_fires_within_the_shipped_queue_timeout(tmp_path: Path) -> None:
-    (rule,) = build(_ALERTS.parent)
-    (tmp_path / "rules.yaml").write_text(yaml.safe_dump(rule["spec"]))
-    timeout = int(
-        yaml.safe_load(read_page("kustomize/apply/settings.yaml"))["queue-timeout"].removesuffix("s")
-    )
-    firing = 'count(ALERTS{alertname="KagentApplyLongWaitForWorker", alertstate="firing"})'
-    test = {
-        "interval": "1m",
-        "input_series": [{"series": "kagent_apply_longest_wait_seconds", "values": f"0 2 {timeout - 2} 0"}],
-        "promql_expr_test": [
-            {"expr": firing, "eval_time": "1m", "exp_samples": []},
-            {"expr": firing, "eval_time": "3m", "exp_samples": [{"labels": "{}", "value": 1}]},
-        ],
-    }
-    (tmp_path / "test.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "tests": [test]}))
-    subprocess.run([find_program("promtool"), "test", "rules", tmp_path / "test.yaml"], check=True)

@@ -24,6 +24,7 @@ from tests.ports import free_port
 from tests.support import REPOSITORY, find_program
 
 EXAMPLE = REPOSITORY / "examples/client"
+NGINX_EXAMPLE = (REPOSITORY / "examples/proxy/nginx.conf").read_text()
 NEEDS_APPROVAL = "Delete web-1."
 
 
@@ -99,19 +100,22 @@ def open_service(directory: Path, max_rpcs_per_caller: int | None = None) -> Ite
 
 
 @contextmanager
-def behind_nginx(directory: Path, address: str, http_url: str) -> Iterator[RunningServer]:
-    """Run nginx in front of a server, and yield a stand-in for the server that has nginx's addresses."""
+def behind_nginx(
+    directory: Path, address: str, http_url: str, tls: Path | None = None, config: str = NGINX_EXAMPLE
+) -> Iterator[RunningServer]:
+    """Run nginx in front of a server, and yield a stand-in for the server that has nginx's addresses.
+
+    `tls` is the directory of nginx's certificate. Without it, nginx serves plain text.
+    """
     nginx = shutil.which("/usr/sbin/nginx") or find_program("nginx")
     grpc_port, http_port = free_port(), free_port()
-    site = (EXAMPLE / "nginx.conf").read_text()
-    ports = {9084: grpc_port, 9083: http_port, 8084: port_of(address), 8083: port_of(http_url)}
+    ports = {8084: grpc_port, 8083: http_port, 9084: port_of(address), 9083: port_of(http_url)}
     for shipped, port in ports.items():
-        site = site.replace(f":{shipped}", f":{port}")
-    for module in "client_body", "proxy", "fastcgi", "uwsgi", "scgi":
-        site += f"{module}_temp_path {module};\n"
-    (directory / "nginx.conf").write_text(
-        f"daemon off; master_process off; pid nginx.pid; events {{}}\nhttp {{\naccess_log off;\n{site}}}"
-    )
+        config = config.replace(f":{shipped}", f":{port}")
+    config = config.replace("0.0.0.0", "127.0.0.1").replace("/tmp/nginx-", f"{directory}/nginx-")
+    config = config.replace("/etc/kagent-apply/tls", str(tls)) if tls else config.replace(" ssl ", " ")
+    (directory / "nginx.conf").write_text(f"master_process off;\n{config}")
+    scheme = "https" if tls else "http"
 
     def is_listening() -> bool:
         assert process.poll() is None
@@ -121,6 +125,6 @@ def behind_nginx(directory: Path, address: str, http_url: str) -> Iterator[Runni
     with subprocess.Popen([nginx, "-p", directory, "-c", "nginx.conf", "-e", "stderr"]) as process:
         try:
             wait_until(is_listening)
-            yield Mock(address=f"127.0.0.1:{grpc_port}", http_url=f"http://127.0.0.1:{http_port}")
+            yield Mock(address=f"127.0.0.1:{grpc_port}", http_url=f"{scheme}://127.0.0.1:{http_port}")
         finally:
             process.kill()

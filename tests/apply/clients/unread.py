@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import socket
+import ssl
 from collections.abc import Callable
 from contextlib import ExitStack
 from typing import Any
 
-import grpc
 from google.protobuf.json_format import ParseDict
 from google.protobuf.message_factory import GetMessageClass
 
@@ -22,9 +22,7 @@ def leave_unread(stack: ExitStack, caller: Caller, method: str, **params: Any) -
         request_type = GetMessageClass(A2A.methods_by_name[method].input_type)
         request = ParseDict({"tenant": caller.tenant, **params}, request_type())
         # Without probes, the client's flow control window stays small.
-        channel = stack.enter_context(
-            grpc.insecure_channel(caller.server.address, [("grpc.http2.bdp_probe", 0)])
-        )
+        channel = stack.enter_context(caller.open_channel(("grpc.http2.bdp_probe", 0)))
         start = channel.unary_stream(f"/{A2A.full_name}/{method}")
         call = start(request.SerializeToString(), 600, tuple(caller.headers.items()))
         stack.callback(call.cancel)
@@ -40,5 +38,8 @@ def leave_unread(stack: ExitStack, caller: Caller, method: str, **params: Any) -
     head = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
     port = int(caller.server.http_url.rpartition(":")[2])
     connection = stack.enter_context(socket.create_connection(("127.0.0.1", port), 600))
+    if caller.ca_file:
+        context = ssl.create_default_context(cafile=caller.ca_file)
+        connection = stack.enter_context(context.wrap_socket(connection, server_hostname="127.0.0.1"))
     connection.sendall(f"POST /agents/{caller.tenant} HTTP/1.1\r\n{head}\r\n{body}".encode())
     return lambda: connection.recv(1)

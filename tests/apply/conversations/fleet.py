@@ -15,20 +15,20 @@ from typing import Any
 import grpc
 from a2a.types import a2a_pb2, a2a_pb2_grpc
 
-from kagent_apply.client import Client
 from kagent_runtime import protocol
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.conversations.harness import message
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.fork_server import ForkServer
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.apply.shipped import ShippedSettings
 from tests.ports import free_port
 
 TIMEOUT = 120
 _REVIEWER = {"params": {"url": "http://127.0.0.1:8082/mcp/reviewer"}, "tools": ["invoke"]}
 
 
-def dial(address: str) -> grpc.Channel:
+def dial(address: str, shipped: ShippedSettings | None = None) -> grpc.Channel:
     """Open a separate connection that reconnects quickly and has a small, fixed receive window."""
     options = {
         "grpc.initial_reconnect_backoff_ms": 100,
@@ -36,7 +36,8 @@ def dial(address: str) -> grpc.Channel:
         "grpc.use_local_subchannel_pool": 1,
         "grpc.http2.bdp_probe": 0,
     }
-    return grpc.insecure_channel(address, list(options.items()))
+    open_channel = shipped.channel if shipped else grpc.insecure_channel
+    return open_channel(address, list(options.items()))
 
 
 class Router(grpc.GenericRpcHandler):  # type: ignore[misc]
@@ -87,8 +88,10 @@ class Fleet:
         self.addresses = {
             name: f"127.0.0.1:{free_port()}" for name in (*self.servers, "root", "child", "tools")
         }
+        self.shipped = ShippedSettings(directory)
         self._channels = {
-            name: stack.enter_context(dial(address)) for name, address in self.addresses.items()
+            name: stack.enter_context(dial(address, self.shipped if name in self.servers else None))
+            for name, address in self.addresses.items()
         }
         self.router = Router(lambda actor: self._channels["child" if actor.endswith("-1") else "root"])
         settings = {
@@ -112,7 +115,9 @@ class Fleet:
                 "KAGENT_TOOLS_URL": f"http://{self.addresses['tools']}",
             }
             self._start(name, environment=environment)
-        self.client = stack.enter_context(Client(self.addresses[self.servers[-1]], timeout=TIMEOUT))
+        self.client = stack.enter_context(
+            self.shipped.client(self.addresses[self.servers[-1]], timeout=TIMEOUT)
+        )
         self.id = self.client.create(NAMESPACE, harness=HARNESS, template="incident-coordinator").id
         self.tenant = f"{NAMESPACE}/{self.id}"
 
@@ -143,8 +148,4 @@ class Fleet:
         router_port = router.add_insecure_port("127.0.0.1:0")
         router.start()
         self._stack.callback(router.stop, None)
-        return {
-            "substrate": address,
-            "substrate_router": f"127.0.0.1:{router_port}",
-            "substrate_plaintext": True,
-        }
+        return self.shipped.on_substrate(address, f"127.0.0.1:{router_port}")

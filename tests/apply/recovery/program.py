@@ -1,4 +1,4 @@
-"""The real server with its default timeouts, for a fork server. `without` removes one of its defenses."""
+"""The real server with the shipped timeouts, for a fork server. `without` removes one of its defenses."""
 
 from __future__ import annotations
 

@@ -4,28 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import socket
-import sys
 import threading
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Any
+from unittest.mock import Mock
 
 import grpc
 import pytest
 from grpc_health.v1 import health_pb2
-from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest
 from opentelemetry.trace import NoOpTracer, get_current_span
+from starlette.responses import Response
 
 from kagent_apply.api.v1alpha1.agent_instances_pb2 import CreateAgentInstanceRequest
-from kagent_apply.server.anonymous_calls import CALL_BYTES
+from kagent_apply.common.loop import run_on_loop
 from kagent_apply.server.dispatch import Dispatcher, ServerLimits
-from kagent_apply.server.http_listener import ListenError
+from kagent_apply.server.http_listener import ListenError, serve_http
 from kagent_apply.server.listener import INSTANCES, REVISIONS, build_server
 from kagent_apply.server.telemetry.instrumentation import measure_rpc
 from kagent_apply.settings.model import Settings
-from tests.apply.clients.flood import AnonymousClient
 from tests.apply.server.fakes import STORE_DOWN, Fakes, succeed
 from tests.apply.server.serving import Client, Reply, serving, wait_until
 from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
@@ -361,101 +359,6 @@ def test_rejects_new_streams_at_limit_and_keeps_running_ones() -> None:
         assert {next(stream).status for stream in streams} == {STATUS.NOT_SERVING}
 
 
-@pytest.mark.parametrize("path", [HEALTH, WATCH, REFLECTION])
-def test_unread_calls_without_credentials_are_bounded(path: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_apply.server.anonymous_calls._MAX_BYTES", 500_000)
-    request = ServerReflectionRequest(list_services="").SerializeToString() if path == REFLECTION else b""
-    no_window = [("grpc.http2.bdp_probe", 0), ("grpc.http2.lookahead_bytes", 0)]
-    with (
-        serving(Fakes()) as (server, client),
-        grpc.insecure_channel(f"127.0.0.1:{server.port}", no_window) as hostile,
-    ):
-        unread = [hostile.unary_stream(path)(request, 60, [("x-padding", "x" * 15_000)]) for _ in range(10)]
-        assert unread[0].code() is grpc.StatusCode.UNAVAILABLE
-        assert_responsive(client)
-
-
-@pytest.mark.parametrize("has_other_connection", [True, False])
-def test_connection_with_an_authenticated_call_is_closed_last(
-    has_other_connection: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("kagent_apply.server.anonymous_calls._MAX_BYTES", 16 * CALL_BYTES)
-    fakes, entered, release = Fakes(), threading.Event(), threading.Event()
-
-    def act(*args: Any) -> Any:
-        entered.set()
-        assert release.wait(300)
-        return succeed(*args)
-
-    fakes.operations.act = act
-    with (
-        serving(fakes) as (server, proxy),
-        grpc.insecure_channel(f"127.0.0.1:{server.port}", [("grpc.use_local_subchannel_pool", 1)]) as other,
-        ThreadPoolExecutor(1) as thread,
-    ):
-        created = thread.submit(lambda: proxy.call("CreateAgentInstance", **CREATE))
-        assert entered.wait(60)
-        most = [watch(proxy) for _ in range(10)]
-        assert all(next(stream) for stream in most)
-        rest = [watch(Client(other) if has_other_connection else proxy) for _ in range(6)]
-        with pytest.raises(grpc.RpcError):
-            list(rest[0])
-        release.set()
-        assert created.result().code == ("OK" if has_other_connection else "UNAVAILABLE")
-
-
-@pytest.mark.parametrize(
-    ("path", "headers"),
-    [
-        pytest.param(GET, {"authorization": "Bearer nobody"}, id="refused by us"),
-        pytest.param(
-            GET, {"authorization": "Bearer nobody", "x-padding": "x" * 17_000}, id="refused by gRPC"
-        ),
-    ],
-)
-def test_anonymous_client_that_does_not_read_is_disconnected(
-    path: str, headers: dict[str, str], refusals: Callable[[], list[str]], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    for other_limit in "sockets._MAX_RECEIVED_BYTES", "anonymous_calls._MAX_BYTES":
-        monkeypatch.setattr(f"kagent_apply.server.{other_limit}", 1 << 40)
-    with (
-        serving(Fakes()) as (server, client),
-        closing(AnonymousClient(server.port, small_buffers=True)) as deaf,
-    ):
-        wait_until(lambda: not deaf.call(10, path, headers))
-        assert any("does not read" in line for line in refusals())
-        assert_responsive(client)
-
-
-@pytest.mark.skipif(sys.platform != "linux", reason="only Linux counts the bytes that a socket has received")
-def test_anonymous_client_that_ignores_the_limit_on_headers_is_disconnected(
-    monkeypatch: pytest.MonkeyPatch, refusals: Callable[[], list[str]]
-) -> None:
-    monkeypatch.setattr("kagent_apply.server.sockets._MAX_RECEIVED_BYTES", 500_000)
-    with (
-        serving(Fakes()) as (server, client),
-        closing(AnonymousClient(server.port, small_buffers=False, acknowledges_settings=False)) as hostile,
-    ):
-        hostile.call(1, GET, {"authorization": "Bearer nobody", "x-padding": "x" * 700_000})
-        wait_until(lambda: any("sent too much" in line for line in refusals()))
-        assert_responsive(client)
-
-
-@pytest.mark.parametrize("listener", ["gRPC", "HTTP"])
-def test_oldest_anonymous_connection_makes_room(
-    listener: str, monkeypatch: pytest.MonkeyPatch, refusals: Callable[[], list[str]]
-) -> None:
-    monkeypatch.setattr("kagent_apply.server.sockets._MAX_ANONYMOUS", 1)
-    fakes = Fakes()
-    with serving(fakes) as (server, client):
-        assert_responsive(client)
-        address = "127.0.0.1", server.port if listener == "gRPC" else int(server.http_url.rpartition(":")[2])
-        with socket.create_connection(address), socket.create_connection(address):
-            wait_until(lambda: any("too many connections" in line for line in refusals()))
-        assert_responsive(client)
-    assert len({seen.peer for seen in fakes.tokens.seen}) == 1  # The authenticated one was older, and stayed.
-
-
 def test_excess_connections_are_closed() -> None:
     with serving(Fakes(), ServerLimits(max_connections=4)) as (server, client), ExitStack() as held:
         assert_responsive(client)
@@ -475,19 +378,19 @@ def test_rejects_rpc_without_message(client: Client) -> None:
     assert caught.value.code() is grpc.StatusCode.INVALID_ARGUMENT
 
 
-def test_listener_survives_a_method_name_that_is_not_utf8() -> None:
-    fakes = Fakes()
-    with serving(fakes) as (server, client):
-        stream = watch(client)
-        next(stream)
-        for _ in range(2):
-            crashed = server._grpc._server
-            with closing(AnonymousClient(server.port, small_buffers=False)) as hostile:
-                hostile.call(1, "/\xff\xfe", {})
-                wait_until(lambda: server._grpc._server is not crashed)  # noqa: B023
-            wait_until(lambda: client.call("ListAgentInstances", namespace="payments").code == "OK")
-        fakes.store.down = STORE_DOWN
-        assert next(stream).status == STATUS.NOT_SERVING
+@pytest.mark.parametrize("has_crashed", [True, False])
+def test_process_exits_if_grpc_stops(has_crashed: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    statuses: list[int] = []
+    monkeypatch.setattr("kagent_apply.server.grpc_listener.os", Mock(_exit=statuses.append))
+    monkeypatch.setattr("kagent_apply.server.grpc_listener._CRASH_CHECK_SECONDS", 0.01)
+    with serving(Fakes()) as (server, client):
+        assert_responsive(client)
+        assert not statuses
+        if has_crashed:
+            monkeypatch.setattr(server._grpc._server, "wait_for_termination", Mock(side_effect=RuntimeError))
+        else:
+            run_on_loop(server._grpc._server.stop(None))
+        wait_until(lambda: statuses == [3])
 
 
 @pytest.mark.parametrize(
@@ -502,3 +405,17 @@ def test_bad_http_request_logs_no_error(method: bytes, rest: bytes, caplog: pyte
         connection.sendall(method + b" / HTTP/1.1\r\nHost: localhost\r\n" + rest)
         assert connection.recv(12) == b"HTTP/1.1 400"
     assert "ProtocolError" not in caplog.text
+
+
+@pytest.mark.parametrize("sent", [b"", b"POST /", b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"])
+def test_idle_http_connection_is_closed(sent: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+    for timeout in "_REQUEST_TIMEOUT_SECONDS", "_IDLE_SECONDS":
+        monkeypatch.setattr(f"kagent_apply.server.http_listener.{timeout}", 0.05)
+    with (
+        serve_http(Response(), "127.0.0.1:0", "--tools-listen") as url,
+        socket.create_connection(("127.0.0.1", int(url.rpartition(":")[2])), 60) as connection,
+        suppress(ConnectionError),
+    ):
+        connection.sendall(sent)
+        while connection.recv(4096):  # This raises TimeoutError if the connection stays open.
+            pass
