@@ -84,11 +84,7 @@ def test_faulty_object_is_an_error_only_if_an_agent_uses_it(root: Path) -> None:
     edit(root / "shared.yaml", "description: Orders", "description: [Orders]")
     assert _findings(root) == [("warning", "InvalidSpec")]
     assert _findings(root, "--strict") == [("error", "InvalidSpec")]
-    edit(
-        root / "agents.yaml",
-        "inline:\n",
-        "inline:\n      tools: [mcp: {server: {kind: RemoteMCPServer, name: orders}}]\n",
-    )
+    edit(root / "agents.yaml", "tools: []", "tools: [mcp: {server: {kind: RemoteMCPServer, name: orders}}]")
     assert _findings(root) == [("error", "InvalidSpec")]
 
 
