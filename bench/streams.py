@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import statistics
 import tempfile
 import time
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -25,6 +26,8 @@ from bench.measure import Cost, read_cpu_seconds, read_memory
 from bench.repository import FIRST_AGENT, Repository, commit_agents
 from bench.server import Server, run_module
 from kagent_apply import Client
+from tests import postgresql
+from tests.apply.shipped import ShippedSettings
 
 SERVERS = "bench.gateway_servers"
 
@@ -59,7 +62,38 @@ def run_gateway(
         yield gateway, [f"{namespace}/{instance.id}" for instance in created]
 
 
-async def stream(gateway: Server, source: Server, tenants: Sequence[str], rate: int, events: int) -> Streamed:
+@contextmanager
+def run_shipped_gateway(
+    directory: Path, source: Server, instances: int, shipped: ShippedSettings
+) -> Iterator[tuple[Server, dict[str, str]]]:
+    """Do the same with the shipped settings and PostgreSQL. Each tenant comes with its owner's token."""
+    repository = Repository(directory, CURRENT)
+    commit_agents(repository, 1)
+    namespace, harness, template = FIRST_AGENT
+    with postgresql.running() as database:
+        settings = json.dumps(shipped.values | {"store": database.fresh_database()})
+        arguments = source.address, str(repository.root), str(directory / "state"), settings
+        with run_module(SERVERS, "gateway", *arguments) as gateway:
+            tokens: dict[str, str] = {}
+            while len(tokens) < instances:
+                token = shipped.sign_token(f"caller-{len(tokens)}")
+                with Client(gateway.address, tls_ca=shipped.ca_file, token=token) as client:
+                    for _ in range(min(shipped.values["max_rpcs_per_caller"], instances - len(tokens))):
+                        instance = client.create(namespace, harness=harness, template=template)
+                        tokens[f"{namespace}/{instance.id}"] = token
+            yield gateway, tokens
+
+
+async def stream(
+    gateway: Server,
+    source: Server,
+    tenants: Sequence[str],
+    rate: int,
+    events: int,
+    *,
+    ca_file: Path | None = None,
+    tokens: Mapping[str, str] | None = None,
+) -> Streamed:
     """Open one stream for each tenant, and read `events` events from each, at `rate` per second."""
     delays: list[float] = []
 
@@ -81,12 +115,19 @@ async def stream(gateway: Server, source: Server, tenants: Sequence[str], rate: 
         message = a2a.Message(message_id=str(uuid.uuid4()), role=a2a.ROLE_USER, parts=parts)
         return a2a.SendMessageRequest(tenant=tenant, message=message)
 
+    if ca_file:
+        channel = grpc.aio.secure_channel(gateway.address, grpc.ssl_channel_credentials(ca_file.read_bytes()))
+    else:
+        channel = grpc.aio.insecure_channel(gateway.address)
     async with (
-        grpc.aio.insecure_channel(gateway.address) as channel,
+        channel,
         grpc.aio.insecure_channel(source.address) as control,
     ):
         send = A2AServiceStub(channel).SendStreamingMessage  # type: ignore[no-untyped-call]
-        calls = [send(request(tenant), timeout=600) for tenant in tenants]
+        calls = []
+        for tenant in tenants:
+            headers = [("authorization", f"Bearer {tokens[tenant]}")] if tokens else []
+            calls.append(send(request(tenant), timeout=600, metadata=headers))
         await asyncio.gather(*(read(call, 2, a2a.TASK_STATE_WORKING) for call in calls))
         opened = read_cpu_seconds(gateway.pid)
         await control.unary_unary(NEXT_PHASE)(b"")

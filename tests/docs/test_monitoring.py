@@ -15,7 +15,8 @@ import pytest
 import yaml
 
 from kagent_apply import RequestError
-from tests.apply.agents.assistant import commit_assistant
+from kagent_local.conformance.model import scripted_model
+from tests.apply.agents.harness import agent, commit_agents
 from tests.apply.cli.real_server import wait_for
 from tests.apply.server.a2a_calls import HTTP
 from tests.apply.shipped import ShippedSettings
@@ -71,7 +72,7 @@ _SAMPLES = {
         ('certificate_expiry_timestamp_seconds{instance="without-tls"}', "0x45", "0x45"),
     ],
 }
-"""Each alert's series, with samples for 45 minutes after which it fires, and others after which it does not."""
+"""Each alert's series, with 45 minutes of samples that make it fire, and others that do not."""
 
 
 def build_object(base: str, kind: str) -> Any:
@@ -115,7 +116,7 @@ def test_pod_monitor_selects_the_metrics_port() -> None:
 
 @contextmanager
 def run_prometheus(directory: Path, target: str) -> Iterator[Callable[[str], list[Any]]]:
-    """Scrape `target` with the labels that the operator gives to a Pod. Yield a function that runs a query."""
+    """Scrape `target` with the labels that the operator gives to a Pod, and yield a query function."""
     (endpoint,) = build_object("alerts", "PodMonitor")["spec"]["podMetricsEndpoints"]
     job = {
         "job_name": "kagent-apply",
@@ -141,6 +142,15 @@ def run_prometheus(directory: Path, target: str) -> Iterator[Callable[[str], lis
             process.kill()
 
 
+@pytest.fixture
+def assistant(tmp_path: Path) -> Iterator[None]:
+    """Commit an agent whose model reports one input token for each request."""
+    with scripted_model(lambda _request: ["Hello."]) as model:
+        commit_agents(tmp_path, model.url, agent("assistant"), responses_api=True)
+        yield
+
+
+@pytest.mark.usefixtures("assistant")
 @pytest.mark.process
 @pytest.mark.server
 def test_documented_queries(tmp_path: Path) -> None:
@@ -149,7 +159,6 @@ def test_documented_queries(tmp_path: Path) -> None:
     shipped, metrics = ShippedSettings(tmp_path), f"127.0.0.1:{free_port()}"
     with (
         run_prometheus(tmp_path, metrics) as query,
-        commit_assistant(tmp_path),
         shipped.serve("--repo=repo", "--secrets=secrets.yaml", f"--metrics-listen={metrics}") as server,
         shipped.client(server.address) as client,
     ):

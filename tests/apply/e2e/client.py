@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 import grpc
@@ -40,10 +41,11 @@ def until(condition: Callable[[], object], seconds: float = TIMEOUT) -> None:
 
 @dataclass
 class Client:
-    """A client with an optional bearer token."""
+    """A client with an optional bearer token. It uses TLS if it has a `ca_file`."""
 
     address: str
     token: str | None = None
+    ca_file: Path | None = None
     _calls: Calls = field(init=False)
 
     def __post_init__(self) -> None:
@@ -52,7 +54,11 @@ class Client:
     def move(self, address: str) -> None:
         """Connect to another server."""
         self.address = address
-        self._channel = grpc.insecure_channel(address, _OPTIONS)
+        if self.ca_file:
+            credentials = grpc.ssl_channel_credentials(self.ca_file.read_bytes())
+            self._channel = grpc.secure_channel(address, credentials, _OPTIONS)
+        else:
+            self._channel = grpc.insecure_channel(address, _OPTIONS)
         self._calls = Calls(self._channel)
 
     def close(self) -> None:

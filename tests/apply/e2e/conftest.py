@@ -55,11 +55,12 @@ class Deployment:
     address: str
     upstream: Upstream
     actors: Callable[[], dict[str, ActorStatus]]
+    ca_file: Path | None = None
     _callers: Iterator[int] = field(default_factory=itertools.count)
 
     def caller(self) -> Client:
         """Return a client for a new caller."""
-        return Client(self.address, token(next(self._callers)))
+        return Client(self.address, token(next(self._callers)), self.ca_file)
 
     def serves(self, caller: Client) -> dict[str, str]:
         """Return the serving revision of each agent."""
@@ -71,7 +72,7 @@ class Deployment:
     def until_serving(self, files: Mapping[str, bytes], *removed: str) -> None:
         """Wait until the server serves the revisions in `files`, except for the removed agents."""
         wanted = {name: revision(name, files) for name in agents.BOUNDARIES if name not in removed}
-        caller = Client(self.address, token(_CALLERS - 1))
+        caller = Client(self.address, token(_CALLERS - 1), self.ca_file)
         until(lambda: self.serves(caller) == wanted)
         caller.close()
 

@@ -79,6 +79,7 @@ class KillableServer:
     directory: Path
     settings: dict[str, Any]
     control: V1Control | None = None
+    ca_file: Path | None = None
     pid: int = 0
     address: str = ""
     _control_port: int = field(default_factory=free_port)

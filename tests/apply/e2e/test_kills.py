@@ -22,6 +22,7 @@ from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_ser
 from tests.apply.e2e.workload import run_workload
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Reply
+from tests.apply.shipped import ShippedSettings
 from tests.support import long_cases, repeats
 
 pytestmark = pytest.mark.process
@@ -71,12 +72,14 @@ def start_server(
 
     def begin(name: str) -> KillableServer:
         directory = tmp_path / name
-        directory.mkdir()
-        settings = {"repo": str(upstream.directory), "ref": "main", "tokens": str(tokens)}
+        shipped = ShippedSettings(directory)
+        settings = shipped.values | {"repo": str(upstream.directory), "ref": "main", "tokens": str(tokens)}
         if store == "postgresql":
             settings["store"] = request.getfixturevalue("postgresql_server").fresh_database()
         created.append(
-            KillableServer(forking, directory, settings, V1Control() if substrate == "socket" else None)
+            KillableServer(
+                forking, directory, settings, V1Control() if substrate == "socket" else None, shipped.ca_file
+            )
         )
         created[-1].start()
         return created[-1]
@@ -91,7 +94,7 @@ class KillSweep:
 
     def __init__(self, server: KillableServer, operation: str) -> None:
         self.server, self.operation, self.name = server, operation, "coordinator"
-        self.client = Client(server.address, token(0))
+        self.client = Client(server.address, token(0), server.ca_file)
         self.expected: dict[str, str] = {}
         self.kills = 0
 
@@ -130,7 +133,9 @@ class KillSweep:
             start_actors(self.server.control, self.instance_id)
             return
         (token_file := self.server.directory / "token").write_text(token(0))
-        with kagent_apply.Client(self.server.address, token_file=token_file) as client:
+        with kagent_apply.Client(
+            self.server.address, token_file=token_file, tls_ca=self.server.ca_file
+        ) as client:
             assert client.send(NAMESPACE, self.instance_id, "hello").artifacts
 
     def _send(self, operation: str) -> Reply:
@@ -219,7 +224,7 @@ def _kill_randomly(server: KillableServer, rng: random.Random) -> None:
 def test_concurrent_clients_survive_random_kills(start_server: Any, configuration: str) -> None:
     rng = random.Random(configuration)
     server: KillableServer = start_server("crowd")
-    clients = [Client(server.address, token(place)) for place in range(CLIENTS)]
+    clients = [Client(server.address, token(place), server.ca_file) for place in range(CLIENTS)]
     server.until_serving(clients[0])
     with run_workload(clients, seed=len(configuration), control=server.control) as working:
         for _ in range(ROUNDS):

@@ -12,6 +12,7 @@ from tests.apply.e2e.client import Client
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.e2e.workload import run_workload
+from tests.apply.shipped import ShippedSettings
 from tests.ports import free_port
 
 pytestmark = pytest.mark.process
@@ -24,8 +25,10 @@ def test_concurrent_clients_survive_restarts(tmp_path: Path) -> None:
     upstream = agents.upstream(tmp_path / "repository")
     tokens, state = tokens_file(tmp_path / "tokens.yaml"), tmp_path / "state"
     address = f"127.0.0.1:{free_port()}"
-    settings = Settings(repo=str(upstream.directory), ref="main", listen=address, echo=True, tokens=tokens)
-    clients = [Client(address, token(place)) for place in range(CLIENTS)]
+    shipped = ShippedSettings(tmp_path)
+    values = shipped.values | {"listen": address}
+    settings = Settings(**values, repo=str(upstream.directory), ref="main", echo=True, tokens=tokens)
+    clients = [Client(address, token(place), shipped.ca_file) for place in range(CLIENTS)]
     with run_workload(clients, seed=3) as working:
         for _ in range(RESTARTS):
             with run_in_process(settings, state):
