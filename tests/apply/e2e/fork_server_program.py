@@ -33,6 +33,7 @@ _WARM = (
     "dulwich.config",
     "dulwich.repo",
     "grpc",
+    "kagent_apply.server.auth.oidc",
     "psycopg",
     "sqlalchemy.dialects.postgresql.psycopg",
 )
