@@ -20,7 +20,6 @@ from kagent_render.manifests.config import (
     CONTROLLER_TARGETS,
     DEFAULT_BUCKET,
     DEFAULT_OUTPUT,
-    SUBSTRATE_PLACEHOLDERS,
     EntryPoint,
 )
 from kagent_render.manifests.objects import get_field
@@ -66,27 +65,25 @@ def propose_config(
 
 def _propose_defaults(survey: Survey, target: str | None) -> tuple[str, list[str]]:
     """Return the lines of `spec` that supply what the Harnesses leave out, and the settings to fill in."""
+    if target in CONTROLLER_TARGETS:  # kagent's controller never reads this file.
+        return "", []
     text = ""
     harnesses = [document.value.get("spec") for document in survey.objects if document.ref.kind == "Harness"]
-    substrate, names = _propose_substrate(harnesses, target)
+    substrate, names = _propose_substrate(harnesses)
     if substrate:
         text += f"  substrate:\n{substrate}"
-    if images := _propose_images(harnesses, survey, target):
+    if images := _propose_images(harnesses, survey):
         text += f"  # Before you deploy, replace these placeholders: {USE_OUR_IMAGE}.\n"
         text += format_document({"spec": {"images": images}}).removeprefix("spec:\n")
     return text, [*names, *(f"spec.images.{variant}" for variant in images)]
 
 
-def _propose_substrate(harnesses: Sequence[Any], target: str | None) -> tuple[str, list[str]]:
+def _propose_substrate(harnesses: Sequence[Any]) -> tuple[str, list[str]]:
     """Return the lines of `spec.substrate` that these Harness specs need, and the settings to fill in."""
     text, names = "", []
     # "" stands for a Harness that names no location.
     locations = {str(get_field(spec, "substrate", "snapshotPolicy", "location") or "") for spec in harnesses}
-    if target in CONTROLLER_TARGETS and "" in locations:
-        text += "    # Before you deploy, set your bucket.\n"
-        text += f"    snapshotLocation: {SUBSTRATE_PLACEHOLDERS['snapshotLocation']}\n"
-        names.append("spec.substrate.snapshotLocation")
-    elif target not in CONTROLLER_TARGETS and locations and locations <= {"", DEFAULT_BUCKET}:
+    if locations and locations <= {"", DEFAULT_BUCKET}:
         text += OWN_BUCKET_SETTING
     elif "" in locations:
         # Substrate's own bucket would override the locations that the other Harnesses name.
@@ -99,7 +96,7 @@ def _propose_substrate(harnesses: Sequence[Any], target: str | None) -> tuple[st
     return text, names
 
 
-def _propose_images(harnesses: Sequence[Any], survey: Survey, target: str | None) -> dict[str, str]:
+def _propose_images(harnesses: Sequence[Any], survey: Survey) -> dict[str, str]:
     """Return a placeholder image for each engine that has a Harness without an image."""
     # kagent's Helm chart installs one Harness per variant, named `VARIANT-default`, without an image.
     missing = {str(get_field(agent.value, "spec", "harnessRef", "name")) for agent in survey.agents}
@@ -107,7 +104,6 @@ def _propose_images(harnesses: Sequence[Any], survey: Survey, target: str | None
     installed: list[Any] = [{variant: {}} for variant in _VARIANTS if f"{variant}-default" in missing]
     images = {}
     for variant, harness in itertools.product(_VARIANTS, [*harnesses, *installed]):
-        lacks_image = get_field(harness, variant) is not None and not get_field(harness, "workload", "image")
-        if lacks_image and target not in CONTROLLER_TARGETS:
+        if get_field(harness, variant) is not None and not get_field(harness, "workload", "image"):
             images[variant] = f"registry.example.com/agent-runtime@sha256:{'0' * 64}"
     return images

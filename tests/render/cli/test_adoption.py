@@ -177,3 +177,9 @@ def test_init_lists_the_parent_of_a_subchart(tmp_path: Path) -> None:
     write(tmp_path / "shop", {"Chart.yaml": chart % "shop"})
     write(tmp_path / "shop/charts/desk", {"Chart.yaml": chart % "desk", "templates/agent.yaml": agent()})
     assert "found 1 entry point\n  helm: shop\n" in run("init", cwd=tmp_path).err
+
+
+@pytest.mark.parametrize("setting", ["workerPool: other", "snapshotLocation: s3://other"])
+def test_default_that_kagents_controller_cannot_see_is_reported(root: Path, setting: str) -> None:
+    edit(root / "kagent-render.yaml", "spec:", f"spec:\n  substrate:\n    {setting}")
+    assert _findings(root) == [("warning", "FieldIgnored")]
