@@ -110,4 +110,4 @@ def test_store_calls_and_errors_are_counted() -> None:
     assert (
         value(found, "store_errors_total", call="put"),
         value(found, "store_errors_total", call="fail"),
-    ) == (None, 1)
+    ) == (0, 1)
