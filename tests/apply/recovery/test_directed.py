@@ -195,7 +195,12 @@ def results(
     repository = agents.upstream(tmp_path_factory.mktemp("agents") / "repository").directory
 
     def run(scenario: Scenario, without: str, directory: Path) -> list[str]:
-        with Installation(forker, directory, repository, [postgresql_server], without) as installation:
+        # A takeover can outlast the shipped `queue-timeout`, but these turns must wait through one.
+        waits = scenario in (replica_with_queued_turns_freezes, replica_is_cut_off_from_substrate)
+        settings = {"queue_timeout": "5m"} if waits else {}
+        with Installation(
+            forker, directory, repository, [postgresql_server], without, **settings
+        ) as installation:
             history = History(installation)
             scenario(history, *installation.replicas)
             return check(history, _LATE_CALL_SECONDS if without == "leases" else PATIENCE_SECONDS)
