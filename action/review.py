@@ -638,5 +638,19 @@ def main() -> int:
         return 2
 
 
+def print_base() -> int:
+    """Print the commit for `verify --base`, or nothing if the job must verify every artifact."""
+    name = os.environ.get("GITHUB_EVENT_NAME", "")
+    if name == "schedule":
+        return 0
+    event = json.loads(Path(os.environ["GITHUB_EVENT_PATH"]).read_bytes()) if name else {}
+    with suppress(ReviewError):  # The review reports why there is no base.
+        base = find_base(name, event)
+        if base != EMPTY_TREE:
+            fetch_output_branches(base)
+            print(base)
+    return 0
+
+
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(print_base() if sys.argv[1:] == ["--print-base"] else main())

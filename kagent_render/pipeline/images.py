@@ -29,6 +29,7 @@ from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
 from kagent_render.compiler.output.layout import FileRole, PathInfo, classify_path
 from kagent_render.manifests.config import RenderConfig, output_path
 from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.pipeline.baseline import open_baseline
 from kagent_render.pipeline.fetch import build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.projects import GitOutputReader, OpenedProject, open_output, open_project_merge
@@ -61,9 +62,24 @@ def resolve_plugin_images(
     locks = _read_locks(project, config)
     updated = references if options.update_images else options.unlocked_images
     conflicts = {reference: error for reference, error in locks.conflicts.items() if reference not in updated}
-    others = [reference for reference in references if reference not in conflicts]
+    unchanged = _find_unchanged_images(project, locks, options)
+    settled = {
+        reference: unchanged[reference] for reference in references if reference in unchanged
+    } | conflicts
+    others = [reference for reference in references if reference not in settled]
     resolved = select_images(others, locks, options, build_fetch_context(project, config, options, progress))
-    return replace(resolved, selected={**resolved.selected, **conflicts})
+    return replace(resolved, selected={**resolved.selected, **settled})
+
+
+def _find_unchanged_images(
+    project: OpenedProject, locks: LockedImages, options: RunOptions
+) -> dict[str, PluginImage]:
+    """Return the images that `verify --base` skips, because the base's locks say the same about them."""
+    base = open_baseline(project, options)
+    if base is None or base.config is None:
+        return {}
+    before = _read_locks(base, base.config).pinned
+    return {reference: image for reference, image in locks.pinned.items() if before.get(reference) == image}
 
 
 def read_locked_digests(project: OpenedProject, config: RenderConfig) -> dict[str, str]:

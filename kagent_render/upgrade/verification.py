@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from collections.abc import Hashable
 from functools import partial
 from itertools import chain
 from typing import Final
@@ -22,6 +23,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.warnings import settle_warnings
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.pipeline.baseline import open_baseline
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.discovery import discover_sources
@@ -40,7 +42,11 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
         return []
     diagnostics = []
     equal_pins = defaultdict(list)
+    engines = ExpectedEngines(project, project.config)
+    verified = _list_verified_claims(open_baseline(project, options))
     for pin in _list_pins(project, project.config):
+        if _identify_claim(pin, engines) in verified:
+            continue
         if is_placeholder(pin.version):
             diagnostics.append(report_unchecked(pin, "it is a placeholder", Severity.INFO))
         elif options.offline:
@@ -58,7 +64,6 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
         if error:
             diagnostics += (_report_error(pin, error) for pin in pins)
 
-    engines = ExpectedEngines(project, project.config)
     for pin in chain.from_iterable(equal_pins.values()):
         engine = engines.find_engine(pin, pin.value)
         # An image that could not be inspected has been reported as such.
@@ -66,6 +71,19 @@ def verify_pins(project: OpenedProject, options: RunOptions) -> list[Diagnostic]
         if isinstance(labels, dict) and (problem := check_labels(pin, engine, labels)):
             diagnostics.append(problem)
     return settle_warnings(deduplicate(diagnostics), project.config.accept, strict=options.strict)
+
+
+def _list_verified_claims(base: OpenedProject | None) -> set[Hashable]:
+    """Return what the pins of the base commit claim, which `verify --base` does not check again."""
+    if base is None or base.config is None:
+        return set()
+    engines = ExpectedEngines(base, base.config)
+    return {_identify_claim(pin, engines) for pin in _list_pins(base, base.config)}
+
+
+def _identify_claim(pin: Pin, engines: ExpectedEngines) -> Hashable:
+    """Return all that we check about a pin. An edit of its tag's comment or its engine is a new claim."""
+    return pin.value, pin.tracks, pin.is_container, engines.find_engine(pin, pin.value)
 
 
 def _list_pins(project: OpenedProject, config: RenderConfig) -> list[Pin]:

@@ -164,14 +164,6 @@ def list_paths(deployer: Document) -> list[str]:
     return paths
 
 
-def read_cluster(deployer: Document) -> str:
-    """Return a text that identifies the cluster to which a deployer applies. It is empty for its own."""
-    spec = get_field(deployer.value, "spec", "template", "spec") or deployer.value.get("spec")
-    fields = [get_field(spec, "destination", key) for key in ("server", "name")]
-    names = set(walk_strings([*fields, get_field(spec, "kubeConfig")]))
-    return " ".join(sorted(names - {"in-cluster", "https://kubernetes.default.svc"}))
-
-
 def _runs_server(container: object) -> bool:
     """Recognize kagent-apply, whose image users build and name themselves, by any of its usual signs."""
     words = " ".join(walk_strings([get_field(container, key) for key in ("command", "args")])).split()

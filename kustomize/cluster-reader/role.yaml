@@ -31,6 +31,9 @@ rules:
   - route.openshift.io
   resources: ["*"]
   verbs: [list]
+- apiGroups: [render.kagent.dev]
+  resources: [preparedactortemplates, preparedrevisions, preparedskills]
+  verbs: [list]
 # Prompts, and the settings of servers, proxies and kagent's controller.
 - apiGroups: [""]
   resources: [configmaps]

@@ -1,8 +1,9 @@
-"""Who must approve each pull request in `examples/teams`, according to its CODEOWNERS."""
+"""Who must approve each pull request in `examples/teams`, and what one team can do to the others."""
 
 from __future__ import annotations
 
 import shutil
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +15,7 @@ from kagent_render.manifests.paths import BRANCH_CONFIG
 from tests.apply.revisions.harness import IndexHarness
 from tests.apply.revisions.memory import MemoryRepository
 from tests.git_repositories import commit_all, git
-from tests.review.inventory.repository import Repository, config, patch
+from tests.review.inventory.repository import Repository, application, config, flux, patch
 from tests.running import tree
 from tests.support import REPOSITORY
 
@@ -23,6 +24,7 @@ pytestmark = pytest.mark.oracle
 EXAMPLE = REPOSITORY / "examples/teams"
 OWNERS = CodeOwners((EXAMPLE / ".github/CODEOWNERS").read_text())
 OVERLAY, AGENTS = "teams/support/kustomization.yaml", "teams/support/agents.yaml"
+WORKFLOW = (EXAMPLE / ".github/workflows/agents.yaml").read_text()
 HARNESS = (EXAMPLE / "platform/harness.yaml").read_text()
 MODEL, AGENT = (EXAMPLE / AGENTS).read_text().split("---\n")
 
@@ -34,7 +36,7 @@ def repo(tmp_path: Path) -> Repository:
 
 
 def list_owners(repo: Repository) -> dict[str, str]:
-    """Stage every change, and return the owner of each changed file."""
+    """Stage every change, and return the first owner of each changed file."""
     git(repo.path, "add", "--all")
     paths = git(repo.path, "diff", "--cached", "--name-only", "--no-renames").splitlines()
     return {path: OWNERS.of(path)[0][1] for path in paths}
@@ -44,8 +46,8 @@ def overlay(**fields: Any) -> dict[str, Any]:
     return {OVERLAY: yaml.safe_load((EXAMPLE / OVERLAY).read_text()) | fields}
 
 
-def patch_harness(field: str, value: object) -> dict[str, Any]:
-    return overlay(patches=[patch(field, value, "Harness")])
+def with_manifest(text: str) -> dict[str, Any]:
+    return overlay(resources=["agents.yaml", "more.yaml"]) | {"teams/support/more.yaml": text}
 
 
 OWN_CHANGES = {
@@ -64,24 +66,120 @@ def test_team_changes_its_agents_alone(repo: Repository, text: str) -> None:
     assert repo.run("check").status == 0
 
 
-ATTEMPTS = {
-    "selector": patch_harness("allowedAgentTemplates", {"selector": {}}),
-    "pool": patch_harness("substrate/workerPoolRef/name", "premium"),
-    "image": patch_harness("workload/image", f"example.net/mine@sha256:{'3' * 64}"),
-    "destination of the key": patch_harness("env/0/credentialRef/url", "https://llm.example.net"),
-    "key released": patch_harness("env", []),
-    "own copy": overlay(resources=["agents.yaml"])
-    | {AGENTS: "---\n".join([MODEL, AGENT, HARNESS.replace("standard", "premium")])},
-    "unused Harness": {AGENTS: "---\n".join([MODEL, AGENT, HARNESS.replace("name: runtime", "name: mine")])},
-    "renamed Harness": overlay(nameSuffix="-mine") | {AGENTS: MODEL},
-    "deleted Harness": overlay(resources=["agents.yaml"]) | {AGENTS: MODEL},
-    "new namespace": overlay(namespace="elsewhere"),
+def test_platform_can_repair_every_file() -> None:
+    for path in tree(EXAMPLE):
+        assert ("TEAM", "@acme/platform") in OWNERS.of(path)
+
+
+def test_patch_of_a_team_never_sees_the_harness(repo: Repository) -> None:
+    repo.write(overlay(patches=[patch("substrate/workerPoolRef/name", "premium", "Harness")]))
+    assert repo.run("check").status == 0
+
+
+def test_team_cannot_replace_the_harness_with_a_copy(repo: Repository) -> None:
+    repo.write(with_manifest(HARNESS))
+    assert [reason for reason, _ in repo.findings()] == ["BuildFailed"]
+
+
+# With this annotation, kustomize 5.8 keeps a namespace even if an outer kustomization sets another.
+IN_BILLING = """metadata:
+  namespace: billing
+  annotations: {internal.config.kubernetes.io/helm-generated: "true"}"""
+ESCAPES = {
+    "model": with_manifest(MODEL.replace("metadata:", IN_BILLING)),
+    "other kind": with_manifest(f"apiVersion: v1\nkind: Service\n{IN_BILLING}\n  name: tools\n"),
+    "deployer": with_manifest(yaml.safe_dump(flux("./platform"))),
+    "platform's base": overlay(resources=["agents.yaml", "../../platform"], nameSuffix="-mine"),
+    "other team": overlay(resources=["../billing"]),
+    "other team's file": overlay(configMapGenerator=[{"name": "a", "files": ["../billing/agents.yaml"]}]),
+    "output": overlay(resources=["agents.yaml", "../../rendered/support"]),
+    "inherited field": {"teams/support/names.yaml": "nameReference: []"}
+    | overlay(configurations=["names.yaml"]),
 }
 
 
-@pytest.mark.parametrize("files", ATTEMPTS.values(), ids=ATTEMPTS)
-def test_change_to_the_harness_needs_the_platform(repo: Repository, files: dict[str, Any]) -> None:
+@pytest.mark.parametrize("files", ESCAPES.values(), ids=ESCAPES)
+def test_team_cannot_reach_outside(repo: Repository, files: dict[str, Any]) -> None:
     repo.write(files)
+    (error,) = repo.run("check").errors
+    assert (error["reason"], error["source"]["path"]) == ("EntryPointEscaped", list(files)[-1])
+    assert repo.run("render", "--keep-going").json["changed"] == []
+
+
+@pytest.mark.parametrize(
+    "entry",
+    [{"kustomize": "base"}, {"flux": "root.yaml"}, {"argocd": "argo.yaml"}, {"helm": {"chart": "chart"}}],
+)
+def test_any_entry_point_can_be_confined(tmp_path: Path, entry: dict[str, Any]) -> None:
+    repo, model = Repository(tmp_path), MODEL.replace("metadata:", "metadata:\n  namespace: billing")
+    repo.write({"base/model.yaml": model, "base/kustomization.yaml": {"resources": ["model.yaml"]}})
+    repo.write({"root.yaml": flux("./apps", "root"), "apps/sync.yaml": flux(), "argo.yaml": application()})
+    repo.write({"chart/Chart.yaml": {"name": "a", "version": "1.0.0"}, "chart/templates/model.yaml": model})
+    repo.write({"kagent-render.yaml": config(entrypoints=[entry | {"namespace": "billing"}])})
+    repo.render()
+    repo.write({"kagent-render.yaml": config(entrypoints=[entry | {"namespace": "support"}])})
+    (error,) = repo.run("check").errors
+    assert (error["reason"], Path(error["source"]["path"]).name) == ("EntryPointEscaped", "model.yaml")
+    assert "`billing`" in error["message"]
+    assert "`support`" in error["message"]
+
+
+def test_remote_chart_cannot_pretend_to_be_confined(repo: Repository) -> None:
+    entry = {"helm": {"chart": "oci://example.com/agents"}, "namespace": "support"}
+    repo.write({"kagent-render.yaml": config(entrypoints=[entry])})
+    assert [error["field"] for error in repo.run("check").errors] == ["spec.entrypoints[0].namespace"]
+
+
+BILLING = "teams/billing/agents.yaml"
+FUTURE_PATCH = patch("labels", {}) | {"target": {"name": "refunds.*"}}
+PREVIEW = {
+    "teams/support/preview/kustomization.yaml": {
+        "resources": ["../../../rendered"],
+        "patches": [FUTURE_PATCH],
+    }
+}
+
+
+def rename_invoices(repo: Repository) -> None:
+    repo.write({BILLING: (EXAMPLE / BILLING).read_text().replace("name: invoices", "name: refunds")})
+
+
+def test_stray_files_do_not_fail_another_team(repo: Repository) -> None:
+    test = {
+        "target": {"kind": "AgentTemplate"},
+        "patch": "[{op: test, path: /metadata/name, value: invoices}]",
+    }
+    repo.write(
+        PREVIEW
+        | with_manifest(AGENT.replace("helpdesk", "invoices").replace("kagent.dev/", "example.com/"))
+        | {
+            "teams/support/sync.yaml": flux("./teams/support/preview"),
+            "teams/support/copy.yaml": (EXAMPLE / BILLING).read_text().replace("metadata:", IN_BILLING),
+            "teams/support/spy/kustomization.yaml": {
+                "resources": ["../../../namespaces/billing"],
+                "patches": [test],
+            },
+        }
+    )
+    repo.commit()
+    rename_invoices(repo)
+    repo.render("--strict")
+    review = repo.run("diff", "--fail-on=risk")
+    assert (review.status, review.json["risks"], review.json["unreviewed"]) == (0, [], [])
+
+
+@pytest.mark.parametrize("path", ["teams/*/preview", "deploy"])
+def test_overlay_counts_once_it_is_deployed(repo: Repository, path: str) -> None:
+    applications = (EXAMPLE / "argocd/applications.yaml").read_text().replace("rendered/*", path)
+    repo.write(PREVIEW | {"argocd/applications.yaml": applications})
+    if path == "deploy":
+        repo.write({"deploy/kustomization.yaml": {"resources": ["../teams/support/preview"]}})
+    rename_invoices(repo)
+    assert repo.findings() == [("OverlayUnsupported", *PREVIEW)]
+
+
+def test_change_to_the_harness_needs_the_platform(repo: Repository) -> None:
+    repo.write(with_manifest(HARNESS.replace("name: runtime", "name: mine")))
     assert set(list_owners(repo).values()) == {"@acme/support"}
     repo.render()
     guarded = [path for path, owner in list_owners(repo).items() if owner == "@acme/platform"]
@@ -93,7 +191,14 @@ def test_change_to_the_harness_needs_the_platform(repo: Repository, files: dict[
 
 
 @pytest.mark.parametrize(
-    "path", ["teams/support/mine/kagent-render.yaml", "kagent-render.yaml", ".github/workflows/agents.yaml"]
+    "path",
+    [
+        "teams/support/mine/kagent-render.yaml",
+        "kagent-render.yaml",
+        ".github/workflows/agents.yaml",
+        "namespaces/support/kustomization.yaml",
+        "cluster/quota.yaml",
+    ],
 )
 def test_settings_and_checks_need_the_platform(repo: Repository, path: str) -> None:
     repo.write({path: config(outputBranch="deploy")})
@@ -108,9 +213,16 @@ def test_team_cannot_patch_its_output(repo: Repository) -> None:
     assert [error["reason"] for error in repo.run("check").errors] == ["OutputDrift"]
 
 
-def test_workflow_is_the_one_that_the_guide_tests() -> None:
-    workflow = (EXAMPLE / ".github/workflows/agents.yaml").read_text()
-    assert workflow in (REPOSITORY / "docs/guides/reviewing.md").read_text()
+def test_workflow_adds_one_step_to_the_one_that_the_guide_tests() -> None:
+    start, end = WORKFLOW.index("    - name: Refuse"), WORKFLOW.index("    - uses: actions/setup-python")
+    assert WORKFLOW[:start] + WORKFLOW[end:] in (REPOSITORY / "docs/guides/reviewing.md").read_text()
+
+
+@pytest.mark.parametrize(("mode", "status"), [("100644", 0), ("120000", 1), ("160000", 1)])
+def test_workflow_refuses_links_and_submodules(repo: Repository, mode: str, status: int) -> None:
+    git(repo.path, "update-index", "--add", "--cacheinfo", f"{mode},{'1' * 40},teams/support/.venv")
+    script = yaml.safe_load(WORKFLOW)["jobs"]["agents"]["steps"][1]["run"]
+    assert subprocess.run(["bash", "-ec", script], cwd=repo.path, capture_output=True).returncode == status
 
 
 def test_server_ignores_a_directory_that_poses_as_an_output_branch(tmp_path: Path) -> None:

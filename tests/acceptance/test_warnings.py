@@ -57,6 +57,8 @@ def test_entry_covers_nothing_else(project: Project, other: dict[str, Any]) -> N
         ({"reason": "LockStale"}, ".reason"),
         ({"why": None}, ".why"),
         ({"why": " "}, ".why"),
+        ({"why": "EXPLAIN WHY"}, ".why"),
+        ({"why": "todo."}, ".why"),
         ({"object": "Harness/*/runtime"}, ".object"),
         ({"object": None, "file": "agents/*"}, ".file"),
         ({"object": None}, ""),

@@ -70,8 +70,20 @@ def test_verify_input_asks_the_registry(job: Job) -> None:
     assert run("render", "--offline", cwd=job.checkout).status == 0
     commit_all(job.checkout)
     assert job.run("check", INPUT_STRICT="true").returncode == 0
-    verified = job.run("check", INPUT_STRICT="true", INPUT_VERIFY="true")
-    assert (verified.returncode, "PinNotChecked" in verified.stdout) == (1, True)
+
+    def verify(name: str) -> tuple[int, bool]:
+        base, head = git(job.checkout, "rev-parse", "HEAD~", "HEAD").split()
+        pull = {"pull_request": {"base": {"sha": base}, "head": {"sha": head}}}
+        (job.directory / "event.json").write_text(json.dumps(pull))
+        result = job.run("check", INPUT_STRICT="true", INPUT_VERIFY="true", GITHUB_EVENT_NAME=name)
+        return result.returncode, "PinNotChecked" in result.stdout
+
+    assert verify("pull_request") == (1, True)
+    # A later pull request does not answer for that image, but the scheduled run does.
+    edit(job.checkout / "lead.yaml", "You lead.", "You decide.")
+    assert run("render", "--offline", cwd=job.checkout).status == 0
+    commit_all(job.checkout)
+    assert (verify("pull_request"), verify("schedule")) == ((0, False), (1, True))
 
 
 def test_strict_input_fails_on_warnings(job: Job) -> None:

@@ -38,7 +38,7 @@ class Cluster(ApiServer):
         self._programs: dict[Path, subprocess.Popen[bytes]] = {}
 
     def prepare(self) -> None:
-        """Install the CRDs of the rendered objects, and start Kubernetes' garbage collector.
+        """Install the CRDs of the rendered objects, and start the garbage collector and the quota controller.
 
         Argo CD prunes in the foreground, which only the collector completes. It looks for new CRDs every
         30 seconds, so define any other kinds first if a test will prune them.
@@ -46,7 +46,11 @@ class Cluster(ApiServer):
         for kind in RENDERED_KINDS:
             self.define(shipped_crd(kind))
         collector = [find_program("kube-controller-manager"), f"--kubeconfig={self.kubeconfig}"]
-        collector += ["--controllers=garbagecollector", "--secure-port=0", "--leader-elect=false"]
+        collector += [
+            "--controllers=garbagecollector,resourcequota",
+            "--secure-port=0",
+            "--leader-elect=false",
+        ]
         self.start_program("garbage-collector", collector, os.environ)
 
     def start_program(self, name: str, command: list[str], environment: Mapping[str, str]) -> None:

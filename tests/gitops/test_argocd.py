@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import os
+import re
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
+from codeowners import CodeOwners
 
+from tests.docs.markdown import apply_diff, code_blocks, read_page
 from tests.fleets import write_fleet_team
 from tests.git_repositories import commit_files, git
 from tests.gitops.argocd import ArgoCD
@@ -108,6 +114,24 @@ def test_split_keeps_every_agent_and_later_prunes_the_last_ones(argocd: ArgoCD, 
     assert list(list_agents(argocd)) == ["painter", "welder"]
 
 
+def add_sales_team(repository: Path) -> None:
+    """Follow the guide's checklist for adding a team, and check who owns the new files."""
+    git(repository, "config", "user.name", "Test")
+    git(repository, "config", "user.email", "test@example.com")
+    checklist = read_page("docs/guides/teams.md").partition("## Add a team")[2]
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+    for block in code_blocks(checklist):
+        if block.language == "diff":
+            file = repository / block.path
+            file.write_text(apply_diff(file.read_text(), block.text))
+        for command in re.findall(r"(?m)^\$ (.*)", block.text):
+            subprocess.run(["bash", "-c", command], cwd=repository, env=environment, check=True)
+    owners = CodeOwners((repository / ".github/CODEOWNERS").read_text())
+    for path in git(repository, "diff", "--name-only", "HEAD~").splitlines():
+        is_teams = path.startswith(("teams/sales/", "rendered/sales/")) and "harness.lock" not in path
+        assert (("TEAM", "@acme/sales") in owners.of(path)) == is_teams, path
+
+
 def test_each_team_gets_its_agents_and_no_harness_lock(argocd: ArgoCD, tmp_path: Path) -> None:
     def sync(namespace: str, health: str) -> set[str]:
         argocd.select(f"agents-{namespace}")
@@ -116,22 +140,23 @@ def test_each_team_gets_its_agents_and_no_harness_lock(argocd: ArgoCD, tmp_path:
 
     repository = shutil.copytree(REPOSITORY / "examples/teams", tmp_path / "teams")
     commit_files(repository, {})
+    add_sales_team(repository)
     project, applications = yaml.safe_load_all(
         argocd.cluster.run_kubectl("kustomize", f"{repository}/argocd")
     )
     argocd.deploy(repository, project)
     argocd.deploy_set(applications)
-    argocd.await_generated("agents-billing", "agents-support")
-    for namespace in ("billing", "support"):
+    argocd.await_generated("agents-billing", "agents-sales", "agents-support")
+    for namespace in ("billing", "sales", "support"):
         assert sync(namespace, "Progressing") == {"PreparedRevision", "PreparedActorTemplate"}
 
     # Without its last agent, the namespace's directory has only the Harness's lock and a kustomization.
-    edit(repository / "teams/support/kustomization.yaml", "- agents.yaml\n", "")
+    edit(repository / "teams/support/kustomization.yaml", "\n- agents.yaml", " []")
     (repository / "teams/support/agents.yaml").unlink()
     assert run("render", "--offline", cwd=repository).status == 0
     commit_files(repository, {})
     assert sync("support", "Healthy") == set()
-    assert list(list_agents(argocd)) == ["invoices"]
+    assert list(list_agents(argocd)) == ["invoices", "helpdesk"]  # The second is that of the sales team.
 
 
 def test_plugin_prunes_the_last_agent_of_a_namespace(argocd: ArgoCD, tmp_path: Path) -> None:

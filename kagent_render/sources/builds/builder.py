@@ -22,6 +22,7 @@ from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import fingerprint
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.sources.builds.built import BuildError, SourceTrace
+from kagent_render.sources.builds.confinement import Confinement
 from kagent_render.sources.builds.deployers import check_scanned_files
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.helm import ChartBuild
@@ -53,6 +54,7 @@ class Builder:
         self._checkout = finder.checkout
         self._is_relevant = is_relevant
         self._output = BuildOutputReader(finder, self.diagnostics)
+        self._whole_output = BuildOutputReader(finder, self.diagnostics, every_kind=True)
 
     def leads_to_input(self, candidate: Candidate) -> bool:
         """Return whether building `candidate` may produce objects that the caller needs, such as Agents.
@@ -63,11 +65,19 @@ class Builder:
         plans = [reached.plan for reached in self._finder.descend(candidate)]
         return any(map(self._is_relevant, plans)) or any("${" in plan.path for plan in plans[1:])
 
-    def add(self, candidate: Candidate, peers: Sequence[Candidate] = (), *, listed: bool = False) -> None:
+    def add(
+        self,
+        candidate: Candidate,
+        peers: Sequence[Candidate] = (),
+        *,
+        listed: bool = False,
+        confinement: Confinement | None = None,
+    ) -> None:
         """Build `candidate`, and then any Flux Kustomizations and Argo CD Applications that it deploys.
 
         `peers` are other entry points in which to look for the ConfigMaps that hold Flux variables. If
-        `listed` is true, a failure to build `candidate` is an error even if it includes no agents.
+        `listed` is true, a failure to build `candidate` is an error even if it includes no agents. Each of
+        the builds fails if it breaks `confinement`.
         """
         seen: set[Hashable] = set()
         # Each item has a build, its peers, and the identities of the builds that led to it.
@@ -75,7 +85,11 @@ class Builder:
         while pending:
             current, context, ancestors = pending.pop(0)
             ancestors = ancestors | {current.identity}
-            documents = self.add_one(current, context, listed=listed and current is candidate)
+            documents = self.add_one(
+                current, context, listed=listed and current is candidate, confinement=confinement
+            )
+            if confinement and documents is None:
+                continue  # Its deployers may be the very objects that were refused.
             children = self._finder.children(current, documents)
             for child in children:
                 # Two parents can patch one deployer differently, and then both versions are built. But a
@@ -86,10 +100,12 @@ class Builder:
                     seen.add(version)
                     pending.append((child, (current, *children, *context), ancestors))
 
-    def add_chart(self, chart: ChartBuild, directory: str) -> None:
+    def add_chart(self, chart: ChartBuild, directory: str, confinement: Confinement | None) -> None:
         """Build the Helm chart in a directory of the repository."""
         try:
             documents = chart.run_for_locks()
+            if confinement:
+                confinement.check_objects(documents, chart.label)
         except BuildError as error:
             self.diagnostics += error.diagnostics
             documents = []
@@ -107,11 +123,17 @@ class Builder:
                 inputs=frozenset(map(self._checkout.to_project, chart.inputs)),
                 values=tuple(map(self._checkout.to_project, chart.release.values_files)),
                 chart_objects=tuple(documents),
+                confined_to=confinement.namespace if confinement else None,
             )
         )
 
     def add_one(
-        self, candidate: Candidate, context: Sequence[Candidate], *, listed: bool
+        self,
+        candidate: Candidate,
+        context: Sequence[Candidate],
+        *,
+        listed: bool,
+        confinement: Confinement | None = None,
     ) -> list[Document] | None:
         """Record the result of one build, and return its objects, or None if it failed.
 
@@ -127,12 +149,20 @@ class Builder:
         # Skip unrelated parts that cannot be built, unless that leaves nothing of a listed entry point.
         self.diagnostics += plan.omitted if listed and not plan.resources else map(as_skipped, plan.omitted)
         try:
-            documents = self._build(candidate, sources, label)
+            if confinement:
+                confinement.check_plan(plan)
+                built = self._build(candidate, sources, label, self._whole_output)
+                confinement.check_objects(built, label)
+                documents = built
+            else:
+                documents = self._build(candidate, sources, label, self._output)
         except BuildError as error:
             # A parent that transforms its resources may pass patches or variables to the deployers below it,
             # so its failure affects their agents too.
             affected = self._finder.descend(candidate) if plan.transforms else [candidate]
-            required = listed or any(self._finder.has_agents(reached.plan) for reached in affected)
+            required = (
+                listed or confinement or any(self._finder.has_agents(reached.plan) for reached in affected)
+            )
             self.diagnostics += error.diagnostics if required else map(as_skipped, error.diagnostics)
         # The plan also counts kustomizations and the deployer's own file, as they can have inline patches.
         patch_files = [file for file in plan.patches if file not in plan.rewritten and file != candidate.path]
@@ -147,11 +177,14 @@ class Builder:
                 ),
                 patches=tuple(map(self._checkout.to_project, patch_files)),
                 variable_files=tuple(sources.chosen_files),
+                confined_to=confinement.namespace if confinement else None,
             )
         )
         return documents
 
-    def _build(self, candidate: Candidate, sources: VariableSources, label: str) -> list[Document]:
+    def _build(
+        self, candidate: Candidate, sources: VariableSources, label: str, output: BuildOutputReader
+    ) -> list[Document]:
         """Return the objects that a kustomization or a deployer applies, or raise `BuildError`."""
         plan, deployer = candidate.plan, candidate.deployer
         problems = [
@@ -161,7 +194,7 @@ class Builder:
         if errors := [*plan.errors, *(problem for problem in problems if problem.is_error)]:
             raise BuildError(*errors)
         if deployer is None:
-            return self._output.read(candidate, label=label)
+            return output.read(candidate, label=label)
 
         if MARKER_PREFIX in plan.path:
             hint = "define the variable in `postBuild.substitute` of the parent Kustomization"
@@ -177,7 +210,7 @@ class Builder:
             )
         if self._finder.has_agents(plan):
             self.diagnostics += check_scanned_files(self._checkout, deployer, plan)
-        built = self._output.read(candidate, None if variables == Variables() else variables, label)
+        built = output.read(candidate, None if variables == Variables() else variables, label)
         return [document for document in map(deployer.finish, built) if not deployer.skips(document)]
 
 

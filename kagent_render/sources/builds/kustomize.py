@@ -64,6 +64,7 @@ class BuildPlan:
     Attributes:
         path: The kustomization file. It does not exist if Flux or Argo CD applies a plain directory.
         inputs: Every file that the kustomization refers to, including missing and omitted ones.
+        references: Each path that is named, as (kustomization, field, path), even if it is left out.
         resources: The files that contain complete objects.
         scanned: What Flux or Argo CD picks up from a directory that has no kustomization.
         patches: The files that may contain patches, in the order of application.
@@ -81,6 +82,7 @@ class BuildPlan:
 
     path: str
     inputs: set[str] = field(default_factory=set)
+    references: set[tuple[str, FieldPath, str]] = field(default_factory=set)
     resources: set[str] = field(default_factory=set)
     scanned: list[str] = field(default_factory=list)
     patches: list[str] = field(default_factory=list)
@@ -97,6 +99,7 @@ class BuildPlan:
     def include(self, other: BuildPlan) -> None:
         """Add the files and errors of a kustomization that this one includes."""
         self.inputs |= other.inputs
+        self.references |= other.references
         self.resources |= other.resources
         self.rewritten |= other.rewritten
         self.generated |= other.generated
@@ -290,6 +293,7 @@ class _Scanner:
             hint = "use a relative path to a file in the same Git repository"
             self._reject(at, f"`{sanitize_text(name)}` is outside the repository", hint)
         else:
+            self._plan.references.add((self._plan.path, at, path))
             return path
         return None
 
@@ -337,6 +341,7 @@ class _Scanner:
                 BuildPlan(
                     path,
                     inputs=included.inputs,
+                    references=included.references,
                     omitted=included.errors,
                     missing_paths=included.missing_paths,
                 )

@@ -32,9 +32,13 @@ from kagent_render.sources.files.parsing import may_contain_input, may_contain_v
 
 
 class BuildOutputReader:
-    """Reads the output of kustomizations, building each at most once. Warnings go into `diagnostics`."""
+    """Reads the output of kustomizations, building each at most once. Warnings go into `diagnostics`.
 
-    def __init__(self, finder: Finder, diagnostics: list[Diagnostic]) -> None:
+    With `every_kind`, it also returns the objects that the renderer does not use, such as RoleBindings.
+    """
+
+    def __init__(self, finder: Finder, diagnostics: list[Diagnostic], *, every_kind: bool = False) -> None:
+        self._every_kind = every_kind or finder.for_inventory
         self._finder = finder
         self._checkout = finder.checkout
         self._diagnostics = diagnostics
@@ -64,7 +68,7 @@ class BuildOutputReader:
 
     def is_needed(self, document: Document) -> bool:
         """Return whether the caller wants objects of this kind. The review's inventory wants all kinds."""
-        return self._finder.for_inventory or is_collected(document)
+        return self._every_kind or is_collected(document)
 
     def may_have_variables(self, plan: BuildPlan) -> bool:
         """Return whether a build's output may have a `${variable}`, from a resource or from a patch."""
@@ -76,6 +80,9 @@ class BuildOutputReader:
         """Return the needed objects and the deployers in a file, as they are written."""
         if self._finder.for_inventory:
             return self._checkout.documents(path)
+        if self._every_kind:
+            others = [document for document in self._checkout.documents(path) if not is_collected(document)]
+            return [*self._finder.parse(path).documents, *others]
         deployers = dict.fromkeys(
             candidate.deployer.document for candidate in self._finder.candidates(path) if candidate.deployer
         )
@@ -156,7 +163,7 @@ class BuildOutputReader:
                 for after in parse_built(variables.substitute(text), path)
             ]
             self._diagnostics += _check_substituted(documents, variables, self._finder.position(candidate))
-        elif self._finder.for_inventory or may_contain_input(data) or mentions_deployer(data):
+        elif self._every_kind or may_contain_input(data) or mentions_deployer(data):
             documents = parse_built(text, path)
         else:
             return []

@@ -35,6 +35,7 @@ from kagent_render.manifests.objects import (
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
 from kagent_render.sources.builds.builder import Builder, as_skipped
 from kagent_render.sources.builds.built import BuildError
+from kagent_render.sources.builds.confinement import Confinement, find_team, list_team_directories
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.helm import ChartBuild
 from kagent_render.sources.builds.kustomize import BuildPlan
@@ -85,6 +86,7 @@ class _ProjectBuild:
         self._output = checkout.to_repository(config.output)
         self._is_project = cache(lambda directory: checkout.exists(f"{directory}/{CONFIG_FILE}"))
         self._finder = Finder(checkout, files, self._is_skipped)
+        self._teams = list_team_directories(checkout, config)
         self._listed: list[Candidate] = []
         self.builder = Builder(self._finder, self._is_relevant)
         self.missing_paths: list[Diagnostic] = []
@@ -95,6 +97,8 @@ class _ProjectBuild:
         deployer_files = [path for path, parsed in self._files.items() if parsed.mentions_deployer]
         found = []
         for path in (*deployer_files, *kustomizations):
+            if find_team(path, self._teams):
+                continue  # A team's kustomization counts only through its entry point.
             found += [candidate for candidate in finder.candidates(path) if not finder.is_foreign(candidate)]
         relevant = list(filter(builder.leads_to_input, found))
         if self._config.entrypoints is None:
@@ -229,13 +233,16 @@ class _ProjectBuild:
         if path is None:
             message = f"`{entry.path}` is outside the repository"
             raise BuildError.at(position, message, hint, Reason.BUILD_UNSUPPORTED)
+        confinement = None
+        if entry.confined_to:
+            confinement = Confinement(self._checkout, entry.confined_to, self._config.namespace, self._teams)
         if entry.kind == "helm":
             release = read_listed(self._checkout, self._config, entry, position)
             label = self._checkout.to_project(path) + (
                 f" ({', '.join(entry.values)})" if entry.values else ""
             )
             chart = ChartBuild(self._checkout, release, label, lambda file: is_within(file, self._output))
-            self.builder.add_chart(chart, path)
+            self.builder.add_chart(chart, path, confinement)
             return
         file = self._checkout.find_kustomization(path) or path
         candidates = self._finder.candidates(file) if self._checkout.exists(file) else []
@@ -249,7 +256,7 @@ class _ProjectBuild:
             plan = candidate.plan
             if candidate.deployer and not (plan.resources or plan.errors or plan.omitted):
                 raise BuildError(self._finder.report_empty_path(candidate))
-            self.builder.add(candidate, candidates, listed=True)
+            self.builder.add(candidate, candidates, listed=True, confinement=confinement)
 
     def _report_unrelated(self, candidates: Iterable[Candidate]) -> Iterator[Diagnostic]:
         """Report broken kustomizations that the project does not use. Warn only if they may hide agents."""

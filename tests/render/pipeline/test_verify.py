@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from kagent_render.common.net import FetchContext
 from kagent_render.manifests.packages.package import Package
 from kagent_render.pipeline import cache
 from tests.cached import EXAMPLE_PLUGIN, cache_example_plugin, read_package
+from tests.git_repositories import commit_all
 from tests.render.pipeline.tampering import COPY, build_tampered
 from tests.render.team import edit
 from tests.running import run, tree
@@ -81,3 +83,25 @@ def test_stale_lock_is_reported_as_in_check(incident: Path) -> None:
     checked = run("check", "--offline", "-o", "json", cwd=incident)
     verified = run("verify", "--offline", "-o", "json", cwd=incident)
     assert (verified.status, verified.errors) == (checked.status, checked.errors)
+
+
+def test_base_excuses_only_the_artifacts_that_it_has(incident: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def list_errors() -> set[str]:
+        return {error["reason"] for error in run("verify", "--base=HEAD", "-o", "json", cwd=incident).errors}
+
+    commit_all(incident)
+    requests = serve(read_package(EXAMPLE_PLUGIN), monkeypatch)
+    result = run("verify", "--base=HEAD", cwd=incident)
+    assert (result.status, requests, "verified" in result.err) == (0, [], False)
+    assert run("verify", "--base=missing", cwd=incident).status == 2
+
+    edit(incident / COPY, "path: SKILL.md", "path: OTHER.md")
+    assert list_errors()
+
+    # A forger renders other content under the same pin, so that the copy matches its lock.
+    shutil.rmtree(incident / "rendered")
+    serve(build_tampered(), monkeypatch)
+    assert run("render", cwd=incident).status == 0
+    serve(read_package(EXAMPLE_PLUGIN), monkeypatch)
+    assert run("check", "--frozen", cwd=incident).status == 0
+    assert list_errors() == {"ArtifactDigestMismatch"}

@@ -9,7 +9,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kagent_review.inventory.cluster import BUILT_IN_RESOURCES, CUSTOM_GROUPS
+from kagent_review.inventory.cluster import (
+    BUILT_IN_RESOURCES,
+    CUSTOM_GROUPS,
+    RENDERED_GROUP,
+    RENDERED_RESOURCES,
+)
 from tests.cluster.definitions import upstream
 from tests.control_plane import ControlPlane
 from tests.review.access.objects import (
@@ -170,6 +175,7 @@ def summarize(result: Run) -> set[str]:
 
 def test_role_lists_what_we_read() -> None:
     listed = {group: entry["resources"] for entry in READER["rules"][:-1] for group in entry["apiGroups"]}
+    assert listed.pop(RENDERED_GROUP) == RENDERED_RESOURCES
     assert listed == BUILT_IN_RESOURCES | {group: ["*"] for group in CUSTOM_GROUPS}
 
 

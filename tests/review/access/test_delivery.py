@@ -60,8 +60,30 @@ def served(*args: str, command: str = "serve", **variables: str) -> Json:
     return files(apply=workload("kagent/kagent-apply", **container))
 
 
+def argo_with(name: str = "agents", **fields: Any) -> Json:
+    spec = {"source": {"repoURL": URL, "path": "rendered"}, **fields}
+    return files(argo=manifest("Application", f"argocd/{name}", "argoproj.io/v1alpha1", spec=spec))
+
+
+def hydrated(branch: str) -> Json:
+    hydrator = {"drySource": {"repoURL": URL, "path": "rendered"}, "syncSource": {"targetBranch": branch}}
+    return argo_with(source=None, sourceHydrator=hydrator)
+
+
+def flux_with(**fields: Any) -> Json:
+    return files(sync=flux("./rendered", **fields))
+
+
+PRUNING = {"automated": {"prune": True}}
 PLUGIN = {"name": "kagent-render"}
 FAILS = {
+    "hydrated branch": (hydrated("live"), hydrated("scratch"), "live → scratch"),
+    "boolean": (flux_with(), flux_with(suspend=True), "suspend: true"),
+    "harmless name in an unknown field": (argo_with(), argo_with(future={"timeout": 1}), "timeout: 1"),
+    "empty mapping": (argo(), argo(plugin={}), "plugin"),
+    "cluster": (argo_with(), argo_with(destination={"name": "prod"}), "prod"),
+    "no pruning": (flux_with(prune=True), flux_with(prune=False), "true → false"),
+    "renamed and manual": (argo_with(syncPolicy=PRUNING), argo_with("new"), "Application argocd/"),
     "branch": (argo(), argo(targetRevision="test"), "+ source.targetRevision: test"),
     "repository": (argo(), argo(repoURL=OTHER_URL), OTHER_URL),
     "path": (argo(), argo("other"), "rendered → other"),
@@ -97,6 +119,8 @@ FAILS = {
     "ref from a variable": (served("--ref=$(A)", A="main"), served("--ref=$(A)", A="test"), "main → test"),
 }
 PASSES = {
+    "timing": (flux_with(interval="5m"), flux_with(interval="1m", timeout="1m", prune=True)),
+    "automation": (argo_with(), argo_with(syncPolicy=PRUNING, destination={"name": "in-cluster"})),
     "rename": (argo(), argo(name="new")),
     "spelling": (argo(), argo("./rendered/", targetRevision="HEAD", repoURL=URL.removesuffix(".git"))),
     "other software": (
@@ -127,6 +151,13 @@ def test_another_source_fails_and_its_edit_is_shown(repo: Repository, name: str)
 @pytest.mark.parametrize("name", PASSES)
 def test_the_same_source_passes(repo: Repository, name: str) -> None:
     assert list_risks(repo, *PASSES[name]) == []
+
+
+def test_deployer_of_the_server_counts_without_any_agent(repo: Repository) -> None:
+    repo.write({"server/apply.yaml": served()["apply.yaml"], "sync.yaml": flux("./server")})
+    repo.commit()
+    repo.write({"sync.yaml": flux("./server", serviceAccountName="admin")})
+    assert [risk["rule"] for risk in repo.run("diff").json["risks"]] == ["source"]
 
 
 def test_server_counts_without_any_agent(repo: Repository) -> None:

@@ -7,6 +7,8 @@ on:
     types: [opened, synchronize, reopened, edited, labeled, unlabeled]
   merge_group:
     branches: [main]
+  schedule:
+  - cron: "17 5 * * *"          # verify all images and skills once a day
 permissions: {}
 jobs:
   agents:
@@ -20,6 +22,12 @@ jobs:
       with:
         fetch-depth: 0          # include the base commit
         persist-credentials: false
+    - name: Refuse links and submodules in the teams' directories
+      run: |
+        if git ls-files --stage -- teams rendered | grep -E '^(120000|160000) '; then
+          echo "::error::A symbolic link or a submodule can stop Argo CD for every team. Remove those listed above, or commit copies."
+          exit 1
+        fi
     - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
       with:
         python-version: "3.12"
@@ -27,3 +35,4 @@ jobs:
       uses: OWNER/kagent-gitops@COMMIT
       with:
         verify: true            # also run `kagent-render verify`
+        diff: ${{ github.event_name != 'schedule' }}

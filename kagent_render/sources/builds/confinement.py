@@ -1,0 +1,133 @@
+"""Keep the teams that share a project out of each other's builds. See docs/guides/teams.md.
+
+An entry point with a `namespace` is *confined*: it may define objects only there. Its owner, the platform
+team, typically writes it like this:
+
+    resources: [../../platform, ../../teams/support]
+
+A directory that it lists, and in which `spec.sources` selects nothing, is a *team directory*. Such a
+directory must be self-contained. Otherwise a team could include `../../platform` or `../billing` once more,
+with a patch that changes nothing today, and that fails as soon as the owner edits those files.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.globs import compile_filter
+from kagent_render.manifests.objects import get_field, is_collected, walk_fields
+from kagent_render.sources.builds.built import BuildError, build_diagnostic
+from kagent_render.sources.builds.deployers import find_deployers
+from kagent_render.sources.builds.kustomize import BuildPlan
+from kagent_render.sources.builds.overlays import INCLUDE_FIELDS
+from kagent_render.sources.files.checkout import Checkout, is_kustomization, is_within, resolve_path
+from kagent_render.sources.files.parsing import mentions_deployer
+
+_INHERITED_FIELDS: Final = ("configurations", "crds", "openapi", "vars")
+"""The fields that kustomize applies to a whole build, even if only one included kustomization has them."""
+
+
+@dataclass(frozen=True, slots=True)
+class Confinement:
+    """The limits of one confined entry point.
+
+    Attributes:
+        namespace: The only namespace in which it may define objects.
+        default_namespace: `spec.namespace`, which the renderer gives to objects that have none.
+        teams: The project's team directories, relative to the repository.
+    """
+
+    checkout: Checkout
+    namespace: str
+    default_namespace: str | None
+    teams: Sequence[str]
+
+    def check_plan(self, plan: BuildPlan) -> None:
+        """Raise `BuildError` if a team's kustomization reaches outside the team's directory."""
+        errors = []
+        for path, field, reached in sorted(plan.references, key=str):
+            team = find_team(path, self.teams)
+            if team and not is_within(reached, team):
+                directory, name = self.checkout.to_project(team), self.checkout.to_project(reached)
+                message = f"the team directory `{directory}` may not reach out to `{sanitize_text(name)}`"
+                hint = "remove this entry; only the entry point's own kustomization may add shared files"
+                errors.append(self._report_file(path, field, message, hint))
+        for path in sorted(filter(is_kustomization, plan.rewritten)):
+            for name in _INHERITED_FIELDS:
+                if get_field(plan.rewritten, path, 0, name) and find_team(path, self.teams):
+                    message = f"`{name}` would also apply to the objects from outside this team's directory"
+                    hint = "move it to the entry point's own kustomization"
+                    errors.append(self._report_file(path, (name,), message, hint))
+        if errors:
+            raise BuildError(*errors)
+
+    def check_objects(self, documents: Iterable[Document], label: str) -> None:
+        """Raise `BuildError` with one error for each object that the build `label` may not define."""
+        errors = []
+        for document in documents:
+            ref = document.ref
+            title = sanitize_text(f"{ref.kind} `{ref.name}`")
+            namespace = ref.namespace or (self.default_namespace if is_collected(document) else None)
+            is_teams = find_team(self.checkout.to_repository(document.path), self.teams)
+            if is_teams and mentions_deployer(ref.api_version.encode()):
+                message = f"a team's directory may not define {title}, which could deploy anyone's files"
+                errors.append(_report(document, ("kind",), message, "move it out of the team's directory"))
+            # A deployer lives in the namespace of Flux or Argo CD. What it deploys is checked in its turn.
+            elif namespace not in (None, self.namespace) and not find_deployers(document):
+                message = (
+                    f"{title} is in the namespace `{sanitize_text(str(namespace))}`, but the entry point"
+                    f" `{label}` may define objects only in `{self.namespace}`"
+                )
+                hint = f"remove the object, or make the build put it into `{self.namespace}`"
+                errors.append(_report(document, ("metadata", "namespace"), message, hint))
+        if errors:
+            raise BuildError(*errors)
+
+    def _report_file(self, path: str, field: FieldPath, message: str, hint: str) -> Diagnostic:
+        documents = self.checkout.documents(path)
+        position = (
+            documents[0].position(field)
+            if documents
+            else SourcePosition(self.checkout.to_project(path), 1, 1)
+        )
+        return build_diagnostic(Reason.ENTRY_POINT_ESCAPED, position, message, hint)
+
+
+def list_team_directories(checkout: Checkout, config: RenderConfig) -> list[str]:
+    """Return the team directories of a project, relative to the repository."""
+    sources, teams = compile_filter(config.sources), []
+    for entry in config.entrypoints or ():
+        start = resolve_path(checkout.project_path, entry.path)
+        if not entry.confined_to or entry.kind != "kustomize" or start is None:
+            continue
+        for kustomization in checkout.documents(checkout.find_kustomization(start) or start):
+            for path in _list_included(checkout, kustomization):
+                is_own_directory = is_within(path, checkout.project_path) and not checkout.exists(path)
+                if is_own_directory and not sources.may_match_below(checkout.to_project(path)):
+                    teams.append(path)
+    return teams
+
+
+def find_team(path: str, teams: Iterable[str]) -> str | None:
+    """Return the team directory that holds a path, if any."""
+    return next((team for team in teams if is_within(path, team)), None)
+
+
+def _list_included(checkout: Checkout, kustomization: Document) -> Iterator[str]:
+    """Yield the repository path of each of a kustomization's resources and components."""
+    directory = posixpath.dirname(checkout.to_repository(kustomization.path))
+    for field, name in walk_fields(kustomization.value):
+        if str(field[0]).casefold() in INCLUDE_FIELDS and (path := resolve_path(directory, name)) is not None:
+            yield path
+
+
+def _report(document: Document, field: FieldPath, message: str, hint: str) -> Diagnostic:
+    return build_diagnostic(Reason.ENTRY_POINT_ESCAPED, document.position(field), message, hint)

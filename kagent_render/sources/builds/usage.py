@@ -1,0 +1,95 @@
+"""Tell the files that a project uses or deploys from those that merely lie in its directory.
+
+A forgotten `teams/support/preview/kustomization.yaml` may patch the rendered output. If nothing deploys it,
+it changes nothing, and it must not fail the pull request of another team whose agent its patch would match.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
+from functools import cached_property
+
+from kagent_render.common.fs import CONFIG_FILE
+from kagent_render.manifests.config import RenderConfig
+from kagent_render.manifests.globs import compile_filter
+from kagent_render.manifests.objects import walk_fields
+from kagent_render.manifests.paths import parent_paths
+from kagent_render.sources.builds.confinement import find_team, list_team_directories
+from kagent_render.sources.builds.entrypoints import Finder
+from kagent_render.sources.files.checkout import Checkout, is_kustomization, is_within
+from kagent_render.sources.files.parsing import mentions_deployer
+
+
+class FileUsage:
+    """Follows the builds of a repository, but only when asked. Paths are relative to the repository."""
+
+    def __init__(self, checkout: Checkout, config: RenderConfig) -> None:
+        self._checkout, self._config = checkout, config
+        self._teams = list_team_directories(checkout, config)
+        self._output = checkout.to_repository(config.output)
+        self._finder = Finder(checkout, {}, lambda path: is_within(path, self._output))
+
+    def is_used(self, kustomization: str) -> bool:
+        """Return whether the project selects a kustomization, or something may deploy it."""
+        if self._is_root(kustomization):
+            return True
+        return any(kustomization in inputs and self._is_root(path) for path, inputs in self._builds.items())
+
+    def list_unused_team_files(self) -> set[str]:
+        """Return the files in team directories that nothing outside those directories builds or deploys."""
+        unused = set()
+        for team in self._teams:
+            files = self._checkout.files(team)
+            # A nested project has its own rules for what it reads.
+            if not any(posixpath.basename(path) == CONFIG_FILE for path in files):
+                unused.update(path for path in files if not self._is_named(path))
+        return unused.difference(*self._builds.values()) if unused else set()
+
+    def _is_root(self, path: str) -> bool:
+        """Return whether a file is a deployer, or a kustomization that counts even if nothing includes it."""
+        if not is_kustomization(path) or not is_within(path, self._checkout.project_path):
+            return True
+        # The file may also be called `Kustomization`, which no pattern for YAML files matches.
+        name = self._checkout.to_project(path)
+        sources = compile_filter(self._config.sources)
+        return sources.matches(name) or sources.matches(f"{name}.yaml") or self._is_named(path)
+
+    def _is_named(self, path: str) -> bool:
+        """Return whether an entry point or a deployer names a file, or a directory above it."""
+        names = (path, *parent_paths(path))
+        return any(fnmatchcase(name, pattern) for pattern in self._patterns for name in names)
+
+    @cached_property
+    def _builds(self) -> dict[str, set[str]]:
+        """The files that each kustomization or deployer outside the team directories reads, by its path."""
+        builds: dict[str, set[str]] = {}
+        for path in self._finder.build_files:
+            if not is_within(path, self._output) and not find_team(path, self._teams):
+                builds[path] = set().union(*map(self._finder.reach, self._finder.candidates(path)))
+        return builds
+
+    @cached_property
+    def _patterns(self) -> set[str]:
+        """The paths in entry points and deployers, including patterns such as a generator's."""
+        patterns: set[str] = set()
+        for entry in (*(self._config.entrypoints or ()), *self._config.remote_charts):
+            patterns.update(map(self._checkout.to_repository, (entry.path, *entry.values)))
+        for path in self._builds:
+            for document in self._checkout.documents(path):
+                if mentions_deployer(document.ref.api_version.encode()):
+                    patterns.update(_list_path_patterns(document.value))
+        return patterns
+
+
+def _list_path_patterns(deployer: object) -> Iterator[str]:
+    """Yield the paths in a Flux or Argo CD object, such as `apps/*` for `./apps/{{name}}`."""
+    for field, text in walk_fields(deployer):
+        is_path = not {"path", "chart", "valueFiles", "valuesFiles"}.isdisjoint(field[-2:])
+        # A path that is only a placeholder would match everything. The generator has the real pattern.
+        if is_path and not re.fullmatch(r"{{[^{}]*}}", text):
+            # `$values/` stands for the top of the repository in an Application with several sources.
+            pattern = re.sub(r"{{[^{}]*}}|\$\{[^}]*\}", "*", re.sub(r"^\$\w+/", "", text))
+            yield posixpath.normpath(f"/{pattern}").lstrip("/")
