@@ -85,7 +85,12 @@ def test_team_cannot_replace_the_harness_with_a_copy(repo: Repository) -> None:
 IN_BILLING = """metadata:
   namespace: billing
   annotations: {internal.config.kubernetes.io/helm-generated: "true"}"""
+SKILL = {
+    "git": {"url": "https://git.example.com/agents.git", "commit": "0" * 40},
+    "path": "teams/billing/greet",
+}
 ESCAPES = {
+    "other team's skill": {AGENTS: f"{MODEL}---\n{AGENT}  skills: [{{name: greet, source: {SKILL}}}]\n"},
     "model": with_manifest(MODEL.replace("metadata:", IN_BILLING)),
     "other kind": with_manifest(f"apiVersion: v1\nkind: Service\n{IN_BILLING}\n  name: tools\n"),
     "deployer": with_manifest(yaml.safe_dump(flux("./platform"))),

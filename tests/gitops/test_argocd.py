@@ -123,7 +123,7 @@ def add_sales_team(repository: Path) -> None:
     for block in code_blocks(checklist):
         if block.language == "diff":
             file = repository / block.path
-            file.write_text(apply_diff(file.read_text(), block.text))
+            file.write_text(apply_diff(file, block.text))
         for command in re.findall(r"(?m)^\$ (.*)", block.text):
             subprocess.run(["bash", "-c", command], cwd=repository, env=environment, check=True)
     owners = CodeOwners((repository / ".github/CODEOWNERS").read_text())

@@ -23,6 +23,7 @@ from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.globs import compile_filter
+from kagent_render.manifests.hub import SAME_COMMIT
 from kagent_render.manifests.objects import get_field, is_collected, walk_fields
 from kagent_render.sources.builds.built import BuildError, build_diagnostic
 from kagent_render.sources.builds.deployers import find_deployers
@@ -76,8 +77,10 @@ class Confinement:
             ref = document.ref
             title = sanitize_text(f"{ref.kind} `{ref.name}`")
             namespace = ref.namespace or (self.default_namespace if is_collected(document) else None)
-            is_teams = find_team(self.checkout.to_repository(document.path), self.teams)
-            if is_teams and mentions_deployer(ref.api_version.encode()):
+            team = find_team(self.checkout.to_repository(document.path), self.teams)
+            if team:
+                errors += self._check_skills(document, team)
+            if team and mentions_deployer(ref.api_version.encode()):
                 message = f"a team's directory may not define {title}, which could deploy anyone's files"
                 errors.append(_report(document, ("kind",), message, "move it out of the team's directory"))
             # A deployer lives in the namespace of Flux or Argo CD. What it deploys is checked in its turn.
@@ -90,6 +93,17 @@ class Confinement:
                 errors.append(_report(document, ("metadata", "namespace"), message, hint))
         if errors:
             raise BuildError(*errors)
+
+    def _check_skills(self, document: Document, team: str) -> Iterator[Diagnostic]:
+        """Refuse an unpinned skill from another team's directory. Its owner could no longer edit it alone."""
+        for field, text in walk_fields(document.value):
+            if field[-2:] != ("git", "commit") or text != SAME_COMMIT:
+                continue
+            at = (*field[:-2], "path")
+            path = resolve_path("", str(get_field(document.value, *at)).lstrip("/"))
+            if path and find_team(path, self.teams) not in (None, team):
+                message = f"`{sanitize_text(path)}` is in another team's directory"
+                yield _report(document, at, message, "copy the skill, or pin it to a commit")
 
     def _report_file(self, path: str, field: FieldPath, message: str, hint: str) -> Diagnostic:
         documents = self.checkout.documents(path)
