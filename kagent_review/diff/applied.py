@@ -52,7 +52,7 @@ def compare_applied(
 ) -> AppliedDrift:
     """Compare the rendered agents of one environment with the result of `Kubectl.read_rendered`."""
     remaining = {document.ref: document for documents in applied.values() for document in documents}
-    subjects, findings, unchanged = [], [], 0
+    unchanged = 0
     drifted: list[tuple[str, list[_Difference]]] = []
     for pair, agent in _list_expected(side, environment).items():
         objects = list(_read_objects(agent))
@@ -73,6 +73,8 @@ def compare_applied(
             text = f"is at revision {_recompute_revision(document)}, and Git does not produce this agent"
             drifted.append((_name_agent(document), [_Difference(ChangeKind.ADDED, document, text)]))
 
+    subjects = []
+    findings: list[Finding] = []
     for name, differences in drifted:
         subjects.append(_make_subject(name, differences))
         findings += (

@@ -129,6 +129,12 @@ def test_any_entry_point_can_be_confined(tmp_path: Path, entry: dict[str, Any]) 
     assert "`support`" in error["message"]
 
 
+@pytest.mark.parametrize("resource", ["https://example.com/agents.yaml", "missing.yaml"])
+def test_broken_team_directory_is_not_skipped(repo: Repository, resource: str) -> None:
+    repo.write(overlay(resources=[resource]))
+    assert [path for _, path in repo.findings()] == [OVERLAY]
+
+
 def test_remote_chart_cannot_pretend_to_be_confined(repo: Repository) -> None:
     entry = {"helm": {"chart": "oci://example.com/agents"}, "namespace": "support"}
     repo.write({"kagent-render.yaml": config(entrypoints=[entry])})

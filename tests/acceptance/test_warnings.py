@@ -25,7 +25,11 @@ def test_each_hint_can_be_pasted_and_changes_no_output(project: Project) -> None
     before, entries = tree(project.root / "rendered"), list[Any]()
     for _ in range(5):
         result = run("render", "--offline", "--strict", cwd=project.root)
-        (line,) = (line for line in result.err.splitlines() if "- {reason:" in line)
+        (line,) = (
+            line.replace("EXPLAIN WHY", "It is public.")
+            for line in result.err.splitlines()
+            if "- {reason:" in line
+        )
         entries += yaml.safe_load(line)
         project.edit(CONFIG, "spec.accept", entries)
     project.render("--strict")

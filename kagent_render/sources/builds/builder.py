@@ -147,7 +147,8 @@ class Builder:
         self.consumed |= plan.inputs
         documents: list[Document] | None = None
         # Skip unrelated parts that cannot be built, unless that leaves nothing of a listed entry point.
-        self.diagnostics += plan.omitted if listed and not plan.resources else map(as_skipped, plan.omitted)
+        needs_all = confinement or (listed and not plan.resources)
+        self.diagnostics += plan.omitted if needs_all else map(as_skipped, plan.omitted)
         try:
             if confinement:
                 confinement.check_plan(plan)

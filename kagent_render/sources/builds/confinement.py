@@ -52,8 +52,9 @@ class Confinement:
     teams: Sequence[str]
 
     def check_plan(self, plan: BuildPlan) -> None:
-        """Raise `BuildError` if a team's kustomization reaches outside the team's directory."""
-        errors = []
+        """Raise `BuildError` if a part cannot be built, or if a team reaches outside its directory."""
+        # Other builds skip a broken or remote part. Here, it could define anything, or be a whole team.
+        errors = list(plan.omitted)
         for path, field, reached in sorted(plan.references, key=str):
             team = find_team(path, self.teams)
             if team and not is_within(reached, team):
@@ -72,7 +73,7 @@ class Confinement:
 
     def check_objects(self, documents: Iterable[Document], label: str) -> None:
         """Raise `BuildError` with one error for each object that the build `label` may not define."""
-        errors = []
+        errors: list[Diagnostic] = []
         for document in documents:
             ref = document.ref
             title = sanitize_text(f"{ref.kind} `{ref.name}`")

@@ -40,7 +40,7 @@ class FileUsage:
 
     def list_unused_team_files(self) -> set[str]:
         """Return the files in team directories that nothing outside those directories builds or deploys."""
-        unused = set()
+        unused: set[str] = set()
         for team in self._teams:
             files = self._checkout.files(team)
             # A nested project has its own rules for what it reads.
