@@ -32,7 +32,8 @@ def waiting_files(directory: Path, _: Size) -> Iterator[Result]:
     image = png().ljust(MAX_FILE_BYTES, b"\0")
     text = "x" * (MAX_INPUT_BYTES - 8192)
     for transport, open_stream in ("HTTP", _stream_over_http), ("gRPC", _stream_over_grpc):
-        flags = "--repo=repo", "--secrets=secrets.yaml", "--max-actors=1"
+        # All turns must still be waiting when the memory is read.
+        flags = "--queue-timeout=15m", "--repo=repo", "--secrets=secrets.yaml", "--max-actors=1"
         shipped = ShippedSettings(directory / transport)
         with (
             commit_assistant(directory / transport) as assistant,
@@ -64,7 +65,8 @@ def _stream_over_http(
     response = streams.enter_context(http.stream("POST", f"{url}/message:stream", json=body))
     lines = response.raise_for_status().iter_lines()
     streams.callback(list, [lines])  # Dropping the iterator would close the stream.
-    if "task" not in json.loads(next(lines).removeprefix("data: ")):
+    first_event = next(line for line in lines if line.startswith("data: "))  # Keep-alives can precede it.
+    if "task" not in json.loads(first_event.removeprefix("data: ")):
         raise RuntimeError("the message was refused")
 
 
