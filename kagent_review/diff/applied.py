@@ -10,7 +10,9 @@ difference, because it grants nothing. A template or skill that no lock names ne
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cache, partial
 from typing import NamedTuple
 
 from kagent_render.common.diagnostics.model import PairRef
@@ -21,6 +23,7 @@ from kagent_render.compiler.lock.io import KIND, compute_revision
 from kagent_render.manifests.config import config_path
 from kagent_render.manifests.objects import get_field
 from kagent_render.pipeline.status import AgentResult
+from kagent_review.access.environments import Environment
 from kagent_review.access.evaluation import Access, is_rendered
 from kagent_review.access.findings import Fact, Finding
 from kagent_review.access.names import Located
@@ -87,19 +90,45 @@ def _list_expected(side: Side, environment: Access) -> dict[PairRef, AgentResult
     """Return the rendered agents in Git, except those that belong only to other environments."""
     here = _identify_agents([environment])
     anywhere = _identify_agents(side.access)
+    list_destinations = cache(partial(_list_destinations, side))
     expected: dict[PairRef, AgentResult] = {}
     for path, project in side.projects.items():
         if project.compilation is None or not is_rendered(project.opened):
             continue
+        config = config_path(path)
+        # If production defines one of staging's agents, then a team that only staging has is not here either.
+        elsewhere = {identity[1:] for identity in anywhere - here if identity[0] == config}
+        is_replaced = any(identity[1:] in elsewhere for identity in here)
+        output = posixpath.join(path, project.compilation.config.output)
         for agent in project.compilation.agents:
             if not isinstance(agent.ref, PairRef) or agent.lock is None:
                 continue
-            identity = config_path(path), agent.ref.namespace, agent.ref.template
-            if identity in here:
-                expected[agent.ref] = agent
-            elif identity not in anywhere:
+            identity = config, agent.ref.namespace, agent.ref.template
+            if destinations := list_destinations(path, f"{output}/{agent.ref.namespace}"):
+                if environment.environment in destinations:
+                    expected[agent.ref] = agent
+            elif not is_replaced and (identity in here or identity not in anywhere):
                 expected.setdefault(agent.ref, agent)
     return expected
+
+
+def _list_destinations(side: Side, project: str, output: str) -> list[Environment]:
+    """Return the environments that sync a directory of output, or none if that does not tell them apart."""
+    destinations = []
+    for access in side.access:
+        delivery = access.environment.delivery
+        if delivery is None:
+            continue
+        own = {*access.environment.sources, *(source.definition for source in access.environment.stacks)}
+        # An Application may be kept in one cluster and deploy to another. Where its build goes decides.
+        for other in side.access:
+            foreign = other.environment.stacks.keys() - access.environment.stacks.keys()
+            own -= {source.definition for source in foreign}
+        if any(
+            delivery.syncs(deployer, project, output) for deployer in delivery.deployers if deployer in own
+        ):
+            destinations.append(access.environment)
+    return destinations if len(destinations) < len(side.access) else []
 
 
 def _identify_agents(environments: Sequence[Access]) -> set[tuple[str, str, str]]:

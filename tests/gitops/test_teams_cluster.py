@@ -114,6 +114,26 @@ def test_only_the_chosen_environment_counts(cluster: Cluster, tmp_path: Path) ->
     (risk,) = audit(cluster, tmp_path, "--environment=dev/namespaces/billing", "-o", "json").json["risks"]
     assert risk["agents"] == ["support/helpdesk"]
 
+    # Now only dev has this team, so its agent is an extra one in production.
+    edit(tmp_path / "dev/teams/support/agents.yaml", "Avoid", "Answer")
+    edit(tmp_path / "prod/kagent-render.yaml", "- {kustomize: namespaces/support", "#")
+    for directory in ("namespaces", "teams", "rendered"):
+        shutil.rmtree(tmp_path / "prod" / directory / "support")
+    (risk,) = audit(cluster, tmp_path, "--environment=prod/namespaces/billing", "-o", "json").json["risks"]
+    assert risk["agents"] == ["support/helpdesk"]
+
+
+def test_namespace_that_is_synced_to_another_cluster_is_extra(cluster: Cluster, repo: Repository) -> None:
+    shutil.rmtree(repo.path / "argocd")
+    for team, destination in (("billing", "east"), ("support", "west")):
+        source = {"repoURL": "https://git.example.com/agents.git", "path": f"rendered/{team}"}
+        spec = {"source": source, "destination": {"name": destination}}
+        repo.write(
+            {f"{team}.yaml": manifest("Application", f"argocd/{team}", "argoproj.io/v1alpha1", spec=spec)}
+        )
+    review = audit(cluster, repo.path, "--environment=east from billing.yaml (billing)", "-o", "json").json
+    assert [risk["agents"] for risk in review["risks"]] == [["support/helpdesk"]]
+
 
 def test_skills_survive_the_api_server(cluster: Cluster, tmp_path: Path) -> None:
     commit_all(shutil.copytree(REPOSITORY / "examples/incident", tmp_path / "incident"))
