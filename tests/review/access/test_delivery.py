@@ -78,6 +78,7 @@ PRUNING = {"automated": {"prune": True}}
 PLUGIN = {"name": "kagent-render"}
 FAILS = {
     "hydrated branch": (hydrated("live"), hydrated("scratch"), "live → scratch"),
+    "second deployer": (argo(), {"new.yaml": argo(name="new", plugin={"name": "sed"})["argo.yaml"]}, "sed"),
     "boolean": (flux_with(), flux_with(suspend=True), "suspend: true"),
     "harmless name in an unknown field": (argo_with(), argo_with(future={"timeout": 1}), "timeout: 1"),
     "empty mapping": (argo(), argo(plugin={}), "plugin"),
