@@ -33,15 +33,15 @@ def open_baseline(project: OpenedProject, options: RunOptions) -> OpenedProject 
 
 
 def list_unchanged_sources(project: OpenedProject, base: OpenedProject) -> set[str]:
-    """Return the `source_key` of each artifact that all of its agents had already locked in `base`."""
+    """Return the `source_key` of each artifact that every lock describes as some lock in `base` did."""
+    # It does not matter which agent had it, or a lost source would keep the platform from renaming a Harness.
     before, unchanged, changed = _read_artifacts(base), set(), set()
-    for pair, artifacts in _read_artifacts(project).items():
-        for artifact in artifacts:
-            key = identity_key(dict(artifact.source))
-            if artifact in before.get(pair, ()):
-                unchanged.add(key)
-            else:
-                changed.add(key)
+    for artifact in _read_artifacts(project):
+        key = identity_key(dict(artifact.source))
+        if artifact in before:
+            unchanged.add(key)
+        else:
+            changed.add(key)
     return unchanged - changed
 
 
@@ -52,12 +52,12 @@ def trust_output(project: OpenedProject, options: RunOptions) -> RunOptions:
     return replace(options, refresh=False, offline=offline, allows_unreachable=True)
 
 
-def _read_artifacts(project: OpenedProject) -> dict[PairRef, tuple[LockedArtifact, ...]]:
+def _read_artifacts(project: OpenedProject) -> list[LockedArtifact]:
     assert project.config is not None
-    artifacts = {}
+    artifacts: list[LockedArtifact] = []
     with open_output(project, project.config.output) as output:
         for ref, path in find_locks(output):
             lock = read_lock(output.read(path, MAX_LOCK_BYTES), path)
             if isinstance(ref, PairRef) and isinstance(lock, Lock):
-                artifacts[ref] = lock.artifacts
+                artifacts += lock.artifacts
     return artifacts

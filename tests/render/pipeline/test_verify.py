@@ -105,3 +105,12 @@ def test_base_excuses_only_the_artifacts_that_it_has(incident: Path, monkeypatch
     serve(read_package(EXAMPLE_PLUGIN), monkeypatch)
     assert run("check", "--frozen", cwd=incident).status == 0
     assert list_errors() == {"ArtifactDigestMismatch"}
+
+
+def test_base_excuses_an_artifact_that_only_moved(incident: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    commit_all(incident)
+    for path in (incident / "agents").iterdir():
+        path.write_text(path.read_text().replace("python-runtime", "renamed"))
+    assert run("render", "--offline", cwd=incident).status == 0
+    requests = serve(read_package(EXAMPLE_PLUGIN), monkeypatch)
+    assert (run("verify", "--base=HEAD", cwd=incident).status, requests) == (0, [])
