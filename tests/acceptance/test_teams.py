@@ -93,6 +93,12 @@ ESCAPES = {
     "other team's skill": {AGENTS: f"{MODEL}---\n{AGENT}  skills: [{{name: greet, source: {SKILL}}}]\n"},
     "model": with_manifest(MODEL.replace("metadata:", IN_BILLING)),
     "other kind": with_manifest(f"apiVersion: v1\nkind: Service\n{IN_BILLING}\n  name: tools\n"),
+    "cluster-scoped": with_manifest(
+        "{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: tools}}"
+    ),
+    "other Namespace": with_manifest(
+        f"apiVersion: v1\nkind: Namespace\n{IN_BILLING.replace('namespace:', 'name:')}"
+    ),
     "deployer": with_manifest(yaml.safe_dump(flux("./platform"))),
     "platform's base": overlay(resources=["agents.yaml", "../../platform"], nameSuffix="-mine"),
     "other team": overlay(resources=["../billing"]),
@@ -125,7 +131,7 @@ def test_any_entry_point_can_be_confined(tmp_path: Path, entry: dict[str, Any]) 
     repo.write({"kagent-render.yaml": config(entrypoints=[entry | {"namespace": "support"}])})
     (error,) = repo.run("check").errors
     assert (error["reason"], Path(error["source"]["path"]).name) == ("EntryPointEscaped", "model.yaml")
-    assert "`billing`" in error["message"]
+    assert "ModelConfig `model` is in the namespace `billing`" in error["message"]
     assert "`support`" in error["message"]
 
 
@@ -187,6 +193,17 @@ def test_overlay_counts_once_it_is_deployed(repo: Repository, path: str) -> None
         repo.write({"deploy/kustomization.yaml": {"resources": ["../teams/support/preview"]}})
     rename_invoices(repo)
     assert repo.findings() == [("OverlayUnsupported", *PREVIEW)]
+
+
+@pytest.mark.parametrize("is_deployed", [True, False], ids=["Flux", "plugin"])
+def test_deployer_of_the_top_directory(repo: Repository, is_deployed: bool) -> None:
+    plugin = application()
+    plugin["spec"]["source"] |= {"path": ".", "plugin": {"name": "kagent-render"}}
+    # Flux finds this overlay, because no directory above it has a kustomization.
+    path, (preview,) = "drafts/support/preview/kustomization.yaml", PREVIEW.values()
+    repo.write({path: preview, "argocd/applications.yaml": flux("./") if is_deployed else plugin})
+    rename_invoices(repo)
+    assert (("OverlayUnsupported", path) in repo.findings()) == is_deployed
 
 
 def test_change_to_the_harness_needs_the_platform(repo: Repository) -> None:

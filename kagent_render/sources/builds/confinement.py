@@ -60,7 +60,10 @@ class Confinement:
             if team and not is_within(reached, team):
                 directory, name = self.checkout.to_project(team), self.checkout.to_project(reached)
                 message = f"the team directory `{directory}` may not reach out to `{sanitize_text(name)}`"
-                hint = "remove this entry; only the entry point's own kustomization may add shared files"
+                hint = (
+                    "list shared files in the entry point's own kustomization;"
+                    " if this directory is not a team's, add it to `spec.sources`"
+                )
                 errors.append(self._report_file(path, field, message, hint))
         for path in sorted(filter(is_kustomization, plan.rewritten)):
             for name in _INHERITED_FIELDS:
@@ -76,14 +79,23 @@ class Confinement:
         errors: list[Diagnostic] = []
         for document in documents:
             ref = document.ref
-            title = sanitize_text(f"{ref.kind} `{ref.name}`")
-            namespace = ref.namespace or (self.default_namespace if is_collected(document) else None)
+            title = f"{sanitize_text(ref.kind)} `{sanitize_text(str(ref.name))}`"
+            namespace = self._find_namespace(document)
             team = find_team(self.checkout.to_repository(document.path), self.teams)
             if team:
                 errors += self._check_skills(document, team)
             if team and mentions_deployer(ref.api_version.encode()):
                 message = f"a team's directory may not define {title}, which could deploy anyone's files"
                 errors.append(_report(document, ("kind",), message, "move it out of the team's directory"))
+            # A ClusterRoleBinding, for example, changes what the review finds for another team's agents.
+            elif team and namespace is None:
+                message = (
+                    f"{title} has no namespace, but this team may define objects only in `{self.namespace}`"
+                )
+                hint = (
+                    "give it that namespace or, if it is cluster-scoped, move it out of the team's directory"
+                )
+                errors.append(_report(document, ("kind",), message, hint))
             # A deployer lives in the namespace of Flux or Argo CD. What it deploys is checked in its turn.
             elif namespace not in (None, self.namespace) and not find_deployers(document):
                 message = (
@@ -94,6 +106,13 @@ class Confinement:
                 errors.append(_report(document, ("metadata", "namespace"), message, hint))
         if errors:
             raise BuildError(*errors)
+
+    def _find_namespace(self, document: Document) -> str | None:
+        """Return the namespace that an object belongs to. A Namespace belongs to itself."""
+        ref = document.ref
+        if (ref.group, ref.kind) == ("", "Namespace"):
+            return ref.name
+        return ref.namespace or (self.default_namespace if is_collected(document) else None)
 
     def _check_skills(self, document: Document, team: str) -> Iterator[Diagnostic]:
         """Refuse an unpinned skill from another team's directory. Its owner could no longer edit it alone."""

@@ -15,7 +15,7 @@ from functools import cached_property
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.globs import compile_filter
-from kagent_render.manifests.objects import walk_fields
+from kagent_render.manifests.objects import get_field, walk_fields
 from kagent_render.manifests.paths import parent_paths
 from kagent_render.sources.builds.confinement import find_team, list_team_directories
 from kagent_render.sources.builds.entrypoints import Finder
@@ -59,7 +59,9 @@ class FileUsage:
 
     def _is_named(self, path: str) -> bool:
         """Return whether an entry point or a deployer names a file, or a directory above it."""
-        names = (path, *parent_paths(path))
+        # `path: .` is usual for our Argo CD plugin, and for an application from another repository. Neither
+        # deploys every subdirectory. If Flux does, `_builds` has those files.
+        names = (path, posixpath.dirname(path), *filter(None, parent_paths(path)))
         return any(fnmatchcase(name, pattern) for pattern in self._patterns for name in names)
 
     @cached_property
@@ -92,4 +94,6 @@ def _list_path_patterns(deployer: object) -> Iterator[str]:
         if is_path and not re.fullmatch(r"{{[^{}]*}}", text):
             # `$values/` stands for the top of the repository in an Application with several sources.
             pattern = re.sub(r"{{[^{}]*}}|\$\{[^}]*\}", "*", re.sub(r"^\$\w+/", "", text))
+            if get_field(deployer, *field[:-1], "directory", "recurse"):
+                pattern += "/*"
             yield posixpath.normpath(f"/{pattern}").lstrip("/")
