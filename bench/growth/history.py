@@ -19,9 +19,9 @@ from sqlalchemy import Connection
 from bench.growth.results import Result, Size, alternate, ratio_result
 from bench.repository import FIRST_AGENT
 from bench.server import run_server
-from kagent_apply import Client
 from kagent_apply.store.sql import open_store
 from tests import postgresql
+from tests.apply.shipped import ShippedSettings
 from tests.apply.store.large_history import copy_conversation
 from tests.ports import free_port
 
@@ -47,15 +47,18 @@ def history(directory: Path, size: Size) -> Iterator[Result]:
 def _serving(directory: Path, conversations: int) -> Iterator[Callable[[], float]]:
     """Run a server with its own PostgreSQL, and yield a function that measures one burst."""
     a2a, probes = (f"127.0.0.1:{free_port()}" for _ in range(2))
-    with postgresql.running() as database, httpx.Client(trust_env=False, timeout=300) as http:
+    shipped = ShippedSettings(directory)
+    http = httpx.Client(trust_env=False, timeout=300, verify=shipped.ssl_context(), headers=shipped.headers)
+    with postgresql.running() as database, http:
         url = database.fresh_database()
-        flags = "--store", url, "--http-listen", a2a, "--metrics-listen", probes
+        flags = [*shipped.flags, "--store", url, "--http-listen", a2a, "--metrics-listen", probes]
+        flags.append("--queue-timeout=15m")  # The whole burst waits for a few workers.
         # The idle timeout is Substrate's default.
         with run_server(directory, *flags, "--max-actors", str(WORKERS), "--idle-timeout", "10") as server:
             namespace, _, agent = FIRST_AGENT
-            send = partial(_send, http, f"http://{a2a}/agents/{namespace}/{agent}/message:send")
+            send = partial(_send, http, f"https://{a2a}/agents/{namespace}/{agent}/message:send")
             first = send()
-            with Client(server.address) as client:
+            with shipped.client(server.address) as client:
                 while client.list_instances(active=True).agent_instances[0].id == first:
                     send()  # Soon, one of these pauses the first conversation.
             with closing(open_store(url)) as store:

@@ -52,7 +52,9 @@ _SAMPLES = {
         ('agents{state="serving"}', "1x45", "1x45"),
     ],
     "TasksFailing": [
-        ('tasks_total{state="FAILED"}', "0+5x45", "0+1x45"),
+        # Neither reason is enough by itself. The second is new, or else old with one failed scrape.
+        ('tasks_total{state="FAILED", reason="steady"}', "0+2x45", "0+1x45"),
+        ('tasks_total{state="FAILED", reason="burst"}', "_x43 20x2", "20x34 stale 20x9"),
         ('tasks_total{state="COMPLETED"}', "0+10x45", "0+10x45"),
     ],
     "LongWaitForWorker": [("longest_wait_seconds", f"0x43 {_QUEUE_SECONDS - 2} 0", "2x45")],

@@ -6,10 +6,11 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from kagent_apply import RequestError
+from kagent_apply import Client, RequestError
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
-from tests.apply.checkpoints.harness import MEMBERS, connect
+from tests.apply.checkpoints.harness import MEMBERS
 from tests.apply.e2e.client import until
+from tests.apply.e2e.conftest import token
 from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_server
 from tests.apply.revisions.harness import NAMESPACE
 
@@ -25,7 +26,7 @@ class Deployment:
     def start(self) -> None:
         self.server.address = ""  # A new port avoids gRPC's delay before it reconnects.
         self.server.start()
-        self.client = connect(self.server.address, self.server.directory)
+        self.client = Client(self.server.address, token=token(0), tls_ca=self.server.ca_file)
 
     def is_killed(self, step: int, request: Callable[[], object]) -> bool:
         """Kill and restart the server after `step` steps. Return False if the request has fewer steps."""

@@ -19,6 +19,7 @@ from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file
 from tests.apply.e2e.fork_server import ForkServer, KillableServer
 from tests.apply.revisions.harness import NAMESPACE
+from tests.apply.shipped import ShippedSettings
 
 __all__ = ["forking"]
 
@@ -28,14 +29,15 @@ pytestmark = pytest.mark.process
 @pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=[pytest.mark.server, pytest.mark.long])])
 def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Path) -> Iterator[Deployment]:
     upstream = agents.upstream(tmp_path / "repository")
-    settings = {
+    shipped = ShippedSettings(tmp_path)
+    settings = shipped.values | {
         "repo": str(upstream.directory),
         "ref": "main",
         "tokens": str(tokens_file(tmp_path / "tokens", 1)),
     }
     if request.param == "postgresql":
         settings["store"] = request.getfixturevalue("postgresql_server").fresh_database()
-    running = Deployment(KillableServer(forking, tmp_path, settings))
+    running = Deployment(KillableServer(forking, tmp_path, settings, ca_file=shipped.ca_file))
     try:
         yield running
         delete_everything(running.client)

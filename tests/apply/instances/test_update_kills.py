@@ -22,6 +22,7 @@ from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file
 from tests.apply.e2e.fork_server import ForkServer, KillableServer
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, read
+from tests.apply.shipped import ShippedSettings
 from tests.apply.store.conftest import BOTH
 
 __all__ = ["forking"]
@@ -32,7 +33,8 @@ pytestmark = pytest.mark.process
 @pytest.fixture(params=BOTH)
 def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Path) -> Iterator[Deployment]:
     """Run the local backend with SQLite, or a fake Substrate with PostgreSQL."""
-    settings = {
+    shipped = ShippedSettings(tmp_path)
+    settings = shipped.values | {
         "repo": str(agents.upstream(tmp_path / "repository").directory),
         "ref": "main",
         "poll": "3600",
@@ -42,7 +44,7 @@ def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Pa
         if control := V1Control() if request.param == "postgresql" else None:
             settings["store"] = request.getfixturevalue("postgresql_server").fresh_database()
             settings["substrate_router"] = stack.enter_context(serve_router(control, tmp_path, "echo"))
-        running = Deployment(KillableServer(forking, tmp_path, settings, control))
+        running = Deployment(KillableServer(forking, tmp_path, settings, control, shipped.ca_file))
         yield running
         running.client.close()
         running.server.close()
