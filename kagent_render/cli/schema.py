@@ -14,7 +14,7 @@ from pathlib import Path
 
 import click
 
-from kagent_render.common.console import ExitCode
+from kagent_render.common.console import ExitCode, print_hint, print_message
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.yaml_reader import read_first_value
@@ -62,9 +62,10 @@ def command(kind: str | None, write: Path | None, check: Path | None) -> None:
     elif check is None:
         click.echo(_format_json(build_schema(kind)), nl=False)
     elif stale := _sync(check, write=False):
-        click.echo("\n".join(f"error[OutputDrift]: `{path}` is not current" for path in stale), err=True)
+        for path in stale:
+            print_message("error[OutputDrift]", f"`{path}` is not current")
         command_line = printable(shlex.join(["kagent-render", "schema", "--write", str(check)]))
-        click.echo(f"  hint: run `{command_line}` and commit the result", err=True)
+        print_hint(f"run `{command_line}` and commit the result")
         sys.exit(ExitCode.FINDINGS)
     else:
         click.echo("✓ the schemas are current", err=True)

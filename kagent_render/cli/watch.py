@@ -37,6 +37,7 @@ from kagent_render.common.diagnostics.text import Style, format_counts, printabl
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.pipeline.causes import merge_errors
 from kagent_render.pipeline.results import ProjectReport
 
 _QUIET_MS = 150
@@ -222,7 +223,9 @@ class _WatchSession:
         self._reported[report.project.directory] = frozenset(report.diagnostics)
 
     def _format_totals(self, report: ProjectReport) -> str:
-        totals = format_counts(report.diagnostics, notes_hidden=not self._options.verbose)
+        totals = format_counts(
+            merge_errors(report.diagnostics, report), notes_hidden=not self._options.verbose
+        )
         return f" ({totals})" if totals else ""
 
     def _update_projects(self, reports: Sequence[ProjectReport]) -> None:

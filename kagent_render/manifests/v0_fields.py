@@ -91,3 +91,12 @@ def find_unknown_fields(
             yield from find_unknown_fields(item, known[key], (*at, key))
         else:
             yield (*at, key), known
+
+
+def list_known_fields(spec_fields: _Table, path: FieldPath) -> _Table:
+    """Return the fields that are valid at a path in an Agent's manifest, such as `("spec", "skills")`."""
+    table: _Table = {"spec": spec_fields}
+    for step in path:
+        if isinstance(step, str):
+            table = table.get(step) or {}
+    return table

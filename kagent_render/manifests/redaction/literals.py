@@ -61,6 +61,9 @@ def _name_field(manifest: Any, field: FieldPath) -> str:
         previous = str(parent[last - 1]) if last else ""
         is_option = previous.startswith("--") and "=" not in previous and not parent[last].startswith("-")
         return previous if is_option else ""
+    # The address of a repository can have a random ID, as a gist's does, but Git takes no key there.
+    if last == "url" and {"git", "gitRefs"}.intersection(parents):
+        return ""
     if last == "value":
         return str(parent.get("name"))
     # A credential's `prefix` goes into the same header. A field called `key` selects a label or an entry.
@@ -91,11 +94,17 @@ def check_literals(documents: Sequence[Document]) -> Iterator[Diagnostic]:
         kind = document.ref.kind
         if kind == "Harness" and document.ref.api_version == KAGENT_V1:
             kind = "EgressPolicy"  # A kagent 1.0 Harness cannot refer to Secrets.
+        hint = _HINTS.get(kind, "move the value to a Secret and refer to it by name")
+        if kind == "RemoteMCPServer" and field == ("spec", "url"):  # A URL cannot come from a Secret.
+            hint = (
+                "take the key out of the URL, and send it from a Secret with `headersFrom`; if it is only"
+                " a public ID, add this warning to `spec.accept`"
+            )
         yield document.diagnostic(
             Reason.CREDENTIAL_LITERAL,
             field,
             "the value looks like a credential",
-            hint=_HINTS.get(kind, "move the value to a Secret and refer to it by name"),
+            hint=hint,
             severity=Severity.WARNING,
             sensitive=True,
         )

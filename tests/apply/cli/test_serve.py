@@ -104,7 +104,7 @@ def test_sigterm_drains_requests(tmp_path: Path) -> None:
     with serving(tmp_path, *HERE, "--drain", "600") as served:
         address = served.address
         serving_line, http, ready = (line.partition("INFO    ")[2] for line in served.lines)
-        assert serving_line.startswith('serving repository=. ref=HEAD commits="polled every 30 s')
+        assert serving_line.startswith('serving repository=. ref=HEAD commits="polled every 1 s')
         assert 'calls="127.0.0.1:0, without TLS' in serving_line
         assert f"database={tmp_path}/kagent-apply/" in serving_line
         assert http.startswith("A2A over HTTP: http://127.0.0.1:")
@@ -211,7 +211,7 @@ def test_version_imports_only_click() -> None:
         ((), {"KAGENT_APPLY_LISTEN": "x"}, "error: `KAGENT_APPLY_LISTEN`"),
         (("--config", "/nowhere"), {}, "error: cannot read `/nowhere`: no such file or directory\n"),
         ((), {"KAGENT_APPLY_CONFIG": "/nowhere"}, "error: cannot read `/nowhere`: no such file"),
-        (("--tls-cert", "/c", "--tls-key", "/k", "--listn", "x"), {}, "Usage: kagent-apply serve"),
+        (("--tls-cert", "/c", "--tls-key", "/k", "--listn", "x"), {}, "error: No such option"),
     ],
 )
 def test_invalid_settings_exit_with_usage_error(

@@ -271,7 +271,7 @@ def test_warning_is_not_repeated(directory: Path, start: Start) -> None:
 def test_rejects_other_sources_and_formats(tmp_path: Path, flags: tuple[str, ...]) -> None:
     result = run("watch", *flags, cwd=tmp_path, stdin=b"")
     assert result.status == 2
-    assert "Error: " in result.err
+    assert "error: " in result.err
 
 
 @pytest.mark.oracle

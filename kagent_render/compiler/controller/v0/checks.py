@@ -15,6 +15,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -22,11 +23,13 @@ from kagent_render.common.diagnostics.wording import unknown_field_hint
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.controller.v0.model import CallNode, Use
 from kagent_render.manifests import v0
-from kagent_render.manifests.decoding import check_readable, check_unknown_metadata, check_variables
+from kagent_render.manifests.annotations import check_annotations
+from kagent_render.manifests.decoding import check_outer_fields, check_readable, check_variables
 from kagent_render.manifests.external import report_missing, tolerate_missing
+from kagent_render.manifests.misplaced import find_homes, format_move_hint
 from kagent_render.manifests.objects import admits_other_namespaces, check_tool_list, get_field, get_list
 from kagent_render.manifests.redaction.credentials import contains_credential
-from kagent_render.manifests.v0_fields import SPEC_FIELDS, find_unknown_fields
+from kagent_render.manifests.v0_fields import SPEC_FIELDS, find_unknown_fields, list_known_fields
 
 _COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 
@@ -42,15 +45,22 @@ def check_types(agent: Document) -> Iterator[Diagnostic]:
 
 
 def check_fields(agent: Document) -> Iterator[Diagnostic]:
-    """Warn about unknown fields and empty tool lists. The cluster's kagent may know more fields."""
-    yield from _as_warnings(check_unknown_metadata(agent))
+    """Report misindented fields, and warn about empty tool lists and fields that a newer kagent may know."""
     known = SPEC_FIELDS.get((agent.ref.api_version, agent.ref.kind))
+    yield from check_outer_fields(agent, known or (), Severity.WARNING)
+    yield from _as_warnings(check_annotations(agent))
     for field, valid in find_unknown_fields(agent.value.get("spec"), known, ("spec",)):
         key = str(field[-1])
-        warning = warn(
-            agent, Reason.UNKNOWN_FIELD, field, f"unknown field `{key}`", unknown_field_hint(key, valid)
+        homes = find_homes(agent.value, field, partial(list_known_fields, known or {}))
+        homes = [agent.source_field(home) for home in homes]
+        yield agent.diagnostic(
+            Reason.UNKNOWN_FIELD,
+            field,
+            f"unknown field `{key}`",
+            hint=format_move_hint(homes) if homes else unknown_field_hint(key, valid),
+            severity=Severity.ERROR if homes else Severity.WARNING,
+            sensitive=contains_credential(key, get_field(agent.value, *field)),
         )
-        yield replace(warning, sensitive=contains_credential(key, get_field(agent.value, *field)))
     for index, _ in enumerate(get_list(agent.value, *v0.DECLARATIVE, "tools")):
         yield from check_tool_list(agent, (*v0.DECLARATIVE, "tools", index, "mcpServer", "toolNames"))
 
