@@ -60,8 +60,8 @@ def _find_unparsed_definition(
         text = checkout.peek(checkout.to_repository(candidate.source.path)).decode(errors="replace")
         for document in text.split("\n---"):
             # An object's own kind and name normally come before those of the objects that it refers to.
-            kind = re.search(r"\bkind\W+(\w+)", document)
-            name = re.search(r"\bname\W+([\w.-]+)", document)
+            kind = re.search(r"\bkind\W?:\W*(\w+)", document)
+            name = re.search(r"\bname\W?:\W*([\w.-]+)", document)
             if kind and name and kind[1] in MISSING_KINDS[error.reason] and name[1] in names:
                 return candidate
     return None
