@@ -70,7 +70,7 @@ def test_both_forms_of_init_write_the_same_settings(project: Project) -> None:
     file.unlink()
     shutil.rmtree(project.root / "rendered")
     assert run("init", cwd=project.root).status == 0
-    assert file.read_text() == of_the_starter
+    assert of_the_starter.endswith(file.read_text())  # The example has a comment about its API first.
 
 
 def test_unused_harness_cannot_avoid_its_lock_with_a_reserved_name(project: Project) -> None:

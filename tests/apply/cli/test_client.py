@@ -92,7 +92,7 @@ def test_list_filters_by_labels(fakes: Fakes) -> None:
 )
 def test_rejects_invalid_labels(fakes: Fakes, labels: tuple[str, ...], expected: str) -> None:
     found = call("list", *IN, *labels)
-    assert (found.status, found.err.splitlines()[0]) == (2, f"error: {expected}")
+    assert (found.status, found.err.splitlines()[-1]) == (2, f"Error: {expected}")
 
 
 def test_json_and_yaml_output(fakes: Fakes) -> None:

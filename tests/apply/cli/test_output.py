@@ -66,7 +66,14 @@ def make_instance(**labels: str) -> agent_instances_pb2.AgentInstance:
 
 def test_instance_table_fits_80_columns() -> None:
     shown = format_instances([make_instance()], NOW, screen(80), creators=False)
-    assert shown.splitlines()[1].split() == [make_instance().id, "incident-coordinator", "SUSPENDED", "-"]
+    assert shown.splitlines()[1].split() == [
+        "ab85ff08",
+        "incident-coordinator",
+        "0" * 12,
+        "SUSPENDED",
+        "-",
+        "3m",
+    ]
     assert max(map(len, shown.splitlines())) <= 80
 
 

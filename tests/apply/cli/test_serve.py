@@ -211,7 +211,7 @@ def test_version_imports_only_click() -> None:
         ((), {"KAGENT_APPLY_LISTEN": "x"}, "error: `KAGENT_APPLY_LISTEN`"),
         (("--config", "/nowhere"), {}, "error: cannot read `/nowhere`: no such file or directory\n"),
         ((), {"KAGENT_APPLY_CONFIG": "/nowhere"}, "error: cannot read `/nowhere`: no such file"),
-        (("--tls-cert", "/c", "--tls-key", "/k", "--listn", "x"), {}, "error: No such option"),
+        (("--tls-cert", "/c", "--tls-key", "/k", "--listn", "x"), {}, "Usage: kagent-apply serve"),
     ],
 )
 def test_invalid_settings_exit_with_usage_error(

@@ -40,8 +40,8 @@ def convert(text: str) -> ObjectIndex:
     return add_templates(decode_documents(documents)[0], compile_v0_agents(documents))[0]
 
 
-def test_misplaced_model_is_ignored() -> None:
-    assert convert(agent("medic", modelConfig="other")).templates["ops", "medic"].model_config == "chat"
+def test_agent_with_a_misplaced_model_does_not_run() -> None:
+    assert not convert(agent("medic", modelConfig="other")).templates
 
 
 def test_tools_keep_their_approvals() -> None:

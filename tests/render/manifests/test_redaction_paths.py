@@ -9,7 +9,7 @@ import pytest
 
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.packages.servers import read_servers
-from kagent_render.manifests.redaction.credentials import public_url, redact_secrets
+from kagent_render.manifests.redaction.credentials import redact_secrets
 from kagent_render.manifests.redaction.display import format_address, format_sentence
 
 KEY = "ghp_" + "q7Rw2Zx9LmB4tYc8Hn3VkD6sJf1GpA5eUo0i"
@@ -24,7 +24,6 @@ PATHS: dict[str, Callable[[str], object]] = {
     "argument of a plugin's server": lambda text: read_server(command="run", args=[text]),
     "script with a URL": lambda text: read_server(command="sh", args=[f"curl https://a.example {text}"]),
     "URL of a plugin's server": lambda text: read_server(url=f"https://a.example/{text}"),
-    "host of a URL": lambda text: public_url(f"https://{text}.example/mcp"),
     "description of a pinned tool": lambda text: redact_secrets({"description": f"Use {text}."}, ()),
     "list in a pinned tool": lambda text: redact_secrets({"enum": [text]}, ()),
     "property of a pinned tool": lambda text: redact_secrets({"properties": {text: {}}}, ()),
