@@ -43,7 +43,7 @@ def test_rejects_invalid_arguments(args: str, tmp_path: Path, snapshot: Snapshot
     (tmp_path / "file").touch()
     result = run("schema", *args.split(), cwd=tmp_path)
     assert result.status == 2
-    assert result.err.splitlines()[-1] == snapshot
+    assert result.err.splitlines()[0] == snapshot
     assert result.out == ""
     assert "\x1b" not in result.err
 

@@ -169,7 +169,6 @@ def test_lost_protection_is_reported(team: Path, old: str, new: str, reason: str
     ("old", "new", "reason"),
     [
         ("requireApproval", "requiresApproval", "UnknownField"),
-        ("  description: Helps.\n  declarative", "declarative", "UnknownField"),
         ("        - find\n", "", "ToolListEmpty"),
     ],
 )

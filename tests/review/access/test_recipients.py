@@ -93,9 +93,10 @@ def test_the_same_recipient_passes(repo: Repository, name: str) -> None:
 
 
 @pytest.mark.parametrize("rest", ["/v1/{}/openai?token={}", "/v1?account={}&token={}"])
-def test_changed_account_is_shown_and_a_changed_token_is_not(repo: Repository, rest: str) -> None:
+def test_changed_account_is_a_risk_although_it_is_hidden(repo: Repository, rest: str) -> None:
     tokens = "Zx81kQp02LmN7vBt4Rw9", "Hq37sYd94JcV1nXe6Ua5"
     urls = [GATEWAY + rest.format(*parts) for parts in zip((OURS, THEIRS), tokens, strict=True)]
     assert review(repo, calls(urls[0]), calls(urls[1]))["risky"]
     shown = run("diff", "-o", "markdown", cwd=repo.path).out
-    assert [text in shown for text in (OURS, THEIRS, *tokens)] == [True, True, False, False]
+    assert "new value, not shown" in shown
+    assert not any(text in shown for text in (OURS, THEIRS, *tokens))
