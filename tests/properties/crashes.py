@@ -17,7 +17,7 @@ class CrashError(Exception):
     """Simulates a crash of the process."""
 
 
-class CrashingOutput(disk.DiskOutput):
+class CrashingOutput(disk.WorkTreeOutput):
     """An output directory that crashes after `left` operations, leaving any new file half written."""
 
     left: int
@@ -52,7 +52,7 @@ class CrashingOutput(disk.DiskOutput):
 def render_with_crash(root: Path, moment: int, monkeypatch: pytest.MonkeyPatch) -> bool:
     """Run `render` with a crash at step `moment`. Return False if it finishes before that step."""
     with monkeypatch.context() as patch:
-        patch.setattr("kagent_render.pipeline.render.DiskOutput", CrashingOutput)
+        patch.setattr("kagent_render.pipeline.render.WorkTreeOutput", CrashingOutput)
         CrashingOutput.left = moment
         try:
             run("render", "--offline", cwd=root)

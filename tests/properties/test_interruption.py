@@ -94,7 +94,7 @@ from tests.properties.crashes import CrashingOutput
 
 CrashingOutput.left = int(sys.argv.pop(1))
 CrashingOutput.die = lambda self: os.kill(os.getpid(), signal.SIGKILL)
-render.DiskOutput = CrashingOutput
+render.WorkTreeOutput = CrashingOutput
 from kagent_render.cli.main import main
 main()
 """

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import os
+import pty
 import re
+import subprocess
+import sys
+import termios
 from pathlib import Path
 from typing import Any
 
@@ -175,3 +180,14 @@ def test_wrapping_leaves_commands_and_paths_whole() -> None:
         "  a line that is to be copied",
     ]
     assert wrap_message("error: ", text, None) == f"error: {text}".split("\n")
+
+
+def test_usage_error_is_wrapped_in_a_terminal() -> None:
+    primary, secondary = pty.openpty()
+    termios.tcsetwinsize(secondary, (24, 40))
+    subprocess.run([sys.executable, "-m", "kagent_render", "rendr"], stderr=secondary)
+    lines = os.read(primary, 4096).decode().splitlines()
+    os.close(secondary)
+    os.close(primary)
+    assert lines[0].startswith("error: No such command")
+    assert max(map(len, lines)) <= 40
