@@ -132,7 +132,7 @@ def test_switching_target_and_back_restores_output(tmp_path: Path) -> None:
     assert "LockStale" in {error["reason"] for error in run("check", "-o", "json", cwd=tmp_path).errors}
     assert run("render", cwd=tmp_path).status == 0
     assert not list(tmp_path.rglob("actortemplates"))
-    edit(config, "kagent/v1", "ateapi/v1")
+    edit(config, "target: kagent/v1", "target: ateapi/v1")
     assert run("render", cwd=tmp_path).status == 0
     assert tree(tmp_path) == before
 
