@@ -37,7 +37,6 @@ from kagent_render.common.diagnostics.text import Style, format_counts, printabl
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
-from kagent_render.pipeline.causes import merge_errors
 from kagent_render.pipeline.results import ProjectReport
 
 _QUIET_MS = 150
@@ -223,6 +222,8 @@ class _WatchSession:
         self._reported[report.project.directory] = frozenset(report.diagnostics)
 
     def _format_totals(self, report: ProjectReport) -> str:
+        from kagent_render.pipeline.causes import merge_errors  # Imported late to keep --help fast.
+
         totals = format_counts(
             merge_errors(report.diagnostics, report), notes_hidden=not self._options.verbose
         )
