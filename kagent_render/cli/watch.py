@@ -222,7 +222,11 @@ class _WatchSession:
         self._reported[report.project.directory] = frozenset(report.diagnostics)
 
     def _format_totals(self, report: ProjectReport) -> str:
-        totals = format_counts(report.diagnostics, notes_hidden=not self._options.verbose)
+        from kagent_render.pipeline.causes import merge_errors  # Imported late to keep --help fast.
+
+        totals = format_counts(
+            merge_errors(report.diagnostics, report), notes_hidden=not self._options.verbose
+        )
         return f" ({totals})" if totals else ""
 
     def _update_projects(self, reports: Sequence[ProjectReport]) -> None:
