@@ -30,7 +30,7 @@ from kagent_render.cli.options import (
     update_images_option,
 )
 from kagent_render.cli.render import format_render_summary, render_projects
-from kagent_render.cli.report import print_diagnostics, print_removals
+from kagent_render.cli.report import merge_diagnostics, print_diagnostics, print_removals
 from kagent_render.common.console import Command, report_error
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.text import Style, format_counts, printable
@@ -222,10 +222,8 @@ class _WatchSession:
         self._reported[report.project.directory] = frozenset(report.diagnostics)
 
     def _format_totals(self, report: ProjectReport) -> str:
-        from kagent_render.pipeline.causes import merge_errors  # Imported late to keep --help fast.
-
         totals = format_counts(
-            merge_errors(report.diagnostics, report), notes_hidden=not self._options.verbose
+            merge_diagnostics(report, self._options), notes_hidden=not self._options.verbose
         )
         return f" ({totals})" if totals else ""
 

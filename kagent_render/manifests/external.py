@@ -18,6 +18,9 @@ from kagent_render.manifests.config import EntryPoint
 
 EXTERNAL_DIRECTORY: Final = ".kagent/external"
 
+ONLY_NAME_IS_LOCKED: Final = "; the lock records only the object's name, not its contents"
+"""Ends the message about a missing object that does not stop its agent from being rendered."""
+
 STAND_IN_PATH: Final = f"{EXTERNAL_DIRECTORY}/"
 """The `Document.path` given to a placeholder for a referenced object that has no manifest anywhere."""
 
@@ -110,8 +113,7 @@ def tolerate_missing(error: Diagnostic, kind: str, name: str) -> Diagnostic:
     Using the objects of kagent's chart is normal, so that is only a note, and a hook stays silent.
     """
     severity = Severity.INFO if name.rpartition("/")[2] in CHART_OBJECTS.get(kind, ()) else Severity.WARNING
-    message = f"{error.message}; the lock records only the object's name, not its contents"
-    return replace(error, message=message, severity=severity)
+    return replace(error, message=error.message + ONLY_NAME_IS_LOCKED, severity=severity)
 
 
 def check_not_deployed(entrypoints: Iterable[EntryPoint]) -> Iterator[Diagnostic]:

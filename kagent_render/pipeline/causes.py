@@ -1,8 +1,8 @@
 """Reduce a project's errors to one for each mistake, together with the agents that it affects.
 
 If twenty agents use a ModelConfig whose name is mistyped, each of them has an error at its own reference.
-Programs need all twenty, to annotate a file or to set an agent's status. A person needs one, so the text
-output passes through `merge_errors`.
+JSON and the agents' status conditions keep all twenty. A person needs one, so every other format passes
+through `merge_errors`.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import re
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, PairRef
 from kagent_render.common.diagnostics.reasons import Reason
@@ -19,12 +20,26 @@ from kagent_render.compiler.controller.stand_ins import find_references
 from kagent_render.pipeline.ignored import MISSING_KINDS, list_wanted_names
 from kagent_render.pipeline.results import ProjectReport
 
+_SHARED_REASONS: Final = frozenset({*MISSING_KINDS, Reason.NOT_ADMITTED})
+"""The errors that are reported at each reference to an object, although one edit of it corrects them all."""
+
 _ObjectKey = tuple[str, str | None, str | None]
 """The kind, namespace and name of an object."""
 
 
-def merge_errors(diagnostics: Sequence[Diagnostic], report: ProjectReport) -> list[Diagnostic]:
-    """Return some of a report's diagnostics with one error for each mistake. The others are unchanged."""
+def merge_errors(
+    diagnostics: Sequence[Diagnostic], report: ProjectReport, *, annotates: bool = False
+) -> list[Diagnostic]:
+    """Return some of a report's diagnostics with one error for each mistake. The others are unchanged.
+
+    If the result `annotates` lines in CI, equal errors stay apart if each needs an edit of its own.
+    """
+
+    def identify(error: Diagnostic) -> object:
+        if annotates and error.reason not in _SHARED_REASONS:
+            return error
+        return error.reason, error.message, error.hint
+
     errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
     if not errors:
         return list(diagnostics)
@@ -32,7 +47,7 @@ def merge_errors(diagnostics: Sequence[Diagnostic], report: ProjectReport) -> li
     syntax_errors = [error for error in errors if error.reason is Reason.YAML_INVALID]
     merged = []
     affected: defaultdict[Diagnostic, set[PairRef]] = defaultdict(set)
-    for first, *repeats in group_by(errors, lambda error: (error.reason, error.message, error.hint)).values():
+    for first, *repeats in group_by(errors, identify).values():
         cause = _find_unparsed_definition(first, syntax_errors, report)
         if cause is None:
             merged.append(replace(first, repeats=tuple(repeats)))

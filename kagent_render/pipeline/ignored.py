@@ -24,7 +24,7 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.common.formats.document import Document
 from kagent_render.common.fs import CONFIG_FILE, describe_ciphertext
-from kagent_render.manifests.external import EXTERNAL_DIRECTORY
+from kagent_render.manifests.external import EXTERNAL_DIRECTORY, ONLY_NAME_IS_LOCKED
 from kagent_render.manifests.objects import walk_fields
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.manifests.toolpins import PIN_DIRECTORY
@@ -123,7 +123,7 @@ def name_unread_manifests(
     unread = _UnreadFiles(project)
     for diagnostic in diagnostics:
         if diagnostic.reason in MISSING_KINDS and diagnostic.severity is not Severity.INFO:
-            yield replace(diagnostic, hint=unread.write_hint(diagnostic, documents))
+            yield unread.explain(diagnostic, documents)
         else:
             yield diagnostic
 
@@ -135,20 +135,25 @@ class _UnreadFiles:
         self._project = project
         self._disk = Checkout(WorkTree(project.directory))
 
-    def write_hint(self, missing: Diagnostic, documents: Sequence[Document]) -> str | None:
-        """Return the hint for a missing object, which names the unread file that has it, if one does."""
+    def explain(self, missing: Diagnostic, documents: Sequence[Document]) -> Diagnostic:
+        """Make the diagnostic about a missing object name the unread file that has it, if one does."""
         if path := _find_definition(missing, documents, self._disk, self._ignored):
-            return f"`{printable(path)}` defines it, but Git ignores that file; {_HINT}"
+            return replace(
+                missing, hint=f"`{printable(path)}` defines it, but Git ignores that file; {_HINT}"
+            )
         if path := _find_definition(missing, documents, self._disk, self._filtered):
-            return (
+            hint = (
                 f"`{printable(path)}` defines it, but Git stores that file encrypted or otherwise filtered;"
                 " move the object to a plain file, because the output is not encrypted"
             )
+            # kagent's controller may find the object, but its edits would bypass the lock and the review.
+            message = missing.message.removesuffix(ONLY_NAME_IS_LOCKED)
+            return replace(missing, message=message, hint=hint, severity=Severity.ERROR)
         # In a clone without the key, as in CI, we cannot look into the files.
         if self._locked:
             names = format_list((f"`{printable(path)}`" for path in self._locked), 3)
-            return f"{missing.hint} (encrypted files are not read: {names})"
-        return missing.hint
+            return replace(missing, hint=f"{missing.hint} (encrypted files are not read: {names})")
+        return missing
 
     @cached_property
     def _ignored(self) -> list[str]:
@@ -189,11 +194,13 @@ def _find_definition(
     if not paths:
         return ""
     kinds, names = MISSING_KINDS[diagnostic.reason], list_wanted_names(diagnostic, documents)
+    namespaces = (None, diagnostic.object.namespace if diagnostic.object else None)
     for path in paths:
         # A directory such as `node_modules` has too many files to parse them all.
         if any(kind.encode() in disk.peek(path) for kind in kinds):
             for document in disk.documents(path):
-                if document.ref.kind in kinds and document.ref.name in names:
+                ref = document.ref
+                if ref.kind in kinds and ref.name in names and ref.namespace in namespaces:
                     return path
     return ""
 

@@ -109,6 +109,8 @@ class Builder:
         except BuildError as error:
             self.diagnostics += error.diagnostics
             documents = []
+        for path in sorted(chart.skipped):
+            self.diagnostics += self._finder.parse(path).diagnostics
         # If the project lies inside the chart, its other files are ordinary manifests.
         holds_project = is_within(self._checkout.project_path, directory)
         self.consumed.update(

@@ -19,6 +19,7 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import BuildOrigin, Document
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
@@ -49,6 +50,14 @@ class BuildError(RenderError):
 def build_diagnostic(reason: Reason, position: SourcePosition, message: str, hint: str) -> Diagnostic:
     """Create a build error. Its source line is not shown, because the line may hold a Secret's value."""
     return Diagnostic(reason, message, hint=hint, source=position, sensitive=True)
+
+
+def report_encrypted_input(position: SourcePosition, path: str, problem: str) -> Diagnostic:
+    """Create the error for an encrypted patch or values file. `problem` comes from `describe_ciphertext`."""
+    message = f"the build needs `{sanitize_text(path)}`, which {problem}"
+    hint = "store it as plain text, and move its credentials to a Secret in a file of its own"
+    # If the build has no agents, this becomes a warning, which must not stop `--strict` either.
+    return replace(build_diagnostic(Reason.SOURCE_ENCRYPTED, position, message, hint), advisory=True)
 
 
 def build_warning(

@@ -25,9 +25,9 @@ from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.json import CanonicalFormError
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_valid_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
-from kagent_render.common.fs import ReadError
+from kagent_render.common.fs import ReadError, describe_ciphertext
 from kagent_render.manifests.objects import walk_strings
-from kagent_render.sources.builds.built import build_diagnostic
+from kagent_render.sources.builds.built import build_diagnostic, report_encrypted_input
 from kagent_render.sources.builds.overlays import INCLUDE_FIELDS
 from kagent_render.sources.files.checkout import Checkout, is_kustomization, read_shared, resolve_path
 
@@ -367,21 +367,28 @@ class _Scanner:
             return self._planner.plan(path)
         return None
 
-    def _add_file(self, at: FieldPath, name: object, *, optional: bool = False) -> list[str]:
+    def _add_file(
+        self, at: FieldPath, name: object, *, optional: bool = False, is_parsed: bool = True
+    ) -> list[str]:
         """Add a data file, such as a patch, and return a list with its path unless that is not allowed.
 
-        If an `optional` file is not in Git, kustomize gets an empty one.
+        If an `optional` file is not in Git or is encrypted, kustomize gets an empty one. A file that is
+        copied without being parsed may stay encrypted, because that matters only if an agent uses the copy.
         """
         if (path := self._resolve(at, name)) is None:
             return []
         self._plan.inputs.add(path)
         self._require_plain_name(at, path)
-        if optional and (not self._checkout.exists(path) or self._checkout.is_private(path)):
+        problem = describe_ciphertext(self._checkout.peek(path)) if is_parsed else None
+        if optional and (problem or not self._checkout.exists(path) or self._checkout.is_private(path)):
             self._plan.rewritten[path] = []
         elif not self._checkout.exists(path):
             self._report_missing(at, path)
         elif self._checkout.is_private(path):
             self._report_private(at, path)
+        elif problem:
+            error = report_encrypted_input(self._locate(at), self._checkout.to_project(path), problem)
+            self._plan.errors.append(error)
         return [path]
 
     def _require_plain_name(self, at: FieldPath, path: str) -> None:
@@ -398,7 +405,7 @@ class _Scanner:
         files = [str(source).split("=", 1)[-1] for source in select_values(options, "files")]
         for name in (*files, *select_values(options, "env"), *select_values(options, "envs")):
             # The files of a generated Secret are often kept out of Git, and the renderer never uses them.
-            paths = self._add_file(at, name, optional=secret)
+            paths = self._add_file(at, name, optional=secret, is_parsed=name not in files)
             if secret:
                 self._plan.secret_files |= dict.fromkeys(paths, name not in files)
                 names = select_values(options, "name") + select_values(options, "metadata", "name")

@@ -15,6 +15,7 @@ import pytest
 import yaml
 
 from kagent_render.common.diagnostics.text import wrap_message
+from kagent_render.manifests.packages.servers import _format_command
 from kagent_render.manifests.redaction.display import format_sentence, hide_phrases, hide_values
 from kagent_render.manifests.redaction.evidence import find_evidence, find_keys
 from tests.git_repositories import commit_all
@@ -47,12 +48,20 @@ def test_mistake_in_a_shared_object_is_one_error(tmp_path: Path, old: str, new: 
     template, model = agents.read_text().split("---\n")
     names = [f"clerk{number}" for number in range(8)]
     agents.write_text("---\n".join(template.replace("assistant", name) for name in names))
-    shared.write_text(f"{shared.read_text()}---\n{model}".replace(old, new))
+    shared.write_text(f"{shared.read_text()}---\n{model}")
+    run("render", cwd=tmp_path)
+    commit_all(tmp_path)
+    shared.write_text(shared.read_text().replace(old, new))
     text = run("render", cwd=tmp_path).err
     assert re.findall(r"error\[(\w+)\]", text) == [reason]
     assert "affects 8 agents" in text
     assert "(1 error" in text
     assert ", ".join(f"agent-team/{name}" for name in names) in run("render", "-v", cwd=tmp_path).err
+    for output in ("markdown", "github", "gitlab", "sarif"):
+        report = run("check", "-o", output, cwd=tmp_path)
+        assert report.out.count("affects 8") == 1
+        assert "(1 error" in report.err
+    assert "affects 8 agents" in run("diff", cwd=tmp_path).err.partition("in the working tree")[2]
 
     agents.write_text(agents.read_text().replace("default-model", "absent", 1))
     assert "no ModelConfig `absent`" in run("render", cwd=tmp_path).err
@@ -84,6 +93,17 @@ def test_misindented_fields_of_a_v0_agent_are_errors(shop: Shop) -> None:
     shop.objects["Agent-old"]["sandbox"] = {}
     hints = [error["hint"] for error in shop.run("render", "-o", "json").errors]
     assert hints == ["move it into `spec.declarative.tools[0].mcpServer`", "move it into `spec`"]
+
+
+def test_misindented_setting_is_told_where_to_go(shop: Shop) -> None:
+    shop.config["entrypoints"] = [{"helm": {"chart": "chart"}, "values": ["prod.yaml"]}]
+    assert "move it into `spec.entrypoints[0].helm`" in shop.run("render").err
+
+
+def test_generate_counts_the_errors_that_it_prints(shop: Shop) -> None:
+    shop.harness["colour"] = shop.inline["colour"] = "red"
+    text = shop.run("generate").err
+    assert f"({text.count('error[')} error" in text
 
 
 def test_acceptance_stays_with_its_variable(shop: Shop) -> None:
@@ -130,6 +150,17 @@ def test_host_is_never_masked(host: str) -> None:
     assert hide_values(host, ("allowedDomains",)) == host
     assert format_sentence(f"the key goes to {host}") == f"the key goes to {host}"
     assert host not in hide_phrases(f"kind: Secret\nstringData:\n  address: https://{host}\n")
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    ["https://{}/mcp", "--url=https://me:hunter2@{}/a@b", '"https://{}"|sh', "--connect {}", "--host={}"],
+)
+def test_command_of_a_plugin_shows_its_host(arguments: str) -> None:
+    host = "xoxb-7k2m9x4q1z8w.example:8443"
+    shown = _format_command(["proxy", *arguments.format(host).split(), "--password", "hunter2.again"])
+    assert host in shown
+    assert "hunter2" not in shown
 
 
 def test_words_tell_a_placeholder_from_a_token() -> None:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from tests.fleets import write_fleet_team
 from tests.git_repositories import commit_all, git
-from tests.review.inventory.repository import Repository
+from tests.review.inventory.repository import AGENTS, PROMPTS, Repository, config
 from tests.running import run, tree
 from tests.support import find_program, repeats
 
@@ -132,6 +132,69 @@ def test_encrypted_file_stops_only_an_agent_that_needs_it(
     assert "private" in error["message"] + error["hint"]
     assert _PRIVATE.encode() not in b"".join(tree(tmp_path / "rendered").values())
     assert _PRIVATE not in run("diff", "--offline", cwd=tmp_path).out
+
+
+def _chart(template: str = AGENTS, **options: object) -> dict[str, object]:
+    return {
+        "kagent-render.yaml": config(entrypoints=[{"helm": {"chart": "chart", **options}}]),
+        "chart/Chart.yaml": {"apiVersion": "v2", "name": "shop", "version": "1.0.0"},
+        "chart/templates/agents.yaml": template,
+    }
+
+
+def _overlay(**fields: object) -> dict[str, object]:
+    return {"agents.yaml": AGENTS, "kustomization.yaml": {"resources": ["agents.yaml"], **fields}}
+
+
+_PATCHES = [{"path": "private.yaml"}]
+_INCLUDING_AGENTS = AGENTS.replace("gpt-5-mini", '{{ .Files.Get "private.txt" | quote }}')
+_FOR_CONTROLLER = {"kagent-render.yaml": config(target="kagent/v1"), "a.yaml": AGENTS.removesuffix(PROMPTS)}
+
+
+@pytest.mark.parametrize(
+    ("files", "encrypted", "reasons"),
+    [
+        (_chart(values=["private.yaml"]), "private.yaml", ["SourceEncrypted"]),
+        (_chart(), "chart/values.yaml", ["SourceEncrypted"]),
+        (_chart(_INCLUDING_AGENTS), "chart/private.txt", ["SourceEncrypted"]),
+        (_chart(), "chart/templates/private.yaml", []),
+        (_overlay(patches=_PATCHES), "private.yaml", ["SourceEncrypted"]),
+        (_overlay(secretGenerator=[{"name": "db", "envs": ["private.env"]}]), "private.env", []),
+        (
+            _overlay(resources=["agents.yaml", "db"]) | {"db/kustomization.yaml": {"patches": _PATCHES}},
+            "db/private.yaml",
+            [],
+        ),
+        (_FOR_CONTROLLER, "private.yaml", ["ConfigMapNotFound"]),
+    ],
+)
+def test_encrypted_input_is_an_error_only_if_it_can_change_an_agent(
+    tmp_path: Path, files: dict[str, object], encrypted: str, reasons: list[str]
+) -> None:
+    for program in ("git-crypt", "helm", "kustomize"):
+        find_program(program)
+    repo = Repository(tmp_path)
+    repo.write({"kagent-render.yaml": config(), ".gitattributes": f"{encrypted} filter=git-crypt\n", **files})
+    commit_all(tmp_path)
+    git(tmp_path, "crypt", "init")
+    repo.write({encrypted: PROMPTS.replace("Help.", _PRIVATE)})
+    repo.commit()
+
+    result = repo.run("render")
+    assert [error["reason"] for error in result.errors] == reasons
+    assert _PRIVATE not in result.out + result.err
+    if reasons:
+        assert "encrypted" in result.errors[0]["message"] + result.errors[0]["hint"]
+        assert not (tmp_path / "rendered").exists()
+    else:
+        assert _PRIVATE not in repo.render("--strict")
+
+
+@pytest.mark.parametrize("header", ["U2FsdGVkX1", "$ANSIBLE_VAULT", "version https://git-lfs.github.com"])
+def test_plain_manifest_cannot_pass_for_ciphertext(tmp_path: Path, header: str) -> None:
+    repo = Repository(tmp_path)
+    repo.write({"kagent-render.yaml": config(), "agents.yaml": f"{header}: 1\n---\n{AGENTS}"})
+    assert "clerk" in repo.render()
 
 
 def test_unstaged_edit_of_a_filtered_file_is_reported(tmp_path: Path) -> None:
