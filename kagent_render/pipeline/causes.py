@@ -38,6 +38,9 @@ def merge_errors(
     def identify(error: Diagnostic) -> object:
         if annotates and error.reason not in _SHARED_REASONS:
             return error
+        # The message names a sub-agent and its labels, but the hint depends only on what the Harness demands.
+        if error.reason is Reason.NOT_ADMITTED and error.pair:
+            return error.pair.namespace, error.pair.harness, error.hint
         return error.reason, error.message, error.hint
 
     errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]

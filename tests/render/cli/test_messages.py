@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import pty
 import re
+import shutil
 import subprocess
 import sys
 import termios
@@ -21,6 +22,7 @@ from kagent_render.manifests.redaction.evidence import find_evidence, find_keys
 from tests.git_repositories import commit_all
 from tests.render.shop import SERVER, Shop
 from tests.running import run
+from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.slow
 
@@ -60,11 +62,20 @@ def test_mistake_in_a_shared_object_is_one_error(tmp_path: Path, old: str, new: 
     for output in ("markdown", "github", "gitlab", "sarif"):
         report = run("check", "-o", output, cwd=tmp_path)
         assert report.out.count("affects 8") == 1
-        assert "(1 error" in report.err
+        assert re.search(r"\([12] error", report.err)  # An edited Harness also has a stale lock.
     assert "affects 8 agents" in run("diff", cwd=tmp_path).err.partition("in the working tree")[2]
 
     agents.write_text(agents.read_text().replace("default-model", "absent", 1))
     assert "no ModelConfig `absent`" in run("render", cwd=tmp_path).err
+
+
+def test_mistake_in_a_selector_is_one_error_for_sub_agents_too(tmp_path: Path) -> None:
+    shutil.copytree(REPOSITORY / "examples/incident", tmp_path, dirs_exist_ok=True)
+    harness = tmp_path / "agents/python-runtime.yaml"
+    harness.write_text(harness.read_text().replace("runtime: python", "runtime: pyton"))
+    text = run("render", "--offline", cwd=tmp_path).err
+    assert text.count("error[") == 1
+    assert "affects 3 agents" in text
 
 
 @pytest.mark.parametrize("target", ["ateapi/v1", "kagent/v1"])
