@@ -33,12 +33,13 @@ class Link:
 
     Attributes:
         opened: The number of connections so far.
+        received: The bytes that the clients have been sent so far.
         watch: Called with each piece of data from a client, before it is forwarded.
     """
 
     def __init__(self, target: int) -> None:
         self.target = target
-        self.opened = 0
+        self.opened = self.received = 0
         self.watch: Callable[[Connection, bytes], None] = lambda _connection, _data: None
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.port: int = self._listener.getsockname()[1]
@@ -119,6 +120,8 @@ class Link:
                     self.watch(connection, data)
                 elif connection.loses_reply:
                     break
+                else:
+                    self.received += len(data)
                 connection.is_flowing.wait()
                 sink.sendall(data)
         connection.is_flowing.wait()

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from bench.growth.agents import agents
+from bench.growth.fleet import fleet
 from bench.growth.floods import floods
 from bench.growth.forks import forks
 from bench.growth.history import history
@@ -42,6 +43,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "pages": pages,
     "history": history,
     "rollout": rollout,
+    "fleet": fleet,
     "streams": open_streams,
 }
 

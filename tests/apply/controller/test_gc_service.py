@@ -52,7 +52,11 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
     ):
         revisions, store = components.dependencies.revisions, components.dependencies.store
         collector = GarbageCollector(
-            templates, store, settings.model_copy(update={"cluster_grace": 0}), lambda _: None
+            templates,
+            store,
+            settings.model_copy(update={"cluster_grace": 0}),
+            lambda _: None,
+            lambda *_: True,
         )
         applied = [AppliedRevision({}, read(name, edition(2)), Mock()) for name in agents.BOUNDARIES]
 
@@ -91,7 +95,9 @@ class Timeline:
         self.restart(Settings())
 
     def restart(self, settings: Settings) -> None:
-        self.collector = GarbageCollector(self.templates, self._store, settings, lambda _: None)
+        self.collector = GarbageCollector(
+            self.templates, self._store, settings, lambda _: None, lambda *_: True
+        )
 
     def collect(self, hour: float, applied: int = 0, serving: int = 0) -> set[str]:
         """Return the templates that remain. Without an `applied` edition, the agent has been removed."""
@@ -180,6 +186,6 @@ def test_namesake_in_another_namespace_is_not_ours(store: SqlStore) -> None:
     templates = TemplateSubstrate(names={NAMESPACE: list(own), "other": list(own)})
     served = [agent("reviewer"), replace(agent("researcher"), namespace="other")]
     settings = Settings().model_copy(update={"cluster_grace": 0})
-    collector = GarbageCollector(templates, store, settings, lambda _: None)
+    collector = GarbageCollector(templates, store, settings, lambda _: None, lambda *_: True)
     collector.collect(AppliedState(), [PairStatus(name, "2", "2", "") for name in served], 0)
     assert templates.names == {NAMESPACE: [], "other": own}

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kagent_apply.controller.client import SKILLS, Kubernetes, Object, load_configuration
+from kagent_apply.controller.client import SKILLS, Kubernetes, load_configuration
 from kagent_apply.model.instance import AgentName, PreparedRevision
-from tests.apply.controller.cluster import Cluster, Replica
+from tests.apply.controller.cluster import Cluster, Object, Replica
 from tests.apply.revisions.harness import NAMESPACE
 from tests.awkward_text import awkward_files
 from tests.publishing import Shop, skill_text
@@ -89,6 +89,6 @@ def test_only_equal_copies_share_their_memory(
     api = Kubernetes(load_configuration(cluster.kubeconfig, {}))
     for name, copy in ("a", skill), ("b", skill), ("c", forged):
         cluster.apply([copy | {"metadata": {"namespace": NAMESPACE, "name": name}}])
-        specs = [value["spec"] for value in api.list(SKILLS) or ()]
+        specs = [value["spec"] for value in api.list(SKILLS).objects.values()]
     assert specs[0] is specs[1]
     assert specs[0] != specs[2]

@@ -173,7 +173,7 @@ class Scenario:
         assert all(created == 1 for created in self.driver.created.values()), "an Actor was made twice"
 
 
-def run_inline(work: Callable[[], None]) -> None:
+def run_inline(_namespace: str, work: Callable[[], None]) -> None:
     work()
 
 

@@ -110,7 +110,7 @@ def after_waiting(claimed: LifecycleStatus, now: LifecycleStatus) -> Arrange:
 
 
 def too_many_operations() -> object:
-    process = Scenario(limits=OperationLimits(max_operations=1)).process(submit=lambda _: None)
+    process = Scenario(limits=OperationLimits(max_operations=1)).process(submit=lambda *_: None)
     with pytest.raises(OperationError):
         process.create("first", CREATION, 10)
     return process.create("second", CREATION, 10)
@@ -118,7 +118,7 @@ def too_many_operations() -> object:
 
 def waited_for_too_long() -> object:
     scenario = Scenario()
-    return scenario.request(scenario.process(submit=lambda _: None), Operation.CREATE, timeout=5)
+    return scenario.request(scenario.process(submit=lambda *_: None), Operation.CREATE, timeout=5)
 
 
 def while_stopping() -> object:

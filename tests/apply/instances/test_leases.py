@@ -238,7 +238,7 @@ def test_concurrent_recoveries_are_limited() -> None:
             scenario.process().create(f"creator-{number}", CREATION, 10)
     scenario.seconds.now += 100
     waiting: list[Callable[[], None]] = []
-    process = scenario.process(submit=waiting.append)
+    process = scenario.process(submit=lambda _, work: waiting.append(work))
     assert process.recover() == 2
     assert process.recover() == 0
     while waiting:
@@ -249,7 +249,7 @@ def test_concurrent_recoveries_are_limited() -> None:
 def test_operation_over_limit_stores_nothing() -> None:
     scenario = Scenario(limits=OperationLimits(max_operations=1))
     waiting: list[Callable[[], None]] = []
-    process = scenario.process(submit=waiting.append)
+    process = scenario.process(submit=lambda _, work: waiting.append(work))
     statuses = []
     for creator in ("first", "second"):
         with pytest.raises(OperationError) as caught:
@@ -324,7 +324,7 @@ def test_slow_reply_from_the_store_does_not_lengthen_the_lease() -> None:
             scenario.seconds.now += scenario.limits.lease_seconds / 2
 
     scenario.store.hook = delay_reply
-    run = scenario.process(submit=lambda _work: None).executor.take_over(scenario.instance())
+    run = scenario.process(submit=lambda *_: None).executor.take_over(scenario.instance())
     assert run is not None
     assert run.lease is not None
     assert run.lease.remaining() < scenario.store.left()

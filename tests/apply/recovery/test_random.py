@@ -19,12 +19,14 @@ from pathlib import Path
 import pytest
 
 from tests import postgresql
+from tests.apply.backends.substrate.fake_control import Fault as FailedCall
 from tests.apply.conversations.harness import outcome
-from tests.apply.e2e import agents
 from tests.apply.e2e.fork_server import ForkServer
 from tests.apply.recovery.callers import History, RandomCaller, wait_for
 from tests.apply.recovery.checker import check
 from tests.apply.recovery.installation import Installation, Replica
+from tests.apply.recovery.stuck_team import another_team_is_stuck, build_repository
+from tests.apply.revisions.harness import Upstream
 from tests.links import Connection, Link, lose_commit_reply
 
 pytestmark = [pytest.mark.process, pytest.mark.server, pytest.mark.long]
@@ -155,6 +157,14 @@ def replica_is_killed(installation: Installation, replica: Replica) -> Iterator[
     yield
 
 
+@contextmanager
+def node_fails_briefly(installation: Installation, _: Replica) -> Iterator[None]:
+    installation.control.stuck = lambda _: FailedCall("UNAVAILABLE")
+    time.sleep(8)
+    installation.control.stuck = lambda _: None
+    yield
+
+
 FAULTS: list[Fault] = [
     primary_crashes,
     primary_vanishes,
@@ -168,6 +178,8 @@ FAULTS: list[Fault] = [
     substrate_is_down,
     replica_freezes,
     replica_is_killed,
+    node_fails_briefly,
+    another_team_is_stuck,
 ]
 
 
@@ -214,14 +226,17 @@ def _run(installation: Installation, seed: str) -> list[str]:
 
 
 def test_random_faults_leave_a_valid_history(forker: ForkServer, tmp_path: Path) -> None:
-    repository = agents.upstream(tmp_path / "repository").directory
+    for version in (1, 2):  # Rendering changes the working directory, so the threads must not do it.
+        build_repository(version)
 
     def run(number: int) -> list[str]:
         (directory := tmp_path / str(number)).mkdir()
+        upstream = Upstream.make(directory / "repository")
+        upstream.commit(build_repository(1))
         with (
             postgresql.running() as primary,
             postgresql.standby_of(primary) as standby,
-            Installation(forker, directory, repository, [primary, standby]) as installation,
+            Installation(forker, directory, upstream.directory, [primary, standby]) as installation,
         ):
             return _run(installation, f"{SEED}{number}")
 

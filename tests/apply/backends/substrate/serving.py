@@ -69,7 +69,7 @@ def serve(
 ) -> Iterator[tuple[Served, int]]:
     """Serve on a port, by default a free one on the loopback address."""
     served = Served(control)
-    with ThreadPoolExecutor(8) as threads:
+    with ThreadPoolExecutor(128) as threads:
         server = grpc.server(threads, handlers=[served])
         place = f"{host}:{port}"
         port = server.add_secure_port(place, credentials) if credentials else server.add_insecure_port(place)

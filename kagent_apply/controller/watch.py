@@ -1,0 +1,138 @@
+"""Keep a copy of a resource's objects in memory, by listing them once and then watching for changes.
+
+One rule handles every failure: a copy is used only while its watch is alive. If the resource version expires,
+the API server restarts or the connection goes silent, the watch ends, and the next read lists again. A server
+that may list but not watch therefore still works, by polling.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from typing import Final
+
+from kagent_apply.common.causes import report_cause
+from kagent_apply.common.isolation import describe_failure
+from kagent_apply.controller.client import Kubernetes, KubernetesError, Listing, Resource, update_in_place
+from kagent_apply.controller.objects import Object, object_key, spec_version
+
+_MIN_WATCH_SECONDS: Final = 1.0
+"""A watch that ends sooner does not work. Repeating it at once would flood the API server."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reading:
+    """The objects of a resource by namespace and name, and the error of each unreadable namespace."""
+
+    objects: dict[tuple[str, str], Object] = field(default_factory=dict)
+    errors: dict[str, KubernetesError] = field(default_factory=dict)
+
+
+class WatchedResource:
+    """The objects of one resource in `namespaces`, or in all namespaces if that is empty.
+
+    Only one thread may call `read` at a time. Until `start` is called, each read lists the objects.
+    """
+
+    def __init__(self, api: Kubernetes, resource: Resource, namespaces: Sequence[str]) -> None:
+        self._api, self._resource = api, resource
+        self._scopes = set(namespaces) or {""}
+        self._on_change: Callable[[], None] | None = None
+        self._watches: dict[str, _Watch] = {}
+
+    def start(self, on_change: Callable[[], None]) -> None:
+        """Follow each list with a watch, which calls `on_change` when `read` has more than a new status."""
+        self._on_change = on_change
+
+    def stop(self) -> None:
+        """Let the watches end, and start no others."""
+        self._on_change = None
+        self.invalidate()
+
+    def invalidate(self) -> None:
+        """Make the next read list the objects again."""
+        for watch in list(self._watches.values()):
+            watch.is_alive = False
+
+    def read(self) -> Reading:
+        """Return the objects that are not being deleted. Their statuses continue to be updated in place.
+
+        Raises:
+            KubernetesError: The API server is unreachable, the CRD is missing, or no namespace is readable.
+        """
+        reading = Reading()
+        for scope in self._scopes:
+            try:
+                objects = self._read_scope(scope)
+            except KubernetesError as error:
+                reading.errors[scope] = error
+                if error.status in (0, HTTPStatus.NOT_FOUND) or reading.errors.keys() == self._scopes:
+                    raise
+                continue
+            for key, value in objects.items():
+                if "deletionTimestamp" not in value["metadata"]:
+                    reading.objects[key] = value
+        return reading
+
+    def _read_scope(self, scope: str) -> dict[tuple[str, str], Object]:
+        watch = self._watches.get(scope)
+        if watch is not None and watch.is_alive:
+            return watch.listing.objects.copy()
+        listing = self._api.list(self._resource, scope)
+        if on_change := self._on_change:
+            watch = self._watches[scope] = _Watch(self._api, listing, on_change)
+            threading.Thread(target=watch.run, name="watch", daemon=True).start()
+        return listing.objects.copy()
+
+
+@dataclass
+class _Watch:
+    """Applies the API server's events to a listing."""
+
+    api: Kubernetes
+    listing: Listing
+    on_change: Callable[[], None]
+    is_alive: bool = True
+
+    def run(self) -> None:
+        started = time.monotonic()
+        try:
+            self._follow()
+        except Exception as error:
+            self.is_alive = False
+            has_worked = time.monotonic() - started >= _MIN_WATCH_SECONDS
+            report_cause(
+                "a watch has ended, so its objects will be listed again",
+                describe_failure(error),
+                level=logging.INFO if has_worked else logging.WARNING,
+                resource=str(self.listing.resource),
+            )
+            if has_worked:
+                self.on_change()
+
+    def _follow(self) -> None:
+        resource_version = self.listing.resource_version
+        while self.is_alive:
+            started = time.monotonic()
+            for event in self.api.watch(self.listing, resource_version):
+                # A bookmark has only a version. Without those, a quiet resource's version would expire.
+                resource_version = event.resource_version
+                if event.value is not None:
+                    self._apply(event.value, is_deleted=event.is_deletion)
+            if time.monotonic() - started < _MIN_WATCH_SECONDS:
+                raise KubernetesError("the API server closed the watch at once")
+
+    def _apply(self, value: Object, *, is_deleted: bool) -> None:
+        objects, key = self.listing.objects, object_key(value)
+        if is_deleted:
+            objects.pop(key, None)
+        elif key in objects and spec_version(objects[key]) == spec_version(value):
+            update_in_place(objects[key], value)
+            return
+        else:
+            objects[key] = value
+        self.on_change()
