@@ -44,15 +44,15 @@ def another_team_is_stuck(installation: Installation, replica: Replica) -> Itera
     fault = Fault(random.choice(["UNAVAILABLE", "INTERNAL", "UNKNOWN"]))
     control.workers += 3  # The fake has one pool, so add the workers that the stuck actors will keep.
     with Client(replica.address, timeout=PATIENCE_SECONDS) as client, ThreadPoolExecutor() as threads:
-        awake, asleep, doomed = (
-            client.create(_STUCK, harness="runtime", template="first").id for _ in range(3)
+        awake, asleep, saved, doomed = (
+            client.create(_STUCK, harness="runtime", template="first").id for _ in range(4)
         )
         client.send(_STUCK, awake, "assist before 0")
         control.stuck_writes.clear()
         control.stuck = lambda key: fault if key[0] == _STUCK else None
-        for request, instance in (client.create_checkpoint, asleep), (client.delete, doomed):
-            with pytest.raises(RequestError):
-                request(_STUCK, instance)
+        with pytest.raises(RequestError):
+            client.delete(_STUCK, doomed)
+        checkpoint = threads.submit(client.create_checkpoint, _STUCK, saved)  # The client retries it.
         message = threads.submit(client.send, _STUCK, asleep, "assist during 0")
 
         # The stuck team's new templates fail to boot, and then cannot be deleted for another attempt.
@@ -70,15 +70,20 @@ def another_team_is_stuck(installation: Installation, replica: Replica) -> Itera
 
         def has_recovered() -> bool:
             is_deployed = all(pair.serving == pair.committed for pair in client.list_revisions(_STUCK).pairs)
-            return is_deployed and message.done() and len(client.list_instances(_STUCK).agent_instances) == 2
+            return (
+                is_deployed
+                and message.done()
+                and checkpoint.done()
+                and len(client.list_instances(_STUCK).agent_instances) == 3
+            )
 
         recovered = _time(has_recovered)
         print(
-            f"{fault.code}: the healthy team deployed in {deployed:.0f} s; the other recovered in {recovered:.0f} s"
+            f"{fault.code}: one team deployed in {deployed:.0f} s; the other recovered in {recovered:.0f} s"
         )
-        for instance in (awake, asleep):
+        client.delete_checkpoint(_STUCK, checkpoint.result().id)
+        for instance in (awake, asleep, saved):
             assert reply_text(client.send(_STUCK, instance, "assist after 0")) == "done after"
-            client.delete_checkpoint(_STUCK, client.create_checkpoint(_STUCK, instance).id)
             client.delete(_STUCK, instance)
     control.workers -= 3
 

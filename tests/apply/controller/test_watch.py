@@ -1,0 +1,153 @@
+"""Test the watch against a real API server, and what may not rely on it."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import Mock, patch
+
+import pytest
+
+from kagent_apply.controller.client import PREPARED_TEMPLATES, Kubernetes, KubernetesError, load_configuration
+from kagent_apply.controller.watch import WatchedResource
+from kagent_apply.instances.errors import OperationError
+from tests.apply.controller.cluster import Cluster, Object, Replica, objects, template_names
+from tests.apply.e2e.client import until
+from tests.apply.revisions.harness import NAMESPACE, agent, edition, revision
+from tests.links import Link
+
+pytestmark = pytest.mark.server
+
+
+def _template(name: str, **spec: str) -> Object:
+    template, _ = objects(edition(1), "reviewer")
+    return {**template, "metadata": {"namespace": NAMESPACE, "name": name}, "spec": spec}
+
+
+class Watcher:
+    """Watches the PreparedActorTemplates through a link that can fail. `api` counts the requests."""
+
+    def __init__(self, kubeconfig: Path, link: Link) -> None:
+        configuration = load_configuration(kubeconfig, {})
+        configuration.host = f"https://127.0.0.1:{link.port}"
+        self.link, self.changed = link, threading.Event()
+        self.direct = Kubernetes(configuration)
+        self.api = Mock(wraps=self.direct)
+        self.watched = WatchedResource(self.api, PREPARED_TEMPLATES, ())
+        self.watched.start(self.changed.set)
+
+    def read(self) -> dict[str, int] | None:
+        """Return each object's generation, or None if the objects are unknown."""
+        try:
+            found = self.watched.read().objects
+        except KubernetesError:
+            return None
+        return {name: value["metadata"]["generation"] for (_, name), value in found.items()}
+
+
+@pytest.fixture
+def watcher(cluster: Cluster) -> Iterator[Watcher]:
+    with Link(cluster.server.port) as link:
+        watcher = Watcher(cluster.kubeconfig, link)
+        yield watcher
+        watcher.watched.stop()
+
+
+def test_changes_arrive_without_another_list(
+    cluster: Cluster, watcher: Watcher, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kagent_apply.controller.client._PAGE_SIZE", 2)
+    cluster.apply(map(_template, ("constant", "deleted", "edited")))
+    assert watcher.read() == {"constant": 1, "deleted": 1, "edited": 1}
+    cluster.delete([_template("deleted")])
+    cluster.apply([_template("edited", note="x" * 500_000), _template("new")])
+    until(lambda: watcher.read() == {"constant": 1, "edited": 2, "new": 1})
+    assert (watcher.api.list.call_count, watcher.changed.is_set()) == (1, True)
+
+
+def test_quiet_watch_continues_from_its_bookmark(watcher: Watcher, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_apply.controller.client._WATCH_SECONDS", 4)
+    # The version "0" means any. In a quiet cluster, only a bookmark can replace it.
+    watcher.api.list.return_value = replace(watcher.direct.list(PREPARED_TEMPLATES), resource_version="0")
+    watcher.read()
+    until(lambda: any(call.args[1] != "0" for call in watcher.api.watch.call_args_list))
+    assert (watcher.read(), watcher.api.list.call_count) == ({}, 1)
+
+
+def test_expired_version_leads_to_a_new_list(cluster: Cluster, watcher: Watcher) -> None:
+    expired = replace(watcher.direct.list(PREPARED_TEMPLATES), resource_version="1")
+    with pytest.raises(KubernetesError, match="410"):
+        list(watcher.direct.watch(expired, "1"))
+    cluster.apply([_template("new")])
+    with patch.object(watcher.api, "list", return_value=expired):
+        assert watcher.read() == {}
+    until(lambda: watcher.read() == {"new": 1})
+
+
+def test_silent_connection_is_noticed_and_replaced(cluster: Cluster, watcher: Watcher) -> None:
+    with patch("kagent_apply.controller.client._TIMEOUTS", (1.2, 1.2)):
+        until(lambda: watcher.read() == {})
+        watcher.link.partition()
+        cluster.apply([_template("new")])
+        until(lambda: watcher.read() is None)
+    watcher.link.heal()
+    until(lambda: watcher.read() == {"new": 1})
+
+
+def test_watch_survives_a_restart_of_the_api_server(cluster: Cluster, watcher: Watcher) -> None:
+    cluster.apply([_template("old")])
+    assert watcher.read() == {"old": 1}
+    cluster.server.kill()
+    try:
+        until(lambda: watcher.read() is None)
+    finally:
+        cluster.server.start()
+    cluster.delete([_template("old")])
+    until(lambda: watcher.read() == {})
+    cluster.apply([_template("new")])
+    until(lambda: watcher.read() == {"new": 1})
+
+
+def test_replica_that_lags_neither_deletes_nor_downgrades(cluster: Cluster, tmp_path: Path) -> None:
+    instance = Mock(agent=agent("reviewer"), revision=revision("reviewer", edition(2)))
+    cluster.apply(objects(edition(1), "reviewer"))
+    replica = Replica(cluster, tmp_path).run()
+    assert replica.controller.needs_update(instance)
+
+    cluster.apply(newer := objects(edition(2), "reviewer"))  # The replica does not read this.
+    replica.substrate.names[NAMESPACE] = sorted(template_names(newer))
+    replica.controller.collect_garbage()
+    assert replica.substrate.names[NAMESPACE]
+    with pytest.raises(OperationError):
+        replica.controller.needs_update(instance)
+
+
+def test_replica_that_has_not_seen_a_template_leaves_ready_alone(cluster: Cluster, tmp_path: Path) -> None:
+    template, lock = objects(edition(1), "reviewer")
+    cluster.apply([template, lock])
+    Replica(cluster, tmp_path / "ahead").run()
+    lagging = Replica(cluster, tmp_path / "lagging")
+    cluster.delete([template])
+    lagging.controller.index.refresh()
+    cluster.apply([template])
+    lagging.controller.reconcile()
+    assert cluster.reason("reviewer") == "Ready"
+    cluster.delete([template])
+    lagging.run()
+    assert cluster.reason("reviewer") == "ActorTemplateNotFound"
+
+
+def test_conflict_is_not_retried_with_the_same_version(cluster: Cluster, tmp_path: Path) -> None:
+    template, lock = objects(edition(1), "reviewer")
+    cluster.apply([template, lock])
+    replica = Replica(cluster, tmp_path)
+    replica.controller.index.refresh()
+    cluster.set_status(lock, {"agent": "changed"})
+    with patch.object(Kubernetes, "patch_status", autospec=True, side_effect=Kubernetes.patch_status) as sent:
+        for _ in range(3):
+            replica.controller.reconcile()
+    assert sent.call_count == 1
+    replica.run()
+    assert cluster.reason("reviewer") == "Ready"
