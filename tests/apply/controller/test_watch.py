@@ -30,12 +30,12 @@ class Watcher:
     """Watches the PreparedActorTemplates through a link that can fail. `api` counts the requests."""
 
     def __init__(self, kubeconfig: Path, link: Link) -> None:
-        configuration = load_configuration(kubeconfig, {})
-        configuration.host = f"https://127.0.0.1:{link.port}"
+        linked = kubeconfig.with_name("linked")
+        linked.write_text(kubeconfig.read_text().replace(f":{link.target}", f":{link.port}"))
         self.link, self.changed = link, threading.Event()
-        self.direct = Kubernetes(configuration)
+        self.direct = Kubernetes(load_configuration(linked, {}))
         self.api = Mock(wraps=self.direct)
-        self.watched = WatchedResource(self.api, PREPARED_TEMPLATES, ())
+        self.watched = WatchedResource(self.api, PREPARED_TEMPLATES, [NAMESPACE])
         self.watched.start(self.changed.set)
 
     def read(self) -> dict[str, int] | None:
@@ -67,12 +67,14 @@ def test_changes_arrive_without_another_list(
     assert (watcher.api.list.call_count, watcher.changed.is_set()) == (1, True)
 
 
-def test_quiet_watch_continues_from_its_bookmark(watcher: Watcher, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_quiet_watch_continues_from_its_bookmark(
+    cluster: Cluster, watcher: Watcher, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("kagent_apply.controller.client._WATCH_SECONDS", 4)
-    # The version "0" means any. In a quiet cluster, only a bookmark can replace it.
-    watcher.api.list.return_value = replace(watcher.direct.list(PREPARED_TEMPLATES), resource_version="0")
     watcher.read()
-    until(lambda: any(call.args[1] != "0" for call in watcher.api.watch.call_args_list))
+    # The watch gets no event for another namespace, so only a bookmark can advance its version.
+    cluster.apply([{**_template(""), "metadata": {"namespace": "other", "name": "unseen"}}])
+    until(lambda: len({call.args[1] for call in watcher.api.watch.call_args_list}) > 1)
     assert (watcher.read(), watcher.api.list.call_count) == ({}, 1)
 
 

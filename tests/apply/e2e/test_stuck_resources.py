@@ -75,10 +75,10 @@ def test_lost_node_takes_no_thread_of_another_team_and_loses_nothing(
         try:
             message = run_in_thread(partial(client.send, "attic", asleep, "hello"), "caller")
             until(lambda: "ResumeActor" in control.stuck_writes)
-            update = run_in_thread(partial(client.send, "attic", outdated, "hello"), "caller")
-            until(lambda: "DeleteActor" in control.stuck_writes)
             checkpoint = run_in_thread(partial(client.create_checkpoint, "attic", saved), "caller")
-            until(lambda: "CreateTag" in control.stuck_writes or client.get("attic", saved).operation)
+            until(lambda: "CreateTag" in control.stuck_writes)
+            update = run_in_thread(partial(client.send, "attic", outdated, "hello"), "caller")
+            until(lambda: client.get("attic", outdated).prepared_revision not in first)
 
             assert "hello" in reply_text(client.send("bakery", healthy, "hello"))
             assert client.get("bakery", healthy).prepared_revision not in first
