@@ -73,7 +73,7 @@ def run_in_thread(work: Callable[[], T], name: str) -> Future[T]:
     def complete() -> None:
         try:
             future.set_result(work())
-        except Exception as error:
+        except BaseException as error:  # Whoever waits for the future must learn of any end.
             future.set_exception(error)
 
     threading.Thread(target=complete, name=name, daemon=True).start()
