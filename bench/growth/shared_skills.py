@@ -25,7 +25,7 @@ _SKILL_KIB = (10, 20, 30, 50, 50, 80, 150, 250, 450, 750)
 """The sizes of the ten skills. Like a heavy draw of published ones, they total 1.8 MiB."""
 
 _TOUCHED_COPIES = 25
-"""Enough changed objects to make the server list all skills again."""
+"""How many skills change while the server runs."""
 
 
 def shared_skills(directory: Path, size: Size) -> Iterator[Result]:
