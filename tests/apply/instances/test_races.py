@@ -85,7 +85,11 @@ def test_concurrent_creates_return_same_instance() -> None:
 
 @pytest.mark.parametrize("apart", [False, True], ids=["one process", "two processes"])
 @pytest.mark.parametrize("operation", OPERATIONS)
-def test_only_one_concurrent_recovery_takes_over(operation: Operation, apart: bool) -> None:
+def test_only_one_concurrent_recovery_takes_over(
+    operation: Operation, apart: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # The scheduler can interleave only its own threads.
+    monkeypatch.setattr("kagent_apply.common.isolation.ItemRunner.run", lambda _runner, _item, work: work())
     for first, second in product(range(0, 20, 3), range(1, 16, 3)):
         scenario = _expired_operation(operation)
         scheduler = Scheduler(scenario.seconds)
