@@ -12,7 +12,7 @@ import pytest
 
 from kagent_apply.controller.client import PREPARED_TEMPLATES, Kubernetes, KubernetesError, load_configuration
 from kagent_apply.controller.watch import WatchedResource
-from kagent_apply.instances.errors import OperationError
+from kagent_apply.revisions.status import NotServed
 from tests.apply.controller.cluster import Cluster, Object, Replica, objects, template_names
 from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import NAMESPACE, agent, edition, revision
@@ -116,14 +116,13 @@ def test_replica_that_lags_neither_deletes_nor_downgrades(cluster: Cluster, tmp_
     instance = Mock(agent=agent("reviewer"), revision=revision("reviewer", edition(2)))
     cluster.apply(objects(edition(1), "reviewer"))
     replica = Replica(cluster, tmp_path).run()
-    assert replica.controller.needs_update(instance)
+    assert replica.controller.needs_update(instance) is True
 
     cluster.apply(newer := objects(edition(2), "reviewer"))  # The replica does not read this.
     replica.substrate.names[NAMESPACE] = sorted(template_names(newer))
     replica.controller.collect_garbage()
     assert replica.substrate.names[NAMESPACE]
-    with pytest.raises(OperationError):
-        replica.controller.needs_update(instance)
+    assert isinstance(replica.controller.needs_update(instance), NotServed)
 
 
 def test_replica_that_has_not_seen_a_template_leaves_ready_alone(cluster: Cluster, tmp_path: Path) -> None:
