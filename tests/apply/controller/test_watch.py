@@ -75,7 +75,10 @@ def test_quiet_watch_continues_from_its_bookmark(
     # The watch gets no event for another namespace, so only a bookmark can advance its version.
     cluster.apply([{**_template(""), "metadata": {"namespace": "other", "name": "unseen"}}])
     until(lambda: len({call.args[1] for call in watcher.api.watch.call_args_list}) > 1)
-    assert (watcher.read(), watcher.api.list.call_count) == ({}, 1)
+    watcher.link.cut()  # One broken connection costs no list either.
+    cluster.apply([_template("new")])
+    until(lambda: watcher.read() == {"new": 1})
+    assert watcher.api.list.call_count == 1
 
 
 def test_expired_version_leads_to_a_new_list(cluster: Cluster, watcher: Watcher) -> None:
