@@ -236,7 +236,7 @@ def test_random_faults_leave_a_valid_history(forker: ForkServer, tmp_path: Path)
         with (
             postgresql.running() as primary,
             postgresql.standby_of(primary) as standby,
-            Installation(forker, directory, upstream.directory, [primary, standby]) as installation,
+            Installation(forker, directory, upstream.directory, [primary, standby], poll=10) as installation,
         ):
             return _run(installation, f"{SEED}{number}")
 
