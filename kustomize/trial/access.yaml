@@ -6,7 +6,7 @@ metadata:
 rules:
 - apiGroups: [render.kagent.dev]
   resources: [preparedrevisions, preparedactortemplates, preparedskills]
-  verbs: [list]
+  verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
