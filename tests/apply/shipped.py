@@ -26,6 +26,8 @@ from tests.apply.server.auth import jwts
 from tests.support import REPOSITORY
 
 _FILE = yaml.safe_load((REPOSITORY / "kustomize/apply/settings.yaml").read_text())
+_KEY_SET = jwts.key_set(jwts.jwk("RS256"))
+"""The key is generated on first use. Threads that raced for it would sign with one and trust another."""
 SERVICE_HOST = _FILE["advertise-grpc"].partition(":")[0]
 
 
@@ -42,7 +44,7 @@ class ShippedSettings:
         self.ca_file, self.tls_directory = self._mounts / "ca.crt", self._mounts / "tls"
         self._ca.cert_pem.write_to_path(self.ca_file)
         self.renew_certificate()
-        (self._mounts / "jwks.json").write_bytes(jwts.key_set(jwts.jwk("RS256")))
+        (self._mounts / "jwks.json").write_bytes(_KEY_SET)
         policy = {"rules": [{"subjects": ["*"], "namespaces": ["*"], "verbs": ["*"]}]}
         self.token = self.sign_token("ann")
         self.headers = {"authorization": f"Bearer {self.token}"}

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply import Client, RequestError
+from kagent_apply import RequestError
 from kagent_runtime.protocol import reply_text
 from tests.apply.backends.substrate.fake_control import Fault
 from tests.apply.recovery.callers import PATIENCE_SECONDS, wait_for
@@ -43,7 +43,7 @@ def another_team_is_stuck(installation: Installation, replica: Replica) -> Itera
     control, upstream = installation.control, Upstream(installation.repository)
     fault = Fault(random.choice(["UNAVAILABLE", "INTERNAL", "UNKNOWN"]))
     control.workers += 3  # The fake has one pool, so add the workers that the stuck actors will keep.
-    with Client(replica.address, timeout=PATIENCE_SECONDS) as client, ThreadPoolExecutor() as threads:
+    with replica.connect(PATIENCE_SECONDS) as client, ThreadPoolExecutor() as threads:
         awake, asleep, saved, doomed = (
             client.create(_STUCK, harness="runtime", template="first").id for _ in range(4)
         )
@@ -89,7 +89,7 @@ def another_team_is_stuck(installation: Installation, replica: Replica) -> Itera
 
 
 def _serves_new_revision(replica: Replica) -> bool:
-    with Client(replica.address, timeout=PATIENCE_SECONDS) as client:
+    with replica.connect(PATIENCE_SECONDS) as client:
         return revision("researcher", edition(2)) in [
             pair.serving for pair in client.list_revisions(NAMESPACE).pairs
         ]
