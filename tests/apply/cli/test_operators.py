@@ -165,6 +165,7 @@ def test_message_that_arrives_after_the_idle_scan_saves_the_instance(tmp_path: P
             deleter.delete_idle(datetime.now(UTC) + timedelta(hours=1))
         assert statuses == [0]
         assert "hello" in service.call("owner", "tasks", instance).out
+        deleter = IdleDeleter(service.components.dependencies.operations, 3600)  # It has no retry delay.
         deleter.delete_idle(datetime.now(UTC) + timedelta(hours=2))
         assert instance not in service.call("owner", "list").out
 
