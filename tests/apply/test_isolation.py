@@ -216,6 +216,7 @@ def test_next_item_is_served(
     loop: Callable[[Trouble], Pass], hangs: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kagent_apply.instances.idle._EVICTION_SECONDS", 0.001)
+    monkeypatch.setattr("kagent_apply.instances.idle.PATIENCE_SECONDS", 0.001)
     trouble = Trouble(hangs)
     run_pass = loop(trouble)
 
@@ -225,6 +226,17 @@ def test_next_item_is_served(
 
     try:
         until(is_served)
+    finally:
+        trouble.ended.set()
+
+
+def test_eviction_waits_in_full_for_only_one_hanging_sandbox(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_apply.instances.idle._EVICTION_SECONDS", 0.001)
+    monkeypatch.setattr("kagent_apply.instances.idle.PATIENCE_SECONDS", 0.001)
+    trouble = Trouble(hangs=True)
+    try:
+        assert eviction(trouble)()
+        until(lambda: trouble.served)
     finally:
         trouble.ended.set()
 
@@ -251,3 +263,15 @@ def test_hanging_items_are_not_repeated_and_take_few_threads() -> None:
     ended.set()
     runner.wait()
     assert sorted(started) == list("abcdefgh"[:MAX_SLOW_ITEMS])
+
+
+def test_template_boots_although_every_read_outlasts_its_pass() -> None:
+    pass_ended = threading.Event()
+    driver = Mock(worker_labels=lambda _: {}, boot_state=lambda *_: pass_ended.wait() and BootState.MISSING)
+    rollout = Rollout(driver, 3, Clock())
+    for _ in range(3):
+        pass_ended.clear()
+        rollout.advance(REVISIONS[:1], (), ())
+        pass_ended.set()
+        rollout._runner.wait()
+    assert driver.create_templates.called

@@ -14,7 +14,7 @@ import secrets
 import signal
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
@@ -25,10 +25,17 @@ from kagent_apply.backends.backend import Diagnoses, Diagnosis
 from kagent_apply.backends.channels import ReplyT, StatusError, Transport, cancellable
 from kagent_apply.backends.driver import ActorName, ActorState, ObservedActor
 from kagent_apply.backends.substrate.actors import describe_actor, object_ref, read_actor
-from kagent_apply.backends.substrate.calls import RetryBudget, build_call, read_resource, to_driver_error
+from kagent_apply.backends.substrate.calls import (
+    AMBIGUOUS_CODES,
+    RetryBudget,
+    build_call,
+    call_once,
+    read_resource,
+    to_driver_error,
+)
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.common.background import SystemClock
-from kagent_apply.model.errors import DriverError, PoolFullError
+from kagent_apply.model.errors import DriverError, PoolFullError, ResourceStuckError
 from kagent_apply.model.instance import PreparedMember, PreparedRevision, Snapshot
 from kagent_apply.revisions.rollout import BOOT_SECONDS, POLL_SECONDS
 from kagent_apply.revisions.status import UNREADY_HINT
@@ -66,6 +73,8 @@ class _InterruptibleTransport:
         self._signaled_at = -math.inf
         self.signals = 0
         self.tolerated_signals = 0
+        self.last_call = "none"
+        """The latest method and its result. It names only fields, because a value could be a credential."""
 
     @contextmanager
     def handle_signals(self) -> Iterator[None]:
@@ -79,7 +88,13 @@ class _InterruptibleTransport:
         # A canceled creation could still take effect after the cleanup, so only a second signal cancels it.
         tolerated = 1 if method.startswith("Create") else self.tolerated_signals
         with cancellable(partial(self._check, tolerated)):
-            return self._transport.call(method, request, reply_type, timeout)
+            try:
+                reply = self._transport.call(method, request, reply_type, timeout)
+            except StatusError as error:
+                self.last_call = f"`{method}` failed with `{error.code}`"
+                raise
+        self.last_call = f"`{method}` returned {_outline(reply)}"
+        return reply
 
     def close(self) -> None:
         self._transport.close()
@@ -107,8 +122,8 @@ class Exercise:
         self._actor = ActorName(self._atespace, f"{self._prefix}-actor")
         self._fork = ActorName(self._atespace, f"{self._prefix}-fork")
         self._tag = Snapshot(f"{self._prefix}-tag")
-        self._cleanups: dict[str, Callable[[], None]] = {}
-        """How to delete each resource. It is noted first, because a failed creation can take effect."""
+        self._cleanups: dict[str, tuple[Message, Message]] = {}
+        """The requests to delete and read each resource, noted first because a failed creation may work."""
 
     def run(self) -> Diagnoses:
         """Yield the result of each step up to the first failure, and then that of the cleanup.
@@ -119,7 +134,7 @@ class Exercise:
         with self._transport.handle_signals():
             try:
                 for step in self._list_steps():
-                    result = _run_step(step)
+                    result = _run_step(step, self._transport)
                     yield result
                     if result.outcome != "ok":
                         break
@@ -187,7 +202,11 @@ class Exercise:
 
     def _boot(self, member: PreparedMember) -> None:
         description = f"the ActorTemplate `{self._atespace}/{member.actor_template}`"
-        self._cleanups[description] = partial(self._delete_template, member)
+        reference = api.ObjectRef(atespace=self._atespace, name=member.actor_template)
+        self._cleanups[description] = (
+            api.DeleteActorTemplateRequest(actor_template=reference),
+            api.GetActorTemplateRequest(actor_template=reference),
+        )
         revision, deadline = replace(self._revision, members=(member,)), time.monotonic() + BOOT_SECONDS
         self._driver.create_templates(revision, self._timeout)
         while not self._driver.is_prepared(revision, self._timeout):
@@ -201,7 +220,7 @@ class Exercise:
             _expect(member.actor_template in listed, f"`{member.actor_template}` is not in the list")
 
     def _create(self) -> None:
-        self._cleanups[describe_actor(self._actor)] = partial(self._delete_actor, self._actor)
+        self._note_actor(self._actor)
         actor = self._driver.create(self._actor, self._old, self._timeout)
         _expect_state(actor, ActorState.SUSPENDED)
         _expect(actor.borrows_golden_snapshot, "its status names no snapshot that belongs to a tag")
@@ -229,11 +248,15 @@ class Exercise:
         _expect(not actor.borrows_golden_snapshot, "its latest snapshot is still the golden one")
 
     def _create_tag(self) -> None:
-        self._cleanups[f"the snapshot tag `{self._atespace}/{self._tag.name}`"] = self._delete_tag
+        reference = api.ObjectRef(atespace=self._atespace, name=self._tag.name)
+        self._cleanups[f"the snapshot tag `{self._atespace}/{self._tag.name}`"] = (
+            api.DeleteTagRequest(tag=reference),
+            api.GetTagRequest(tag=reference),
+        )
         self._tag = self._driver.save_snapshot(self._read(self._actor), self._tag.name, self._timeout)
 
     def _start_fork(self) -> None:
-        self._cleanups[describe_actor(self._fork)] = partial(self._delete_actor, self._fork)
+        self._note_actor(self._fork)
         fork = self._driver.restore(self._fork, self._old, self._tag, self._timeout)
         self._driver.restrict(fork, self._old, self._timeout)
         self._resume(self._fork)
@@ -251,6 +274,12 @@ class Exercise:
         except StatusError as error:
             raise to_driver_error(call.method, call.subject, error) from None
         _expect_state(read_actor(reply, self._actor), ActorState.SUSPENDED)
+
+    def _note_actor(self, name: ActorName) -> None:
+        self._cleanups[describe_actor(name)] = (
+            api.DeleteActorRequest(actor=object_ref(name)),
+            api.GetActorRequest(actor=object_ref(name)),
+        )
 
     def _read(self, name: ActorName) -> ObservedActor:
         actor = self._driver.actor(name, self._timeout)
@@ -282,16 +311,38 @@ class Exercise:
         """Delete the resources in the reverse order of their creation, and report those that may remain."""
         self._transport.tolerated_signals = 1
         leftovers = []
-        for description, delete in reversed(self._cleanups.items()):
+        for description, (delete, get) in reversed(self._cleanups.items()):
             try:
-                delete()
+                self._remove(description, delete, get)
             except DriverError as error:
                 hint = "if it exists, delete it with `kubectl ate delete`"
                 leftovers.append(Diagnosis("failed", f"cannot remove {description}: {error.message}", hint))
         return leftovers
 
+    def _remove(self, description: str, delete: Message, get: Message) -> None:
+        """Delete a resource by its random name. The driver would first read it, which may be what fails."""
+        call, budget = build_call(description, delete), RetryBudget(SystemClock(), self._timeout)
+        reply = call_once(self._transport, call, budget)
+        with suppress(ResourceStuckError):
+            # Substrate may still be at work on an interrupted step, and nobody will retry after us.
+            while isinstance(reply, StatusError) and reply.code in AMBIGUOUS_CODES and budget.pause():
+                reply = call_once(self._transport, call, budget)
+        if read_resource(self._transport, build_call(description, get), budget) is None:
+            return
+        if isinstance(reply, StatusError):
+            raise to_driver_error(call.method, description, reply)
+        raise DriverError(f"it still exists after `{call.method}`", _REPORT_HINT)
 
-def _run_step(step: _Step) -> Diagnosis:
+
+def _outline(message: Message) -> str:
+    """Name the fields that are set, as in `{metadata {name, uid}, status {}}`."""
+    fields = []
+    for field, value in message.ListFields():
+        fields.append(f"{field.name} {_outline(value)}" if isinstance(value, Message) else field.name)
+    return "{" + ", ".join(fields) + "}"
+
+
+def _run_step(step: _Step, transport: _InterruptibleTransport) -> Diagnosis:
     started = time.monotonic()
     try:
         step.run()
@@ -304,6 +355,7 @@ def _run_step(step: _Step) -> Diagnosis:
             f"method: {step.methods}",
             f"expected: {step.expected}",
             f"answer: {error.message}",
+            f"last call: {transport.last_call}",
             f"client: kagent-apply {__version__}",
         )
         return Diagnosis("failed", f"{step.title} ({time.monotonic() - started:.1f} s)", error.hint, details)

@@ -73,6 +73,17 @@ def test_failure_is_reported_and_leaves_nothing(control: V1Control, exercise: Ex
     assert not list_resources(control)
 
 
+def test_unusable_answer_is_shown_and_does_not_stop_the_cleanup(
+    control: V1Control, exercise: Exercise
+) -> None:
+    control.handlers["GetActor"] = api.GetActorRequest, lambda _: api.Actor(metadata={"uid": "hunter2"})
+    control.fail("DeleteActorTemplate", Fault("ABORTED"))
+    report = exercise()
+    assert report.status == 1
+    assert "last call: `GetActor` returned {metadata {uid}}" in report.out
+    assert not list_resources(control)
+
+
 def test_deletion_without_effect_is_noticed_and_named(control: V1Control, exercise: Exercise) -> None:
     control.handlers["DeleteTag"] = api.DeleteTagRequest, lambda _: api.Tag()
     report = exercise()

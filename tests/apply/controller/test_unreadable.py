@@ -16,6 +16,7 @@ from kagent_apply.controller.client import REVISIONS, Kubernetes, load_configura
 from kagent_apply.controller.events import EventKind
 from kagent_apply.controller.objects import parse_outer_levels
 from kagent_apply.model.instance import PreparedRevision
+from kagent_render.compiler.lock.io import compute_revision, from_document
 from tests.apply.controller.cluster import Cluster, Replica, objects, template_names
 from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import NAMESPACE, agent, edition, revision
@@ -82,6 +83,16 @@ def test_agent_whose_object_becomes_unreadable_keeps_its_revision(
         assert server.run().serving("reviewer") == revision("reviewer", edition(1))
     assert cluster.reason("reviewer") == reason
     assert replica.substrate.names[NAMESPACE]
+
+
+def test_huge_value_is_not_repeated_in_the_agents_problem(cluster: Cluster, tmp_path: Path) -> None:
+    lock = objects(edition(1), "reviewer")[-1]
+    lock["spec"]["target"] = "x" * 100_000
+    lock["spec"]["revision"] = compute_revision(from_document(lock).spec)
+    cluster.apply([lock])
+    (pair,) = Replica(cluster, tmp_path).run().controller.index.pairs()
+    assert cluster.reason("reviewer") == "BackendIncompatible"
+    assert len(pair.problem) < 1000  # One response lists the problems of all teams.
 
 
 def test_refused_status_is_reported_with_its_reason(cluster: Cluster, tmp_path: Path) -> None:
