@@ -41,8 +41,12 @@ class ServedRevisions:
             del self._recorded[agent]
         for revision in ready:
             # Repeating it would undo the work of a replica that has already seen a later sync.
-            if self._recorded.get(revision.agent) != revision.revision:
+            if not self.is_recorded(revision):
                 self._runner.run(_name_object(revision.agent), partial(self._record, revision))
+
+    def is_recorded(self, revision: PreparedRevision) -> bool:
+        """Return whether `record` has finished storing a revision."""
+        return self._recorded.get(revision.agent) == revision.revision
 
     def keep_only(self, applied: Collection[tuple[str, str]], unreadable: Collection[str]) -> None:
         """Release the revisions of agents whose PreparedRevision is not among the `applied` names.

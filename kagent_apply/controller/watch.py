@@ -11,10 +11,13 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Sequence
+from concurrent.futures import Future
 from dataclasses import dataclass, field
+from functools import partial
 from http import HTTPStatus
 from typing import Final
 
+from kagent_apply.common.background import run_in_thread
 from kagent_apply.common.causes import report_cause
 from kagent_apply.common.isolation import describe_failure
 from kagent_apply.controller.client import Kubernetes, KubernetesError, Listing, Resource, update_in_place
@@ -43,6 +46,8 @@ class WatchedResource:
         self._scopes = set(namespaces) or {""}
         self._on_change: Callable[[], None] | None = None
         self._watches: dict[str, _Watch] = {}
+        self._retries: dict[str, Future[object]] = {}
+        """The background list of each namespace whose last list got no answer."""
 
     def start(self, on_change: Callable[[], None]) -> None:
         """Follow each list with a watch, which calls `on_change` when `read` has more than a new status."""
@@ -67,16 +72,34 @@ class WatchedResource:
         reading = Reading()
         for scope in self._scopes:
             try:
+                self._check_retry(scope)
                 objects = self._read_scope(scope)
             except KubernetesError as error:
                 reading.errors[scope] = error
-                if error.status in (0, HTTPStatus.NOT_FOUND) or reading.errors.keys() == self._scopes:
+                if error.status == HTTPStatus.NOT_FOUND or reading.errors.keys() == self._scopes:
                     raise
+                if not error.status and scope not in self._retries:
+                    self._retry_in_background(scope)
                 continue
             for key, value in objects.items():
                 if "deletionTimestamp" not in value["metadata"]:
                     reading.objects[key] = value
         return reading
+
+    def _retry_in_background(self, scope: str) -> None:
+        """Repeat an unanswered list without delaying later reads. Raises KubernetesError in an outage."""
+        # Any answer to this cheap request shows that the API server is up. If it is down, waiting for each
+        # namespace's list to time out would take minutes.
+        self._api.may("list", self._resource, "", scope)
+        self._retries[scope] = run_in_thread(partial(self._read_scope, scope), "list")
+
+    def _check_retry(self, scope: str) -> None:
+        """Raise KubernetesError if a namespace's background list is unfinished or has failed."""
+        if scope not in self._retries:
+            return
+        if not self._retries[scope].done():
+            raise KubernetesError(f"cannot list `{self._resource}`: the API server has not answered")
+        self._retries.pop(scope).result()
 
     def _read_scope(self, scope: str) -> dict[tuple[str, str], Object]:
         watch = self._watches.get(scope)

@@ -5,12 +5,22 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterator
 from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from unittest.mock import Mock, patch
 
 import pytest
 
-from kagent_apply.controller.client import PREPARED_TEMPLATES, Kubernetes, KubernetesError, load_configuration
+from kagent_apply.common.background import run_in_thread
+from kagent_apply.controller.client import (
+    PREPARED_TEMPLATES,
+    Kubernetes,
+    KubernetesError,
+    Listing,
+    Resource,
+    load_configuration,
+)
 from kagent_apply.controller.watch import WatchedResource
 from kagent_apply.revisions.status import NotServed
 from tests.apply.controller.cluster import Cluster, Object, Replica, objects, template_names
@@ -113,6 +123,78 @@ def test_watch_survives_a_restart_of_the_api_server(cluster: Cluster, watcher: W
     until(lambda: watcher.read() == {})
     cluster.apply([_template("new")])
     until(lambda: watcher.read() == {"new": 1})
+
+
+def test_unanswered_list_affects_only_its_namespace(cluster: Cluster, watcher: Watcher) -> None:
+    timed_out, repaired = threading.Event(), threading.Event()
+
+    def list_objects(resource: Resource, namespace: str) -> Listing:
+        if namespace == "other":
+            if not timed_out.is_set():
+                timed_out.set()
+                raise KubernetesError("cannot reach the API server: `ReadTimeoutError`")
+            assert repaired.wait(60)
+        return watcher.direct.list(resource, namespace)
+
+    watcher.api.list.side_effect = list_objects
+    watched = WatchedResource(watcher.api, PREPARED_TEMPLATES, [NAMESPACE, "other"])
+    for name in ("before-the-retry", "during-the-retry"):
+        cluster.apply([_template(name)])
+        reading = watched.read()
+        assert (NAMESPACE, name) in reading.objects
+        assert reading.errors.keys() == {"other"}
+    repaired.set()
+    until(lambda: not watched.read().errors)
+
+
+def test_outage_is_noticed_without_listing_every_namespace(watcher: Watcher) -> None:
+    watcher.link.partition()
+    with patch("kagent_apply.controller.client._TIMEOUTS", (0.2, 0.2)), pytest.raises(KubernetesError):
+        WatchedResource(watcher.api, PREPARED_TEMPLATES, [NAMESPACE, "other"]).read()
+    assert watcher.api.list.call_count == 1
+
+
+def test_time_of_last_read_advances_only_while_the_cluster_is_readable(
+    cluster: Cluster, watcher: Watcher, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """`read_at` is the metric `ref_read_timestamp_seconds`, whose age raises an alert."""
+    monkeypatch.setattr("kagent_apply.controller.client._WATCH_SECONDS", 2)
+    monkeypatch.setattr("kagent_apply.controller.client._TIMEOUTS", (1.0, 3.0))
+    path = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
+    binding = cluster.server.request("GET", f"{path}/kagent-apply").value
+    del binding["metadata"]["resourceVersion"]
+    linked = replace(cluster, kubeconfig=cluster.kubeconfig.with_name("linked"))
+    controller = Replica(linked, tmp_path, cluster_writes="nothing").controller
+    index = controller.index
+
+    def advances() -> bool:
+        """Return whether `read_at` changes during the next poll of the index's own thread."""
+        read_at, now = index.read_at, datetime.now(UTC)
+        until(lambda: index._polled_at > now)
+        return index.read_at > read_at
+
+    controller.start()
+    polling = run_in_thread(partial(index.run, 0.1), "poll")
+    try:
+        for _ in range(3):  # Only the first poll lists the objects, and no event follows.
+            until(advances)
+
+        cluster.server.request("DELETE", f"{path}/kagent-apply")
+        try:
+            until(lambda: "forbidden" in index.problem())
+            assert not advances()
+        finally:
+            cluster.server.request("POST", path, binding)
+        until(advances)
+
+        watcher.link.partition()
+        until(lambda: "cannot reach" in index.problem())
+        assert not advances()
+    finally:
+        watcher.link.heal()
+        index.stop()
+        controller.close(0)
+        polling.result()
 
 
 def test_replica_that_lags_neither_deletes_nor_downgrades(cluster: Cluster, tmp_path: Path) -> None:

@@ -16,6 +16,7 @@ import pytest
 
 from kagent_runtime.protocol import MAY_RUN_KEY
 from tests import postgresql
+from tests.apply.backends.substrate.fake_control import Fault
 from tests.apply.e2e import agents
 from tests.apply.e2e.actors import start_actors
 from tests.apply.e2e.fork_server import ForkServer
@@ -170,6 +171,22 @@ def last_commit_loses_its_reply(history: History, a: Replica, b: Replica) -> Non
     assert wait_for(lambda: any(connection.loses_reply for connection in ending))
 
 
+def node_of_a_sub_agent_fails_briefly(history: History, a: Replica, _b: Replica) -> None:
+    control, engine = history.installation.control, history.installation.engine
+    stuck = history.create(a, has_sub_agent=True)
+    sub_agent = next(key for key, actor in control.actors.items() if "reviewer" in actor.actor_template.name)
+    healthy = history.create(a, has_sub_agent=True)
+    control.stuck = lambda key: Fault("UNAVAILABLE") if key == sub_agent else None
+    turn = history.begin(stuck, "delegate", 0, a)
+    assert wait_for(lambda: engine.memories)  # The root agent has started without its sub-agent.
+    control.stuck_writes.clear()
+    assert history.wait(history.begin(healthy, "delegate", 0, a), a) == "COMPLETED"
+    assert wait_for(lambda: len(control.stuck_writes) > 9)  # The driver gives up after every three.
+    assert engine.sub_agent_turns == 1
+    control.stuck = lambda _: None
+    assert history.wait(turn, a) == "COMPLETED"
+
+
 SCENARIOS: list[Scenario] = [
     replica_with_queued_turns_freezes,
     message_arrives_after_its_task_has_ended,
@@ -179,6 +196,7 @@ SCENARIOS: list[Scenario] = [
     connections_to_substrate_go_silent,
     replica_is_cut_off_from_substrate,
     sub_agent_outlives_its_replica,
+    node_of_a_sub_agent_fails_briefly,
     no_replica_can_stop_the_agent,
     last_commit_loses_its_reply,
 ]
