@@ -42,7 +42,7 @@ MAX_RETRY_SECONDS: Final = 30.0
 """The longest delay before a retry. It lets an item recover within a minute after its fault has ended."""
 
 _FORGET_SECONDS: Final = 600.0
-"""A failed item that no loop has asked about for this long no longer exists."""
+"""If an item's retry is overdue by this long, the item is assumed to be gone, and is forgotten."""
 
 
 class Item(NamedTuple):

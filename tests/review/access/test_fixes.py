@@ -3,15 +3,15 @@
 import pytest
 
 from tests.review.access.charts import chart, flux
-from tests.review.access.objects import ADMIN
+from tests.review.access.objects import ADMIN, agent, calls
 from tests.review.access.scenarios import BASE, controller, files, sandbox, tools
 from tests.review.inventory.repository import Repository
 from tests.running import run
 from tests.support import find_program
 
 
-def _list_fixes(repo: Repository, agent: str = "medic") -> list[str]:
-    result = run("show", agent, "--offline", cwd=repo.path)
+def _list_fixes(repo: Repository, name: str = "medic") -> list[str]:
+    result = run("show", name, "--offline", cwd=repo.path)
     assert result.status == 0, result.err
     return [line for line in result.out.splitlines() if line.startswith("Fix: ")]
 
@@ -41,3 +41,13 @@ def test_approval_is_enough_only_without_a_shell(repo: Repository) -> None:
     assert "runtimeDefaults.builtinTools.disableBash: true" in shell
     repo.write(controller(**{"controller.yaml": "runtimeDefaults: {builtinTools: {disableBash: true}}"}))
     assert _list_fixes(repo) == []
+
+
+def test_approval_belongs_to_the_agent_that_binds_the_tool(repo: Repository) -> None:
+    repo.write(BASE | tools("k8s_scale") | files(roles=ADMIN, boss=agent(calls("medic"), name="boss")))
+    assert "in Agent medic (agent.yaml:" in _list_fixes(repo, "boss")[-1]
+
+
+def test_tools_must_be_listed_before_they_can_be_guarded(repo: Repository) -> None:
+    repo.write(BASE | tools("") | files(roles=ADMIN))
+    assert "`toolNames`" in _list_fixes(repo)[-1]
