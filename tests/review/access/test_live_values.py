@@ -210,6 +210,7 @@ def test_no_output_has_a_planted_word(
     if command.startswith("diff"):  # It takes no dump.
         monkeypatch.setattr(Kubectl, "log_in", lambda _: None)
         monkeypatch.setattr(Kubectl, "read", lambda *_: read_dump(write_dump()))
+        monkeypatch.setattr(Kubectl, "read_rendered", lambda _: {})
         monkeypatch.setattr(Kubectl, "remove_defaults", lambda _, cluster, __: cluster)
         repo.write({"model.yaml": to_yaml([model()])})
         result = run(*command.split(), "--offline", "--cluster", cwd=repo.path)

@@ -67,6 +67,7 @@ METADATA = v1(
     version=int64(4, 300),
     create_time=timestamp(5),
     update_time=timestamp(6),
+    delete_time=timestamp(7),
 )
 DELETE = v1("DeleteOptions", version=int64(1, 7), uid=text(2, "c0ffee"))
 PAGE = v1("ListOptions", page_size=int32(1, 500), page_token=text(2, "next"))
