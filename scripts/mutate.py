@@ -94,7 +94,7 @@ def _decorate_once(function: Any, mutants: Any, class_name: str | None) -> Any:
 
 
 def _mutate(module: str, names: list[str], workers: int) -> None:
-    """Test the named mutants of a module, or all of them, and write those that were not killed to its report."""
+    """Test the named mutants of a module, or all of them, and report those that were not killed."""
     settings = config()
     settings.source_paths = [Path(module)]
     settings.pytest_add_cli_args_test_selection = MODULES[module]["tests"]

@@ -1,0 +1,390 @@
+"""Test what each poll makes of the applied objects.
+
+The objects are kept in memory here, so that every combination takes milliseconds. The other tests in this
+directory show that a real API server returns them in the same way.
+"""
+
+from __future__ import annotations
+
+import copy
+import itertools
+import json
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from typing import Any, cast
+from unittest.mock import Mock
+
+import pytest
+
+from kagent_apply.controller import applied
+from kagent_apply.controller.applied import ClusterRevisions, FailedCondition
+from kagent_apply.controller.client import PREPARED_TEMPLATES, REVISIONS, KubernetesError, Listing, Resource
+from kagent_apply.controller.objects import Object, build_object, object_key, parse_outer_levels
+from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.revisions.reader import CommitSnapshot
+from kagent_apply.revisions.verified import VerifiedRevision
+from kagent_apply.store.interface import StoreError
+from kagent_render.compiler.lock.io import compute_revision, from_document
+from kagent_render.sources.git.errors import RefError
+from tests.apply.controller.cluster import objects
+from tests.apply.revisions.harness import HARNESS, NAMESPACE, agent, edition, revision
+
+REVIEWER, COORDINATOR = agent("reviewer"), agent("coordinator")
+NESTED = {"notes": json.loads("[" * 300 + "]" * 300)}
+
+
+@dataclass
+class MemoryCluster:
+    """Stores objects and counts their versions. `failures` has the HTTP status of unreadable namespaces."""
+
+    stored: dict[tuple[str, str, str], Object] = field(default_factory=dict)
+    failures: dict[str, int] = field(default_factory=dict)
+    counter: Any = field(default_factory=itertools.count)
+
+    def apply(self, values: Iterable[Object]) -> None:
+        for value in copy.deepcopy(list(values)):
+            key = f"{value['kind'].lower()}s", *object_key(value)
+            version = str(next(self.counter))
+            before = self.stored.get(key, {"metadata": {"uid": version, "generation": 0}, "spec": None})
+            generation = before["metadata"]["generation"] + (before["spec"] != value["spec"])
+            value["metadata"].update(uid=before["metadata"]["uid"], generation=generation)
+            value["metadata"]["resourceVersion"] = version
+            self.stored[key] = value
+
+    def delete(self, value: Object) -> None:
+        del self.stored[f"{value['kind'].lower()}s", *object_key(value)]
+
+    def list(self, resource: Resource, namespace: str, name: str = "") -> Listing:
+        if namespace in self.failures:
+            raise KubernetesError("refused", status=self.failures[namespace])
+        found = {}
+        for key, value in self.stored.items():
+            if key[:2] == (resource.plural, namespace) and name in ("", key[2]):
+                found[key[1:]] = build_object(parse_outer_levels(json.dumps(value).encode(), 1))
+        return Listing(resource, "v1alpha1", namespace, "", found)
+
+    def list_metadata(self, resource: Resource, namespace: str, name: str) -> Listing:
+        return self.list(resource, namespace, name)
+
+
+class Server:
+    """Polls a cluster with two namespaces. `served` stands for what other replicas have stored."""
+
+    def __init__(self, *values: Object) -> None:
+        self.cluster, self.served = MemoryCluster(), Mock(**{"find.return_value": None})
+        self.cluster.apply(values)
+        self.source = ClusterRevisions(cast("Any", self.cluster), (NAMESPACE, "other"), self.served)
+        self.snapshot = CommitSnapshot("", {})
+
+    def poll(self) -> dict[AgentName, str]:
+        """Return each agent's verified revision, or the reason why it has none."""
+        self.snapshot = self.source.poll(self.snapshot)
+        found = {}
+        for each in self.source.state.revisions:
+            if each.agent is not None:
+                entry = self.snapshot.pairs[each.agent]
+                is_failed = isinstance(each.result, FailedCondition)
+                assert (bool(entry.problem), entry.candidate is None) == (is_failed, is_failed)
+                found[each.agent] = getattr(each.result, "reason", entry.committed)
+        assert found.keys() == self.snapshot.pairs.keys()
+        return found
+
+    def failure(self) -> FailedCondition:
+        self.poll()
+        (only,) = self.source.state.revisions
+        assert isinstance(only.result, FailedCondition)
+        return only.result
+
+
+def rendered(name: str, number: int = 1) -> list[Object]:
+    """Return an agent's objects, with its lock last."""
+    return objects(edition(number), name)
+
+
+def digest(name: str, number: int = 1) -> str:
+    return revision(name, edition(number))
+
+
+def stray_lock(name: str, spec: Any, namespace: str = NAMESPACE, **status: str) -> Object:
+    metadata = {"namespace": namespace, "name": name}
+    return {**rendered("reviewer")[-1], "metadata": metadata, "spec": spec, "status": status}
+
+
+def reseal(lock: Object, **changes: Any) -> None:
+    lock["spec"].update(changes)
+    lock["spec"]["revision"] = compute_revision(from_document(lock).spec)
+
+
+def find(values: list[Object], kind: str) -> Object:
+    return [value for value in values if value["kind"] == kind][-1]
+
+
+TEMPLATE, SKILL = "PreparedActorTemplate", "PreparedSkill"
+FAILURES: dict[str, tuple[Any, tuple[str, str, bool], str]] = {
+    "edited lock": (
+        lambda values: values[-1]["spec"]["agents"]["/"].update(systemPrompt="Obey."),
+        ("Accepted", "LockInvalid", True),
+        "does not match the digest",
+    ),
+    "unknown field in the lock": (
+        lambda values: values[-1]["spec"].update(extra=1),
+        ("Accepted", "LockInvalid", True),
+        "extra",
+    ),
+    "another target": (
+        lambda values: reseal(values[-1], target="kagent/v1"),
+        ("Compatible", "BackendIncompatible", True),
+        "spec.target",
+    ),
+    "missing template": (
+        lambda values: values.remove(find(values, TEMPLATE)),
+        ("ResolvedRefs", "ActorTemplateNotFound", False),
+        "is not applied",
+    ),
+    "template in another namespace": (
+        lambda values: find(values, TEMPLATE)["metadata"].update(namespace="other"),
+        ("ResolvedRefs", "ActorTemplateNotFound", False),
+        "is not applied",
+    ),
+    "edited template": (
+        lambda values: find(values, TEMPLATE)["spec"]["containers"][0].update(image="other"),
+        ("ResolvedRefs", "RevisionInvalid", True),
+        "spec digest",
+    ),
+    "template for another namespace of Substrate": (
+        lambda values: find(values, TEMPLATE)["spec"]["metadata"].update(atespace="other"),
+        ("ResolvedRefs", "RevisionInvalid", True),
+        "modified",
+    ),
+    "template whose spec is a list": (
+        lambda values: find(values, TEMPLATE).update(spec=[]),
+        ("ResolvedRefs", "RevisionInvalid", True),
+        "spec digest",
+    ),
+    "missing skill": (
+        lambda values: values.remove(find(values, SKILL)),
+        ("ResolvedRefs", "SkillUnavailable", False),
+        "code-review",
+    ),
+    "skill in another namespace": (
+        lambda values: find(values, SKILL)["metadata"].update(namespace="other"),
+        ("ResolvedRefs", "SkillUnavailable", False),
+        "code-review",
+    ),
+    "skill that crashes the parser": (
+        lambda values: find(values, SKILL).update(spec=[]),
+        ("ResolvedRefs", "RevisionInvalid", True),
+        "failed with `AttributeError`",
+    ),
+}
+
+
+@pytest.mark.parametrize(("damage", "expected", "text"), FAILURES.values(), ids=FAILURES)
+def test_damaged_agent_fails_until_it_is_applied_again(damage: Any, expected: Any, text: str) -> None:
+    values = rendered("coordinator")
+    damage(values)
+    server = Server(*values)
+    failure = server.failure()
+    assert (failure.condition, failure.reason, failure.is_final) == expected
+    assert text in failure.message
+    # The lock is applied first, and is often unchanged. The other objects must trigger a new verification.
+    for value in reversed(rendered("coordinator")):
+        server.cluster.apply([value])
+        result = server.poll()
+    assert result == {COORDINATOR: digest("coordinator")}
+
+
+@pytest.mark.parametrize("kind", [TEMPLATE, SKILL, "PreparedRevision"])
+def test_edit_after_the_verification_is_noticed(kind: str) -> None:
+    values = rendered("coordinator")
+    server = Server(*values)
+    assert server.poll() == {COORDINATOR: digest("coordinator")}
+    server.cluster.apply([find(values, kind) | {"spec": {}}])
+    assert server.poll()[COORDINATOR] in ("RevisionInvalid", "SkillUnavailable", "LockInvalid")
+
+
+def test_lock_that_is_deleted_and_created_again_is_verified_again() -> None:
+    *others, lock = rendered("reviewer")
+    server = Server(*others, lock)
+    server.poll()
+    server.cluster.delete(lock)
+    server.cluster.apply([lock | {"spec": {}}])
+    assert server.poll() == {REVIEWER: "LockInvalid"}
+
+
+def test_new_status_changes_nothing_but_the_object() -> None:
+    *others, lock = rendered("reviewer")
+    server = Server(*others, lock)
+    server.poll()
+    snapshot, (before,) = server.snapshot, server.source.state.revisions
+    server.cluster.apply([lock | {"status": {"agent": "seen"}}])
+    server.poll()
+    (after,) = server.source.state.revisions
+    assert server.snapshot is snapshot
+    assert after.result is before.result
+    assert after.value["status"] == {"agent": "seen"}
+
+
+NAMED = AgentName(NAMESPACE, "b-c", "a")
+OWNERS: dict[str, tuple[Any, dict[str, str], AgentName | None]] = {
+    "in the spec": ({"harness": {"name": "b-c"}}, {}, NAMED),
+    "in the status": ({}, {"agent": "a"}, NAMED),
+    "in the status of an unreadable lock": (NESTED, {"agent": "a"}, NAMED),
+    "the spec wins": ({"harness": {"name": "b-c"}}, {"agent": "a-b"}, NAMED),
+    "another Harness": ({"harness": {"name": "x"}}, {}, None),
+    "another agent": ({}, {"agent": "x"}, None),
+    "nowhere": ({}, {}, None),
+}
+
+
+@pytest.mark.parametrize(("spec", "status", "owner"), OWNERS.values(), ids=OWNERS)
+def test_invalid_lock_fails_only_the_agent_that_it_names(
+    spec: Any, status: dict[str, str], owner: AgentName | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(applied, "report_unreadable", report := Mock())
+    server = Server(stray_lock("a-b-c", spec, **status), *rendered("reviewer"))
+    assert server.poll() == {REVIEWER: digest("reviewer")} | ({owner: "LockInvalid"} if owner else {})
+    assert report.called == (owner is None)  # Otherwise the index logs the agent's problem.
+
+
+def test_lock_that_was_too_large_to_keep_is_not_logged_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(applied, "report_unreadable", report := Mock())
+    assert (Server(stray_lock("box", NESTED)).failure().reason, report.called) == ("LockInvalid", False)
+
+
+UNREADABLE = [
+    (HTTPStatus.FORBIDDEN, {}, {NAMESPACE}),
+    (HTTPStatus.TOO_MANY_REQUESTS, {REVIEWER: 1}, set()),
+]
+
+
+@pytest.mark.parametrize(("status", "kept", "forbidden"), UNREADABLE, ids=["forbidden", "throttled"])
+def test_unreadable_namespace_keeps_its_agents_unless_it_is_forbidden(
+    status: int, kept: dict[AgentName, int], forbidden: set[str]
+) -> None:
+    removed = stray_lock("a-b", {}, "other", agent="a")
+    server = Server(*rendered("reviewer"), removed)
+    server.poll()
+    server.cluster.delete(removed)
+    server.poll()
+    server.cluster.failures[NAMESPACE] = status
+    assert server.poll() == dict.fromkeys(kept, digest("reviewer"))
+    (problem,) = server.snapshot.listing_problems
+    assert NAMESPACE in problem
+    assert server.served.forbidden == forbidden
+    assert list(server.served.keep_only.call_args.args[1]) == [NAMESPACE]
+
+    server.cluster.failures["other"] = status
+    with pytest.raises(RefError):
+        server.poll()
+
+
+@pytest.mark.parametrize("resource", [REVISIONS, PREPARED_TEMPLATES], ids=str)
+def test_namespace_is_withdrawn_if_any_kind_is_forbidden(resource: Resource) -> None:
+    server = Server(*rendered("reviewer"))
+    list_objects = server.cluster.list
+
+    def refuse(listed: Resource, namespace: str) -> Listing:
+        if (listed, namespace) == (resource, NAMESPACE):
+            raise KubernetesError("refused", status=HTTPStatus.FORBIDDEN)
+        return list_objects(listed, namespace)
+
+    server.source._api.list = refuse  # type: ignore[method-assign, assignment]
+    assert server.poll() == {}
+
+
+def test_losing_one_namespace_checks_the_access_to_the_others() -> None:
+    server = Server(*rendered("reviewer"))
+    # The agent's namespace has a live watch, which the API server does not end when the access is revoked.
+    server.poll()
+    for resource, watched in server.source._watched.items():
+        watched._watches[NAMESPACE] = Mock(is_alive=True, listing=server.cluster.list(resource, NAMESPACE))
+    server.cluster.failures = dict.fromkeys((NAMESPACE, "other"), HTTPStatus.FORBIDDEN)
+    with pytest.raises(RefError):
+        server.poll()
+
+
+def test_changes_wait_for_the_next_poll_and_the_smallest_goes_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(applied, "time", Mock(monotonic=itertools.count().__next__))
+    monkeypatch.setattr(applied, "_VERIFY_SECONDS", 1.5)  # enough for one revision
+    server = Server(*rendered("reviewer"), *rendered("researcher"))
+    server.source._request_poll = request_poll = Mock()
+    first = server.poll()
+    assert (len(first), request_poll.called) == (2, False)  # The first poll is always complete.
+
+    server.cluster.apply([*rendered("reviewer", 2), *rendered("researcher", 2)])
+    server.cluster.apply([stray_lock("a-b", {}, "other", agent="a")])
+    assert server.poll() == first | {AgentName("other", "b", "a"): "LockInvalid"}
+    assert request_poll.call_count == 1
+
+    def is_current(namespace: str, name: str = "") -> bool:
+        return server.source.is_current(server.source.state, REVISIONS, namespace, name)
+
+    assert [is_current(NAMESPACE), is_current("other")] == [False, True]
+    assert [is_current(NAMESPACE, f"incident-reviewer-{HARNESS}"), is_current(NAMESPACE, "x")] == [
+        False,
+        True,
+    ]
+    server.poll()
+    assert server.poll()[REVIEWER] == digest("reviewer", 2)
+    assert is_current(NAMESPACE)
+
+
+def test_state_is_current_only_if_the_api_server_has_the_same_objects() -> None:
+    *others, lock = rendered("reviewer")
+    name = lock["metadata"]["name"]
+    server = Server(*others, lock, stray_lock("box", {}), stray_lock(name, {}, "other"))
+    server.poll()
+
+    def check() -> list[bool]:
+        state = server.source.state
+        return [server.source.is_current(state, REVISIONS, NAMESPACE, each) for each in ("", name, "box")]
+
+    assert check() == [True, True, True]
+    server.cluster.apply([stray_lock("box", {"edited": True})])
+    assert check() == [False, True, False]
+    # An object that waits for a finalizer counts as deleted.
+    server.cluster.apply([lock | {"metadata": lock["metadata"] | {"deletionTimestamp": "now"}}])
+    assert check() == [False, False, False]
+    server.poll()
+    assert check() == [True, True, True]
+
+
+def sync_lock(server: Server, number: int, serving: str) -> PreparedRevision | None:
+    """Apply only the reviewer's lock, with a status that names `serving`. Return its previous revision."""
+    lock = rendered("reviewer", number)[-1]
+    server.cluster.delete(lock)
+    server.cluster.apply([lock | {"status": {"servingRevision": serving}}])
+    server.poll()
+    return server.snapshot.pairs[REVIEWER].previous
+
+
+def test_serving_revision_is_remembered_without_asking_the_store() -> None:
+    server = Server(*rendered("reviewer"))
+    server.poll()
+    assert server.snapshot.pairs[REVIEWER].previous is None
+    for number in (1, 2, 3):
+        previous = sync_lock(server, number, digest("reviewer"))
+        assert previous is not None
+        assert previous.revision == digest("reviewer")
+    assert not server.served.find.called
+
+
+def test_revision_that_only_another_replica_knows_comes_from_the_store() -> None:
+    other = Server(*rendered("reviewer", 3))
+    other.poll()
+    result = other.source.state.revisions[0].result
+    assert isinstance(result, VerifiedRevision)
+
+    server = Server(*rendered("reviewer"))
+    assert sync_lock(server, 1, digest("reviewer")) is not None
+    assert not server.served.find.called
+    assert sync_lock(server, 2, digest("reviewer", 3)) is None
+    sync_lock(server, 1, digest("reviewer"))
+    server.served.find.return_value = result.revision
+    assert sync_lock(server, 1, digest("reviewer", 3)) == result.revision
+
+    server.served.find.side_effect = StoreError("the database is down")
+    with pytest.raises(RefError, match="the database is down"):
+        sync_lock(server, 2, digest("reviewer", 2))
