@@ -1,7 +1,7 @@
 """Run the steps that turn the manifests of a project into rendered files.
 
 1. `projects` finds and opens each directory that has a `kagent-render.yaml`.
-2. `compiler.prepare` compiles the manifests, with artifacts from `fetch` and plugin images from `images`.
+2. `compile` runs the compiler on the manifests, artifacts and plugin images that `inputs` supplies.
 3. `agents` builds the files of each agent, as an `AgentResult`, and `plan` lays them out.
 4. `drift` compares them with the existing output.
 

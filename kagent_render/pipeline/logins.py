@@ -30,6 +30,7 @@ from kagent_render.manifests.packages.package import Package
 from kagent_render.manifests.source_identity import format_origin, source_key
 from kagent_render.pipeline.cache import ensure_cache_directory
 from kagent_render.pipeline.fetch import LazyFetchers
+from kagent_render.pipeline.preparation import Preparation
 
 
 class _Access(StrEnum):
@@ -117,8 +118,15 @@ class _WriteOnlyCache:
         """Return None, as for an artifact that is not cached."""
 
 
-def check_private_skills(bundle: Bundle, private: Collection[Origin], policy: Policy) -> Iterator[Diagnostic]:
-    """Warn about each skill of a sandbox that needs a login, unless an EgressPolicy supplies one."""
+def check_private_skills(preparation: Preparation, private: Collection[Origin]) -> Iterator[Diagnostic]:
+    """Warn about each skill that needs the author's login, unless an EgressPolicy gives its sandbox one."""
+    for outcome in preparation.pairs:
+        if outcome.compiled is not None:
+            for boundary, _ in outcome.compiled.boundaries:
+                yield from _check_sandbox(boundary.bundle, private, preparation.policy)
+
+
+def _check_sandbox(bundle: Bundle, private: Collection[Origin], policy: Policy) -> Iterator[Diagnostic]:
     authenticated = {header.destination for header in policy_headers(bundle)}
     for member in bundle.agent.members():
         for skill in bundle.fetched_skills(member):

@@ -89,6 +89,16 @@ def copy_unknown_fields(written: Any, kept: Any, namespace: str, path: FieldPath
     return lines
 
 
+def omit_empty(**entries: Any) -> Fields:
+    """Return the entries that have a value, because a lock has no lines for empty or false ones."""
+    return {key: value for key, value in entries.items() if value}
+
+
+def sort_keys(entries: Mapping[str, Any]) -> Fields:
+    """Return the entries in the order of their keys, so that the order of the manifests does not matter."""
+    return {key: entries[key] for key in sorted(entries)}
+
+
 class _Copier:
     """Flattens a value into lines, and replaces the `ignored` fields with a marker."""
 

@@ -17,16 +17,26 @@ from typing import Any, Final
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.values import group_by
 from kagent_render.compiler.controller.v0.model import CallNode, Use, V0Agent, list_approvals
-from kagent_render.compiler.lock.fields import Fields, copy_fields, copy_metadata, copy_spec, format_key
-from kagent_render.compiler.lock.io import seal_lock
-from kagent_render.compiler.lock.model import IN_PROMPT, OBJECT_SECTIONS, Lock, object_key, tool_key
-from kagent_render.compiler.lock.write import (
-    MISSING_NOTE,
-    OWN_IMAGE_NOTE,
-    describe_approval,
-    describe_pins,
+from kagent_render.compiler.lock.fields import (
+    Fields,
+    copy_fields,
+    copy_metadata,
+    copy_spec,
+    format_key,
     omit_empty,
 )
+from kagent_render.compiler.lock.io import seal_lock
+from kagent_render.compiler.lock.model import (
+    IN_PROMPT,
+    MISSING_NOTE,
+    OBJECT_SECTIONS,
+    OWN_IMAGE_NOTE,
+    Lock,
+    object_key,
+    tool_key,
+)
+from kagent_render.compiler.lock.objects import describe_pins
+from kagent_render.compiler.lock.templates import describe_approval
 from kagent_render.manifests import v0
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.decoding import check_variables

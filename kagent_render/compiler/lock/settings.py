@@ -1,0 +1,98 @@
+"""Build the `settings` section of a lock, from the parts of `kagent-render.yaml` that affect its agent.
+
+If every lock had every setting, a new S3 region would change the lock of an agent that has no skills. So we
+leave out the settings that are at their defaults, that the Harness overrides, or that the agent does not use.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from typing import Final
+
+from kagent_render.common.formats.document import as_mapping
+from kagent_render.compiler.lock.fields import (
+    IGNORED,
+    Fields,
+    copy_spec,
+)
+from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.manifests.config import RenderConfig, SubstrateConfig
+from kagent_render.manifests.hub import (
+    Harness,
+    OciSource,
+    S3Source,
+    Variant,
+)
+from kagent_render.manifests.packages.oci_reference import registry_host
+from kagent_render.manifests.renderconfig import RenderConfigSpec
+
+_PROJECT_SETTINGS: Final = (
+    *("target", "sources", "namespace", "entrypoints", "output", "outputBranch", "capabilities"),
+    *("kubeVersion", "pluginTarget", "pluginInitContainers", "artifacts.oci.mirrors", "accept"),
+)
+"""The settings that say where files are, or that concern only AgentPlugins or warnings."""
+
+
+def copy_settings(config: RenderConfig, ignored: Collection[str]) -> Fields:
+    """Return the settings that can affect an agent of the project, and that are not at their defaults."""
+    lines = copy_spec(as_mapping(config.document.value.get("spec")), RenderConfigSpec, ignored)
+    substrate, defaults = config.substrate, SubstrateConfig()
+    # The schema does not know these defaults, and an empty list is not the default of this one.
+    lines["substrate.previewGates"] = list(substrate.preview_gates)
+    unused = [*_PROJECT_SETTINGS]
+    if substrate.preview_gates == defaults.preview_gates:
+        unused.append("substrate.previewGates")
+    if substrate.cpu_millicores == defaults.cpu_millicores:
+        unused.append("substrate.resources.cpu")
+    if substrate.memory_bytes == defaults.memory_bytes:
+        unused.append("substrate.resources.memory")
+    # A name also covers the lines below it, such as `NAME.field` and `NAME[key]`.
+    prefixes = tuple(f"{name}{separator}" for name in unused for separator in ".[")
+    used = {key: value for key, value in lines.items() if not f"{key}.".startswith(prefixes)}
+    return {key: value for key, value in used.items() if value not in ({}, IGNORED)}
+
+
+def select_agent_settings(settings: Fields, compiled: CompiledPair, config: RenderConfig) -> Fields:
+    """Return the part of `copy_settings` that affects one agent."""
+    return _omit_settings(settings, _list_unused_settings(compiled, config))
+
+
+def select_harness_settings(settings: Fields, harness: Harness) -> Fields:
+    """Return the part of `copy_settings` for a Harness's own lock, which says nothing about skills."""
+    return _omit_settings(settings, ["artifacts", *_list_overridden_settings(harness)])
+
+
+def _omit_settings(settings: Fields, names: Iterable[str]) -> Fields:
+    """Return the settings, except the named ones and those below them."""
+    unused = tuple(f"{name}." for name in names)
+    return {key: value for key, value in settings.items() if not f"{key}.".startswith(unused)}
+
+
+def _list_overridden_settings(harness: Harness) -> Iterator[str]:
+    """Yield the settings that a Harness overrides, or that are for other engines."""
+    for variant in Variant:
+        if harness.image or variant is not harness.variant:
+            yield f"images.{variant}"
+    if harness.worker_pool:
+        yield "substrate.workerPool"
+    if harness.snapshot_location:
+        yield "substrate.snapshotLocation"
+
+
+def _list_unused_settings(compiled: CompiledPair, config: RenderConfig) -> Iterator[str]:
+    """Yield the settings that one agent overrides or does not need."""
+    yield from _list_overridden_settings(compiled.harness)
+    # `tools.url` is used only to call Dedicated sub-agents.
+    if len(compiled.boundaries) == 1:
+        yield "tools"
+    origins = [skill.source.origin for _, skill in compiled.list_skills()]
+    buckets = [origin for origin in origins if isinstance(origin, S3Source)]
+    if all(bucket.endpoint for bucket in buckets):
+        yield "artifacts.s3.endpoint"
+    if all(bucket.region for bucket in buckets):
+        yield "artifacts.s3.region"
+    registries = {registry_host(origin.reference) for origin in origins if isinstance(origin, OciSource)}
+    if not registries:
+        yield "artifacts.oci"
+    if registries.isdisjoint(config.oci.insecure):
+        yield "artifacts.oci.insecure"

@@ -1,0 +1,187 @@
+"""Build the `agents` section of a lock, with one entry for the root agent and for each sub-agent.
+
+A template's prompt, tools and skills are shown as they were resolved: the prompt with its includes, each tool
+with whether it needs approval, and each skill with its exact source. All other fields are copied as they are.
+The hashes of the skills go into the section `digests`, where they do not distract a reviewer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from kagent_render.common.diagnostics.model import ObjectRef
+from kagent_render.compiler.lock.fields import (
+    Fields,
+    copy_fields,
+    copy_spec,
+    omit_empty,
+)
+from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.lock.model import (
+    OWN_IMAGE_NOTE,
+    object_key,
+    tool_key,
+)
+from kagent_render.compiler.lock.objects import copy_unknown, describe_origin, find_model
+from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
+from kagent_render.compiler.resolve.approvals import (
+    APPROVAL_AMBIGUOUS,
+    APPROVAL_REQUIRED,
+    ignores_tool_lists,
+    tool_approvals,
+)
+from kagent_render.compiler.resolve.templates import ResolvedTemplate
+from kagent_render.manifests.hub import (
+    AgentBinding,
+    AgentTemplate,
+    McpBinding,
+    Variant,
+)
+from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.shape import FieldShape, find_field_shape
+
+# Editing `harnesses` creates or deletes a lock.
+_RESOLVED_TEMPLATE_FIELDS: Final = ("description", "systemPrompt", "tools", "skills", "plugins", "harnesses")
+_RESOLVED_ITEM_FIELDS: Final = frozenset(
+    {
+        *("mcp.server.kind", "mcp.server.name", "mcp.server.namespace", "mcp.tools", "mcp.requireApproval"),
+        *("agent.name", "agent.description", "agent.templateRef.name", "agent.isolation"),
+        *("subAgent.name", "subAgent.description", "subAgent.templateRef.name"),
+        *("name", "skills", "source.path", "source.oci", "source.git.url", "source.git.commit"),
+        *(f"source.bucket.s3.{name}" for name in ("bucket", "key", "versionId", "endpoint", "region")),
+    }
+)
+"""The fields of an item of `tools`, `skills` or `plugins` that its resolved form shows."""
+
+_OUTPUT_SCHEMA_FIELDS: Final = ("spec.outputSchema", "spec.outputSchemaFrom", "spec.outputSchemaStrict")
+
+
+class TemplateCopier:
+    """Describes the templates of one project. A template that several agents share is copied only once."""
+
+    def __init__(self) -> None:
+        self._copies: dict[tuple[ObjectRef, str, tuple[str, ...]], Fields] = {}
+
+    def describe_agents(self, compiled: CompiledPair) -> tuple[Fields, dict[str, Fields]]:
+        """Return the sections `agents` and `digests`."""
+        members: dict[str, tuple[AgentConfiguration, Bundle]] = {}
+        digests = {f"/{node.path}": Fields() for node in compiled.nodes}
+        for boundary, manifest in compiled.boundaries:
+            members |= {member.path: (member, boundary.bundle) for member in boundary.bundle.agent.members()}
+            if manifest is not None:
+                digests[f"/{boundary.bundle.path}"]["actorTemplate"] = (
+                    f"{manifest.name}@{manifest.spec_digest}"
+                )
+        agents, first_paths = Fields(), dict[str, str]()
+        for node in sorted(compiled.nodes, key=lambda node: node.path):
+            path, template = f"/{node.path}", node.template
+            first = first_paths.setdefault(template.key, path)
+            # A template that is bound twice is written only once.
+            if first != path:
+                agents[path] = {"template": template.name, "sameAs": first}
+                continue
+            resolved = compiled.resolved[template.key]
+            agents[path] = self._describe_template(*members[node.path], resolved)
+            agents[path] |= _describe_skills(template, resolved, digests[path])
+        return agents, digests
+
+    def _describe_template(
+        self, agent: AgentConfiguration, bundle: Bundle, resolved: ResolvedTemplate
+    ) -> Fields:
+        template, entry = agent.template, Fields()
+        if not template.is_inline:
+            entry = {"template": template.name, **describe_origin(template, bundle.harness)}
+        if bundle.harness.variant is Variant.BYO:
+            entry.setdefault("note", OWN_IMAGE_NOTE)
+        entry |= omit_empty(description=template.description)
+        # Only the root agent's output schema is applied.
+        entry |= self._copy(template, ignored=_OUTPUT_SCHEMA_FIELDS if agent.path else ())
+        tools = list(_describe_tools(agent, bundle))
+        return entry | omit_empty(systemPrompt=resolved.prompt.text, tools=tools)
+
+    def _copy(self, template: AgentTemplate, ignored: tuple[str, ...]) -> Fields:
+        """Return the lines of the fields that need no resolving. The result must not be modified."""
+        key = template.ref, template.key, ignored
+        if key not in self._copies:
+            rest = {
+                name: value for name, value in template.spec.items() if name not in _RESOLVED_TEMPLATE_FIELDS
+            }
+            self._copies[key] = copy_spec(rest, find_model(template), ignored)
+            if not template.is_inline:
+                self._copies[key] |= copy_unknown(template)
+        return self._copies[key]
+
+
+def _copy_item(template: AgentTemplate, field: str, index: int) -> Fields:
+    """Return the lines of an item of `tools`, `skills` or `plugins` that its resolved form lacks."""
+    item, model = get_field(template.spec, field, index), find_model(template)
+    if not item or model is None:  # A local run adds items of its own.
+        return {}
+    lines = copy_fields(item, find_field_shape(model, (field, index)) or FieldShape())
+    return {key: value for key, value in lines.items() if key not in _RESOLVED_ITEM_FIELDS}
+
+
+def _describe_tools(agent: AgentConfiguration, bundle: Bundle) -> Iterator[Fields]:
+    approvals = tool_approvals(agent, bundle)
+    for index, binding in enumerate(agent.template.tools):
+        if isinstance(binding, AgentBinding):
+            entry = {
+                "agent": binding.name,
+                "isolation": binding.isolation.value,
+                "description": binding.description,
+            }
+        elif binding.tools and not ignores_tool_lists(bundle):
+            entry = _describe_binding(binding, binding.tools, approvals)
+        else:
+            entry = _describe_binding(binding, [None], approvals)
+        yield entry | _copy_item(agent.template, "tools", index)
+
+
+def _describe_binding(
+    binding: McpBinding, tools: Iterable[str | None], approvals: Mapping[tuple[str, str | None], str]
+) -> Fields:
+    """Return a line such as `k8s/get_pods: allowed` for each of `tools`. None stands for all of them."""
+    label = f"{binding.server_kind} {binding.server_name}"
+    server = object_key("servers", binding.server_kind, binding.server_name)
+    return {
+        tool_key(server, name): describe_approval(binding.require_approval, approvals.get((label, name)))
+        for name in tools
+    }
+
+
+def describe_approval(is_requested: bool, outcome: str | None) -> str:
+    """Say whether a binding asks for approval of a tool, and if another one changes the `outcome`."""
+    if outcome == APPROVAL_AMBIGUOUS and is_requested:
+        return "may run without approval, because another binding allows it"
+    if outcome == APPROVAL_AMBIGUOUS:
+        return "may run without approval, although another binding asks for it"
+    if is_requested:
+        return "needs approval"
+    return (
+        "needs approval, because another binding asks for it" if outcome == APPROVAL_REQUIRED else "allowed"
+    )
+
+
+def _describe_skills(template: AgentTemplate, resolved: ResolvedTemplate, digests: Fields) -> Fields:
+    """Return a template's `skills` and `plugins`, and add their hashes to `digests`."""
+    skills, plugins = {}, []
+    for index, skill in enumerate(template.skills):
+        source, selection = resolved.artifacts[index]
+        skills[skill.name] = source | _copy_item(template, "skills", index)
+        digests[f"skills.{skill.name}"] = selection.skills[skill.name]
+    for index, plugin in enumerate(template.plugins):
+        # `artifacts` lists the skills first, and then the plugins.
+        source, selection = resolved.artifacts[len(template.skills) + index]
+        assert selection.manifest is not None
+        digests[f"plugins[{index}]"], servers = selection.tree_digest, {}
+        for server in selection.servers:
+            servers[server.name] = {"url": server.url} if server.url else {"command": server.command}
+            digests[f"plugins[{index}].servers.{server.name}"] = server.digest
+        for name in sorted(plugin.skills):
+            digests[f"skills.{name}"] = selection.skills[name]
+        name, version = selection.manifest
+        entry = {"name": name, **omit_empty(version=version), **source}
+        entry |= omit_empty(skills=list(plugin.skills), servers=servers)
+        plugins.append(entry | _copy_item(template, "plugins", index))
+    return omit_empty(skills=skills, plugins=plugins)

@@ -1,0 +1,240 @@
+"""Work out how `kagent-render add-skill` changes a manifest.
+
+1. `choose_template` finds the AgentTemplate that gets the skills.
+2. `choose_local_skill` or `choose_published_skills` finds the skills and their sources.
+3. `build_edit` appends them to the template's `spec.skills`, without disturbing comments.
+
+A local skill normally needs no pin, because `render` copies it into the output. If the runtime clones its
+skills instead, the item first names a branch, which `upgrade` then replaces with a commit.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+from ruamel.yaml.comments import CommentedMap
+from ruamel.yaml.error import YAMLError
+
+from kagent_render.artifacts.directory import read_skill_directory, read_skill_name
+from kagent_render.artifacts.own_repository import OwnRepository
+from kagent_render.artifacts.resolve import PinResolver
+from kagent_render.common.diagnostics.wording import format_choices
+from kagent_render.common.errors import RenderError
+from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
+from kagent_render.manifests.hub import (
+    SAME_COMMIT,
+    AgentBinding,
+    AgentTemplate,
+    ArtifactSource,
+    GitSource,
+    OciSource,
+    Skill,
+)
+from kagent_render.manifests.index import list_templates
+from kagent_render.manifests.objects import get_field
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.pipeline.fetch import build_fetch_context
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.projects import OpenedProject
+from kagent_render.pipeline.results import ProjectReport
+from kagent_render.sources.files.edits import FileEdit
+from kagent_render.sources.files.rewrite import add_styles, format_document, rewrite_documents
+from kagent_render.upgrade.published import choose_skills, find_skills, pin_address
+
+
+@dataclass(frozen=True, slots=True)
+class Addition:
+    """The skills to add to a template.
+
+    Attributes:
+        follows: The Git branch or tag that later upgrades follow. It is written as a comment on each commit.
+        needs_pin: Whether a skill names a branch in place of its commit, so that `upgrade` must run next.
+    """
+
+    template: AgentTemplate
+    skills: Sequence[Skill]
+    follows: str = ""
+    needs_pin: bool = False
+
+    @property
+    def names(self) -> list[str]:
+        """The names of the skills."""
+        return [skill.name for skill in self.skills]
+
+
+def choose_template(report: ProjectReport, wanted: str) -> AgentTemplate:
+    """Return the template called `NAME` or `NAMESPACE/NAME` or, without a name, the only root agent.
+
+    Raises:
+        RenderError: There is not exactly one such template.
+    """
+    templates = list_templates(report.compilation.preparation.index) if report.compilation else []
+    by_name = {f"{template.namespace}/{template.name}": template for template in templates}
+    children = set[str]()
+    for parent in templates:
+        children |= {
+            f"{parent.namespace}/{tool.template}" for tool in parent.tools if isinstance(tool, AgentBinding)
+        }
+    if wanted:
+        names = [name for name in by_name if wanted in (name, by_name[name].name)]
+    else:
+        names = [name for name in by_name if name not in children]
+    if not by_name:
+        hint = "run `kagent-render check`; for a kagent 0.x Agent, edit `spec.skills.gitRefs`"
+        raise RenderError("the project has no valid AgentTemplate", hint)
+    if len(names) != 1:
+        hint = f"after the source, name {format_choices(sorted(names or by_name))}"
+        raise RenderError("cannot tell which AgentTemplate gets the skill", hint)
+    return by_name[names[0]]
+
+
+def choose_local_skill(report: ProjectReport, template: AgentTemplate, directory: Path) -> Addition:
+    """Return the addition of the skill in a directory of the project's repository.
+
+    Raises:
+        RenderError: The skill is invalid, or the template's runtime could not get it from the repository.
+    """
+    name, repository = read_skill_name(directory), report.project.repository
+    read_skill_directory(name, directory)  # Raises an error for an invalid skill.
+    if repository not in directory.resolve().parents:
+        raise RenderError(f"`{directory}` is not inside the project's Git repository", "move it there")
+    own, path = OwnRepository(repository), os.path.relpath(directory.resolve(), repository)
+    if not (url := own.url()):
+        hint = "run `git remote add origin https://HOST/PATH`; you need not push yet"
+        raise RenderError("a skill's source needs a URL, but the repository has no remote with one", hint)
+    needs_pin = _clones_skills(report, template)
+    if needs_pin and own.has_uncommitted(path):
+        hint = f"run `git add {shlex.quote(str(directory))} && git commit`, then this command again"
+        raise RenderError(f"a skill is pinned to a commit, but `{directory}` has uncommitted files", hint)
+    commit = own.default_branch() if needs_pin else SAME_COMMIT
+    return Addition(
+        template, [Skill(name, ArtifactSource(GitSource(url, commit), path))], needs_pin=needs_pin
+    )
+
+
+def choose_published_skills(
+    project: OpenedProject,
+    template: AgentTemplate,
+    address: str,
+    options: RunOptions,
+    progress: Progress,
+    *,
+    ref: str,
+    wanted: Sequence[str],
+) -> Addition:
+    """Return the addition of skills from a Git repository or an image, pinned to its current version.
+
+    `ref` overrides the Git branch or tag in `address`. `wanted` selects skills by name or directory.
+
+    Raises:
+        RenderError: The source cannot be read, or it is unclear which of its skills are wanted.
+    """
+    assert project.config is not None
+    progress("Looking for skills")
+    try:
+        publication = pin_address(address, ref, PinResolver(project.config))
+        names = find_skills(publication, build_fetch_context(project, project.config, options, progress))
+    except ArtifactError as error:
+        raise RenderError(error.message, error.hint) from None
+    chosen = choose_skills(names, wanted)
+    skills = [Skill(names[path], ArtifactSource(publication.origin, path)) for path in chosen]
+    return Addition(template, skills, follows=publication.ref)
+
+
+def build_edit(project: Path, addition: Addition) -> FileEdit:
+    """Return the edit that adds the skills to their template's manifest. Nothing is written yet.
+
+    Raises:
+        RenderError: The template already has such a skill, or its manifest is not a plain YAML file.
+    """
+    template, ref = addition.template, addition.template.document.ref
+    for skill in template.skills:
+        if skill.name in addition.names:
+            update = "render" if skill.source.is_in_tree else f"upgrade {skill.name}"
+            hint = f"to pin an edit, run `kagent-render {update}`"
+            raise RenderError(f"`{template.name}` already has a skill named `{skill.name}`", hint)
+    entries = [_describe_skill(skill) for skill in addition.skills]
+
+    def append(value: Any) -> bool:
+        namespace = get_field(value, "metadata", "namespace") or ref.namespace
+        found = get_field(value, "kind"), namespace, get_field(value, "metadata", "name")
+        spec = get_field(value, "spec", "template", "inline") or get_field(value, "spec")
+        if found != (ref.kind, ref.namespace, ref.name) or not isinstance(spec, CommentedMap):
+            return False
+        # The prompt is long and usually last, so a new list goes before it.
+        if "skills" not in spec and "systemPrompt" in spec:
+            spec.insert(list(spec).index("systemPrompt"), "skills", [])
+        items = [_add_comment(entry, addition.follows) for entry in entries]
+        spec["skills"] = [*(spec.get("skills") or ()), *items]
+        return True
+
+    path = Path(os.path.normpath(project / template.document.path))
+    with suppress(OSError, UnicodeError, YAMLError, yaml.YAMLError):  # A Helm template is not YAML.
+        before = path.read_bytes()
+        after = rewrite_documents(before.decode(), append).encode()
+        if after != before and path.suffix != ".json":
+            return FileEdit(path, before, after)
+    step = f"upgrade {addition.names[0]}" if addition.needs_pin else "render"
+    hint = f"add this by hand, and run `kagent-render {step}`:\n{format_document({'skills': entries})}"
+    raise RenderError(f"cannot edit `{template.name}` in `{template.document.path}`", hint)
+
+
+def _describe_skill(skill: Skill) -> dict[str, Any]:
+    """Return a skill as an item of `spec.skills`."""
+    origin, path = skill.source.origin, skill.source.path
+    if isinstance(origin, OciSource):
+        source: dict[str, Any] = {"oci": origin.reference}
+    else:
+        assert isinstance(origin, GitSource)  # `add-skill` accepts no S3 address.
+        source = {"git": {"url": origin.url, "commit": origin.commit}}
+    return {"name": skill.name, "source": {**source, "path": path} if path else source}
+
+
+def _add_comment(entry: dict[str, Any], follows: str) -> Any:
+    """Return an item with the ref that `upgrade` should follow, as in `commit: 1a2b... # main`."""
+    styled = add_styles(entry)
+    if follows:
+        # As in `upgrade`, the commit is quoted only if it looks like a number.
+        git = CommentedMap(url=styled["source"]["git"]["url"], commit=entry["source"]["git"]["commit"])
+        git.yaml_add_eol_comment(follows, "commit", column=0)
+        styled["source"]["git"] = git
+    return styled
+
+
+def find_unmet_needs(
+    reports: Sequence[ProjectReport], addition: Addition
+) -> dict[str, list[tuple[str, str]]]:
+    """Return a (problem, hint) for each thing that an added skill cannot do in its sandbox, by skill name."""
+    needs: dict[str, list[tuple[str, str]]] = {}
+    for report in reports:
+        for bundle, member in _find_uses(report, addition.template):
+            for skill in member.skills:
+                if skill.name in addition.names and not needs.get(skill.name):
+                    needs[skill.name] = bundle.unmet_needs(skill)
+    return needs
+
+
+def _clones_skills(report: ProjectReport, template: AgentTemplate) -> bool:
+    """Return whether a template runs on a runtime that clones its skills, and so needs them committed."""
+    if any(not bundle.on_kagent_runtime for bundle, _ in _find_uses(report, template)):
+        return True
+    return bool(report.project.config and report.project.config.run_by_controller)
+
+
+def _find_uses(report: ProjectReport, template: AgentTemplate) -> Iterator[tuple[Bundle, AgentConfiguration]]:
+    """Yield each sandbox that runs a template, with the template's agent in it."""
+    for agent in report.agents:
+        if not isinstance(compiled := agent.outcome.compiled, CompiledPair):
+            continue
+        for boundary, _ in compiled.boundaries:
+            for member in boundary.bundle.agent.members():
+                if member.template.ref == template.ref:
+                    yield boundary.bundle, member
