@@ -90,7 +90,7 @@ def _fill(url: str, count: int) -> Sequence[str]:
 def _new_ready_instance() -> Instance:
     now = datetime.now(UTC)
     instance_id = new_instance_id(now)
-    status, members = LifecycleStatus(State.READY, claim=1), plan_members(instance_id, _REVISION)
+    status, members = LifecycleStatus(State.READY, operation_number=1), plan_members(instance_id, _REVISION)
     agent, revision, labels = _REVISION.agent, _REVISION.revision, _REVISION.labels
     return Instance(instance_id, agent, "local", instance_id, revision, labels, status, members, now, now)
 

@@ -1,8 +1,9 @@
 """Make a request wait until an operation ends, even if another replica is executing the operation.
 
-An operation, such as suspending an instance, runs independently of the request that asked for it. If it runs
-on this replica, the request waits for an event. Otherwise it polls the database, and takes the operation over
-if its lease expires. A request that times out only stops waiting, and the operation continues.
+An operation, such as suspending an instance, runs independently of the request that asked for it. If this
+replica is making an attempt at it, the request waits until that attempt ends. Otherwise it polls the
+database, and starts a new attempt if the other replica's lease expires. A request that times out only stops
+waiting, and the operation continues.
 """
 
 from __future__ import annotations
@@ -19,21 +20,11 @@ from kagent_apply.instances.errors import (
     from_rejection,
     server_stopping_error,
 )
-from kagent_apply.instances.executor import (
-    OperationExecutor,
-    Run,
-)
+from kagent_apply.instances.executor import Attempt, OperationExecutor, Trigger
 from kagent_apply.instances.lease import Clock
 from kagent_apply.instances.steps import instance_name
-from kagent_apply.model.instance import (
-    Instance,
-    InstanceName,
-    LifecycleStatus,
-)
-from kagent_apply.model.lifecycle import (
-    finish,
-    is_in_progress,
-)
+from kagent_apply.model.instance import Instance, InstanceName, LifecycleStatus, OperationId
+from kagent_apply.model.lifecycle import finish, is_in_progress
 from kagent_render.common.net import Backoff, Deadline
 
 _MIN_POLL_SECONDS: Final = 0.02
@@ -74,70 +65,68 @@ def start_waiter(clock: Clock, timeout: float) -> Waiter:
     return Waiter(clock, Deadline.after(timeout, clock.monotonic))
 
 
-def await_claim(
-    executor: OperationExecutor, name: InstanceName, run: Run | None, waiter: Waiter
+def await_attempt(
+    executor: OperationExecutor, name: InstanceName, attempt: Attempt | None, waiter: Waiter
 ) -> Instance | None:
     """Wait for the operation that this request tried to start, and return the updated instance.
 
-    Return None if a concurrent request changed the instance first. The caller must then try again.
+    `attempt` is None if a concurrent request changed the instance first. The result is then None too, and
+    the caller must try again.
     """
-    if run is not None and run.lease is not None:
-        return await_operation(executor, run.lease.instance, run.lease.claimed, waiter, run)
-    waiter.check()
-    # If the winner is on this replica, wait briefly for it, so that the retries do not spin.
-    other = executor.runs.find(name)
-    if other is not None:
-        waiter.wait(other.done if other.claim_resolved.is_set() else other.claim_resolved, 0.05)
-    return None
+    if attempt is None or attempt.lease is None:
+        waiter.check()
+        # If the winner is on this replica, wait briefly for it, so that the retries do not spin.
+        if (winner := executor.attempts.find(name)) is not None:
+            waiter.wait(winner.done if winner.lease_decided.is_set() else winner.lease_decided, 0.05)
+        return None
+    instance, awaited = attempt.lease.instance, attempt.lease.operation
+    if (result := _await_result(attempt, awaited, waiter)) is not None:
+        return result
+    # The attempt lost its lease, so another replica has continued or replaced the operation.
+    return await_operation(executor, executor.store.instance(name) or instance, awaited, waiter)
 
 
 def await_operation(
-    executor: OperationExecutor,
-    instance: Instance,
-    claimed: LifecycleStatus,
-    waiter: Waiter,
-    run: Run | None = None,
+    executor: OperationExecutor, instance: Instance, awaited: OperationId, waiter: Waiter
 ) -> Instance:
     """Wait for an operation to finish, whichever replica executes it, and return the instance.
 
     If that replica's lease expires, this replica takes over the operation.
     """
-    current = instance
+    name = instance_name(instance)
     backoff = Backoff(_MIN_POLL_SECONDS, _MAX_POLL_SECONDS, (0.5, 1.0), executor.clock.jitter)
-    while run is not None or is_in_progress(current.status, claimed):
-        run = run or executor.runs.find(instance_name(current)) or executor.take_over(current)
-        if run is not None:
-            waiter.wait(run.done)
-            ended = _run_result(run, claimed)
-            if ended is not None:
-                return _result_or_raise(ended, claimed)
-            run = None
+    while is_in_progress(instance.status, awaited):
+        attempt = executor.attempts.find(name) or executor.take_over(instance, Trigger.WAITING_REQUEST)
+        if attempt is not None:
+            if (result := _await_result(attempt, awaited, waiter)) is not None:
+                return result
         elif executor.stop.is_set():
             raise server_stopping_error()
         else:
             waiter.sleep(backoff.next_delay())
-        current = executor.store.instance(instance_name(current)) or current
-    return _result_or_raise(current, claimed)
+        instance = executor.store.instance(name) or instance
+    return _result_or_raise(instance, awaited)
 
 
-def _result_or_raise(current: Instance, claimed: LifecycleStatus) -> Instance:
-    """Return the instance if the awaited operation (`claimed`) succeeded. Otherwise raise OperationError."""
-    ended = finish(current.status, claimed)
+def _await_result(attempt: Attempt, awaited: OperationId, waiter: Waiter) -> Instance | None:
+    """Wait until an attempt on this replica ends. Return the instance that it produced, or raise its error.
+
+    Return None if the attempt was at another operation than the awaited one, or did not keep the lease. The
+    caller must then read the instance from the store.
+    """
+    waiter.wait(attempt.done)
+    if attempt.lease is None or attempt.lease.operation != awaited:
+        return None
+    if attempt.error is not None:
+        raise copy.copy(attempt.error)  # Waiting threads must not share one traceback.
+    return _result_or_raise(attempt.result, awaited) if attempt.result else None
+
+
+def _result_or_raise(current: Instance, awaited: OperationId) -> Instance:
+    """Return the instance if the awaited operation succeeded. Otherwise raise OperationError."""
+    ended = finish(current.status, awaited)
     if isinstance(ended, LifecycleStatus):
         return current
-    if current.status.claim != claimed.claim:
+    if current.status.operation_number != awaited.number:
         raise from_rejection(ended)
     raise from_failure(current.status.failure, current.id) if current.status.failure else abandoned_error()
-
-
-def _run_result(run: Run, claimed: LifecycleStatus) -> Instance | None:
-    """Return the instance that the finished attempt `run` produced, or raise the attempt's error.
-
-    `claimed` identifies the operation that the caller is waiting for. Return None if the attempt executed a
-    different operation or did not keep the lease. The caller must then read the instance from the store.
-    """
-    if run.lease is None or run.lease.claimed.claim != claimed.claim:
-        return None
-    if run.error is not None:
-        raise copy.copy(run.error)  # Waiting threads must not share one traceback.
-    return run.result

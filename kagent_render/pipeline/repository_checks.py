@@ -28,7 +28,7 @@ from kagent_render.sources.discovery import Sources
 
 
 def check_sources(
-    loader: InputLoader, sources: Sources, declared: Collection[AgentRef], diagnostics: Sequence[Diagnostic]
+    loader: InputLoader, sources: Sources, declared: Collection[PairRef], diagnostics: Sequence[Diagnostic]
 ) -> list[Diagnostic]:
     """Return the problems of reading the manifests, as errors if output would be lost because of them.
 

@@ -29,7 +29,7 @@ from kagent_apply.controller.gc import MAX_DELETIONS, GarbageCollector
 from kagent_apply.controller.served import ServedRevisions
 from kagent_apply.controller.status import StatusWriter
 from kagent_apply.instances.checkpoints import Checkpoints
-from kagent_apply.instances.executor import BackgroundLoops, Run
+from kagent_apply.instances.executor import Attempt, BackgroundLoops, Trigger
 from kagent_apply.instances.expiry import IdleDeleter
 from kagent_apply.instances.idle import IdleLimits, IdleSuspender
 from kagent_apply.instances.lease import OperationLimits, system_clock
@@ -147,8 +147,8 @@ def recovery(call: Trouble) -> Pass:
         store=store, limits=OperationLimits(), clock=system_clock(), retries=RetrySchedule(Clock())
     )
     # A third namespace has all the recoveries that it may have, and none of them ends.
-    executor.runs.active = lambda: (
-        [Run(InstanceName("cellar", ""), recovered=True)] * executor.limits.max_recovering
+    executor.attempts.active = lambda: (
+        [Attempt(InstanceName("cellar", ""), Trigger.RECOVERY)] * executor.limits.max_recovering
     )
     return BackgroundLoops(executor).recover
 

@@ -97,7 +97,7 @@ class _ObservedStore:
 
 def _assert_invariants(stored: Instance, after: Instance) -> None:
     assert stored.status.state is not State.DELETED, "a deleted instance was modified"
-    assert after.status.claim >= stored.status.claim
+    assert after.status.operation_number >= stored.status.operation_number
     assert (stored.id, stored.agent, stored.creator, stored.revision) == (
         after.id,
         after.agent,

@@ -20,6 +20,7 @@ from kagent_apply.model.instance import (
     LifecycleStatus,
     Operation,
     State,
+    identify_operation,
 )
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import NotServed
@@ -104,7 +105,7 @@ def after_waiting(claimed: LifecycleStatus, now: LifecycleStatus) -> Arrange:
     def arrange() -> object:
         scenario = Scenario()
         scenario.request(scenario.process(), Operation.CREATE)
-        return _result_or_raise(replace(scenario.instance(), status=now), claimed)
+        return _result_or_raise(replace(scenario.instance(), status=now), identify_operation(claimed))
 
     return arrange
 

@@ -113,7 +113,7 @@ def test_startup_recovers_and_retries_orphaned_operation() -> None:
 
     def is_finished() -> bool:
         assert isinstance(scenario.seconds, RealClock)
-        if process.executor.runs.idle.is_set():  # A failed attempt keeps its lease until it expires.
+        if process.executor.attempts.idle.is_set():  # A failed attempt keeps its lease until it expires.
             scenario.seconds.skipped += LIMITS.lease_seconds
         return scenario.instance().status.operation is None
 

@@ -11,6 +11,7 @@ import pytest
 
 from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
+from kagent_apply.instances.executor import Trigger
 from kagent_apply.instances.lease import LeaseLostError, OperationLimits
 from kagent_apply.instances.service import Operations
 from kagent_apply.instances.workers import WorkerPool
@@ -324,7 +325,9 @@ def test_slow_reply_from_the_store_does_not_lengthen_the_lease() -> None:
             scenario.seconds.now += scenario.limits.lease_seconds / 2
 
     scenario.store.hook = delay_reply
-    run = scenario.process(submit=lambda *_: None).executor.take_over(scenario.instance())
+    run = scenario.process(submit=lambda *_: None).executor.take_over(
+        scenario.instance(), Trigger.WAITING_REQUEST
+    )
     assert run is not None
     assert run.lease is not None
     assert run.lease.remaining() < scenario.store.left()

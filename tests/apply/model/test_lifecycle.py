@@ -17,6 +17,7 @@ from kagent_apply.model.instance import (
     Operation,
     State,
     admits_messages,
+    identify_operation,
 )
 from kagent_apply.model.lifecycle import (
     AlreadyDone,
@@ -99,9 +100,9 @@ def test_outcome_matches_table(status: str, operation: Operation, expected: str)
     if isinstance(outcome, Joined | AlreadyDone):
         assert outcome.status is current
     elif isinstance(outcome, Claimed):
-        number = current.claim if current else 0
+        number = current.operation_number if current else 0
         started = current or LifecycleStatus(State.CREATING)
-        assert outcome.status == replace(started, operation=operation, claim=number + 1)
+        assert outcome.status == replace(started, operation=operation, operation_number=number + 1)
 
 
 @pytest.mark.parametrize(("status", "operation", "expected"), CASES)
@@ -116,7 +117,9 @@ def test_delete_preempts_stalled_operation(
     outcome = begin(operation, current, stalled=True)
     if operation is Operation.DELETE is not current.operation and current.operation is not None:
         assert expected == "ABORTED"
-        assert outcome == Claimed(replace(current, operation=operation, claim=current.claim + 1))
+        assert outcome == Claimed(
+            replace(current, operation=operation, operation_number=current.operation_number + 1)
+        )
     else:
         assert _outcome_name(outcome) == expected
 
@@ -186,9 +189,11 @@ ENDS = {
 
 
 @pytest.mark.parametrize("status", IN_PROGRESS)
-def test_finish_sets_end_state_and_keeps_claim_number(status: str) -> None:
+def test_finish_sets_end_state_and_keeps_operation_number(status: str) -> None:
     claimed = IN_PROGRESS[status]
-    assert finish(claimed, claimed) == LifecycleStatus(ENDS[status], claim=claimed.claim)
+    assert finish(claimed, identify_operation(claimed)) == LifecycleStatus(
+        ENDS[status], operation_number=claimed.operation_number
+    )
 
 
 @pytest.mark.parametrize("status", IN_PROGRESS)
@@ -196,18 +201,22 @@ def test_unissued_operation_can_be_abandoned_except_create(status: str) -> None:
     claimed = IN_PROGRESS[status]
     before = STATUSES[STATUS_AFTER_ABANDON.get(status, status)]
     assert before is not None
-    assert abandon(claimed, claimed) == replace(before, claim=claimed.claim)
+    assert abandon(claimed, identify_operation(claimed)) == replace(
+        before, operation_number=claimed.operation_number
+    )
 
 
 @pytest.mark.parametrize("status", IN_PROGRESS)
 def test_issued_operation_can_be_joined_but_not_abandoned(status: str) -> None:
     claimed = IN_PROGRESS[status]
-    issued = issue(claimed, claimed)
+    issued = issue(claimed, identify_operation(claimed))
     assert isinstance(issued, LifecycleStatus)
     assert issued.issued
     assert issued.failure is None
     assert issued.state is (State.DELETING if claimed.operation is Operation.DELETE else claimed.state)
-    assert issue(issued, claimed) == abandon(issued, claimed) == issued
+    assert (
+        issue(issued, identify_operation(claimed)) == abandon(issued, identify_operation(claimed)) == issued
+    )
     assert claimed.operation is not None
     assert _request(claimed.operation, issued) == Joined(issued)
 
@@ -219,36 +228,36 @@ def test_only_a_creation_can_fail(status: str, reason: FailureReason) -> None:
     failure = InstanceFailure(reason, "as it is")
     assert claimed.operation is not None
     if claimed.operation is Operation.CREATE:
-        assert fail(claimed, claimed, failure) == LifecycleStatus(
-            State.FAILED, claim=claimed.claim, failure=failure
+        assert fail(claimed, identify_operation(claimed), failure) == LifecycleStatus(
+            State.FAILED, operation_number=claimed.operation_number, failure=failure
         )
     else:
         with pytest.raises(ValueError, match="not a valid failure reason"):
-            fail(claimed, claimed, failure)
+            fail(claimed, identify_operation(claimed), failure)
 
 
 @pytest.mark.parametrize("status", IN_PROGRESS)
 def test_second_worker_sees_first_workers_result(status: str) -> None:
     claimed = IN_PROGRESS[status]
-    ended = finish(claimed, claimed)
+    ended = finish(claimed, identify_operation(claimed))
     assert isinstance(ended, LifecycleStatus)
-    assert finish(ended, claimed) is ended
+    assert finish(ended, identify_operation(claimed)) is ended
     if claimed.operation is not Operation.CREATE:  # Only a creation can fail.
         return
-    assert isinstance(fail(ended, claimed, MISMATCH), Rejected)
-    failed = fail(claimed, claimed, MISMATCH)
+    assert isinstance(fail(ended, identify_operation(claimed), MISMATCH), Rejected)
+    failed = fail(claimed, identify_operation(claimed), MISMATCH)
     assert isinstance(failed, LifecycleStatus)
-    assert _outcome_name(cast("Rejected", finish(failed, claimed))) == "ABORTED"
+    assert _outcome_name(cast("Rejected", finish(failed, identify_operation(claimed)))) == "ABORTED"
 
 
 @pytest.mark.parametrize("status", IN_PROGRESS)
 def test_stale_worker_cannot_end_later_operation(status: str) -> None:
     claimed = IN_PROGRESS[status]
-    later = replace(claimed, claim=claimed.claim + 2)
-    assert all(isinstance(step(later, claimed), Rejected) for step in (issue, finish))
+    later = replace(claimed, operation_number=claimed.operation_number + 2)
+    assert all(isinstance(step(later, identify_operation(claimed)), Rejected) for step in (issue, finish))
     if claimed.operation is Operation.CREATE:  # Only a creation can fail.
-        assert isinstance(fail(later, claimed, MISMATCH), Rejected)
-    assert abandon(later, claimed) is later
+        assert isinstance(fail(later, identify_operation(claimed), MISMATCH), Rejected)
+    assert abandon(later, identify_operation(claimed)) is later
 
 
 @pytest.mark.parametrize("status", [current for current in STATUSES.values() if current])
@@ -260,7 +269,7 @@ def test_admits_messages_only_when_ready_and_idle(status: LifecycleStatus) -> No
 def test_checkpoint_keeps_the_state_and_gives_way_only_to_a_deletion(state: State) -> None:
     saving = LifecycleStatus(state, Operation.CHECKPOINT, 2)
     deleting = LifecycleStatus(state, Operation.DELETE, 3)
-    assert finish(saving, saving) == LifecycleStatus(state, None, 2)
+    assert finish(saving, identify_operation(saving)) == LifecycleStatus(state, None, 2)
     assert isinstance(begin(Operation.DELETE, saving), Rejected)
     assert begin(Operation.DELETE, saving, stalled=True) == Claimed(deleting)
-    assert finish(deleting, saving) == deleting
+    assert finish(deleting, identify_operation(saving)) == deleting

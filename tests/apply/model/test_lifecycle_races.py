@@ -13,8 +13,10 @@ from kagent_apply.model.instance import (
     InstanceFailure,
     LifecycleStatus,
     Operation,
+    OperationId,
     State,
     admits_messages,
+    identify_operation,
 )
 from kagent_apply.model.lifecycle import (
     END_STATES,
@@ -56,12 +58,12 @@ class ModelOperation:
 
 
 class LifecycleMachine(RuleBasedStateMachine):
-    """A model that tracks the open operation by identity instead of by claim number."""
+    """A model that tracks the open operation by identity instead of by number."""
 
     def __init__(self) -> None:
         super().__init__()
         self.stored: LifecycleStatus | None = None
-        self.workers: list[tuple[LifecycleStatus, ModelOperation, bool]] = []
+        self.workers: list[tuple[OperationId, ModelOperation, bool]] = []
         self.model_state = "none"
         self.open: ModelOperation | None = None
 
@@ -118,17 +120,17 @@ class LifecycleMachine(RuleBasedStateMachine):
             )
         if isinstance(outcome, Claimed | Joined):
             assert self.open is not None
-            self.workers.append((outcome.status, self.open, isinstance(outcome, Claimed)))
+            self.workers.append((identify_operation(outcome.status), self.open, isinstance(outcome, Claimed)))
 
-    def _worker(self, data: st.DataObject) -> tuple[LifecycleStatus, LifecycleStatus, ModelOperation, bool]:
+    def _worker(self, data: st.DataObject) -> tuple[LifecycleStatus, OperationId, ModelOperation, bool]:
         assert self.stored is not None
         return self.stored, *data.draw(st.just(self.workers[-1]) | st.sampled_from(self.workers))
 
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def try_issue(self, data: st.DataObject) -> None:
-        current_status, claim_status, work, _ = self._worker(data)
-        stored = issue(current_status, claim_status)
+        current_status, operation_id, work, _ = self._worker(data)
+        stored = issue(current_status, operation_id)
         assert isinstance(stored, LifecycleStatus) == (work is self.open)
         if isinstance(stored, LifecycleStatus):
             self.stored, work.touched, work.marked = stored, True, True
@@ -136,10 +138,10 @@ class LifecycleMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def try_abandon(self, data: st.DataObject) -> None:
-        current_status, claim_status, work, is_owner = self._worker(data)
+        current_status, operation_id, work, is_owner = self._worker(data)
         if not is_owner:
             return
-        self.stored = abandon(current_status, claim_status)
+        self.stored = abandon(current_status, operation_id)
         if work is self.open and not work.touched and work.before != "none":
             self.open = None
         else:
@@ -148,13 +150,13 @@ class LifecycleMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def end(self, data: st.DataObject) -> None:
-        _, claim_status, work, _ = self._worker(data)
-        self._finish(claim_status, work)
+        _, operation_id, work, _ = self._worker(data)
+        self._finish(operation_id, work)
 
-    def _finish(self, claim_status: LifecycleStatus, work: ModelOperation) -> None:
+    def _finish(self, operation_id: OperationId, work: ModelOperation) -> None:
         current_status = self.stored
         assert current_status is not None
-        stored = finish(current_status, claim_status)
+        stored = finish(current_status, operation_id)
         if work is self.open:
             assert isinstance(stored, LifecycleStatus)
             self.stored, self.open, self.model_state = stored, None, END_MODEL_STATES[work.operation]
@@ -166,24 +168,24 @@ class LifecycleMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.workers)
     @rule(data=st.data())
     def try_fail(self, data: st.DataObject) -> None:
-        current_status, claim_status, work, _ = self._worker(data)
+        current_status, operation_id, work, _ = self._worker(data)
         if work.operation is not Operation.CREATE:
             return
         reason = data.draw(st.sampled_from(sorted(FailureReason)))
-        stored = fail(current_status, claim_status, InstanceFailure(FailureReason(reason), "as it is"))
+        stored = fail(current_status, operation_id, InstanceFailure(FailureReason(reason), "as it is"))
         assert isinstance(stored, LifecycleStatus) == (work is self.open)
         if isinstance(stored, LifecycleStatus):
             self.stored, self.open, self.model_state = stored, None, "failed"
 
     @invariant()
     def stale_workers_have_no_effect(self) -> None:
-        for claim_status, work, _ in self.workers:
+        for operation_id, work, _ in self.workers:
             current_status = self.stored
             assert current_status is not None
-            abandoned, finished = abandon(current_status, claim_status), finish(current_status, claim_status)
+            abandoned, finished = abandon(current_status, operation_id), finish(current_status, operation_id)
             if work is not self.open:
                 assert abandoned is current_status
-                assert isinstance(issue(current_status, claim_status), Rejected)
+                assert isinstance(issue(current_status, operation_id), Rejected)
                 assert (
                     finished is current_status
                     if current_status.state is END_STATES[work.operation]

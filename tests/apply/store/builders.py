@@ -69,7 +69,7 @@ def instance(
         request_id=request_id or found,
         revision=prepared.revision,
         labels=prepared.labels,
-        status=LifecycleStatus(State.CREATING, Operation.CREATE, claim=1),
+        status=LifecycleStatus(State.CREATING, Operation.CREATE, operation_number=1),
         members=plan_members(found, prepared),
         created_at=at,
         updated_at=at,
@@ -93,7 +93,9 @@ def insert_creating(
 
 
 def with_state(source: Instance, state: State, operation: Operation | None = None) -> Instance:
-    return replace(source, status=LifecycleStatus(state, operation, claim=source.status.claim))
+    return replace(
+        source, status=LifecycleStatus(state, operation, operation_number=source.status.operation_number)
+    )
 
 
 def insert_ready(store: SqlStore, prepared: PreparedRevision | None = None, creator: str = "ann") -> Instance:

@@ -144,7 +144,7 @@ def test_one_concurrent_replace_wins(store: SqlStore, open_peer: Callable[[], Sq
     before, stores = insert_creating(store), [store, open_peer()]
 
     def attempt(number: int) -> bool:
-        after = replace(before, status=replace(before.status, claim=number))
+        after = replace(before, status=replace(before.status, operation_number=number))
         return stores[number % 2].replace(before, after, None) is not None
 
     with ThreadPoolExecutor(16) as pool:
