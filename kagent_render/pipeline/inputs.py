@@ -129,8 +129,5 @@ def _keep_only_config_problems(sources: Sources) -> Sources:
 
     A mistyped entry point must still be reported, because its agents would otherwise go unnoticed.
     """
-    config_problems = []
-    for problem in sources.diagnostics:
-        if problem.source and problem.source.path == CONFIG_FILE:
-            config_problems.append(problem)
-    return Sources((), tuple(config_problems), sources.kustomizations)
+    problems = [found for found in sources.diagnostics if found.source and found.source.path == CONFIG_FILE]
+    return Sources((), tuple(problems), sources.kustomizations)

@@ -9,9 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from kagent_render.common.diagnostics.model import (
-    Diagnostic,
-)
+from kagent_render.common.diagnostics.model import Diagnostic, PairRef
 from kagent_render.common.diagnostics.warnings import settle_warnings
 from kagent_render.compiler.output.layout import AgentRef
 from kagent_render.pipeline.guards import (

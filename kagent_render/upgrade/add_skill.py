@@ -35,12 +35,12 @@ from kagent_render.manifests.hub import (
     AgentTemplate,
     ArtifactSource,
     GitSource,
-    OciSource,
     Skill,
 )
 from kagent_render.manifests.index import list_templates
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.source_identity import source_identity
 from kagent_render.pipeline.fetch import build_fetch_context
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.projects import OpenedProject
@@ -161,7 +161,7 @@ def build_edit(project: Path, addition: Addition) -> FileEdit:
             update = "render" if skill.source.is_in_tree else f"upgrade {skill.name}"
             hint = f"to pin an edit, run `kagent-render {update}`"
             raise RenderError(f"`{template.name}` already has a skill named `{skill.name}`", hint)
-    entries = [_describe_skill(skill) for skill in addition.skills]
+    entries = [{"name": skill.name, "source": source_identity(skill.source)} for skill in addition.skills]
 
     def append(value: Any) -> bool:
         namespace = get_field(value, "metadata", "namespace") or ref.namespace
@@ -185,17 +185,6 @@ def build_edit(project: Path, addition: Addition) -> FileEdit:
     step = f"upgrade {addition.names[0]}" if addition.needs_pin else "render"
     hint = f"add this by hand, and run `kagent-render {step}`:\n{format_document({'skills': entries})}"
     raise RenderError(f"cannot edit `{template.name}` in `{template.document.path}`", hint)
-
-
-def _describe_skill(skill: Skill) -> dict[str, Any]:
-    """Return a skill as an item of `spec.skills`."""
-    origin, path = skill.source.origin, skill.source.path
-    if isinstance(origin, OciSource):
-        source: dict[str, Any] = {"oci": origin.reference}
-    else:
-        assert isinstance(origin, GitSource)  # `add-skill` accepts no S3 address.
-        source = {"git": {"url": origin.url, "commit": origin.commit}}
-    return {"name": skill.name, "source": {**source, "path": path} if path else source}
 
 
 def _add_comment(entry: dict[str, Any], follows: str) -> Any:

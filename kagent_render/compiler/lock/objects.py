@@ -22,12 +22,7 @@ from kagent_render.compiler.lock.fields import (
     sort_keys,
 )
 from kagent_render.compiler.lock.inputs import CompiledPair
-from kagent_render.compiler.lock.model import (
-    IN_PROMPT,
-    MISSING_NOTE,
-    OBJECT_SECTIONS,
-    object_key,
-)
+from kagent_render.compiler.lock.model import IN_PROMPT, MISSING_NOTE, OBJECT_SECTIONS, object_key
 from kagent_render.compiler.resolve.templates import UsedInput
 from kagent_render.manifests.decoding import KIND_VERSIONS
 from kagent_render.manifests.external import is_external, is_stand_in

@@ -11,15 +11,9 @@ from collections.abc import Collection, Iterable, Mapping
 
 from kagent_render.compiler.bundles.boundary import CompiledBoundary
 from kagent_render.compiler.bundles.credentials import CredentialBinding, credential_scope
-from kagent_render.compiler.lock.fields import (
-    Fields,
-    omit_empty,
-    sort_keys,
-)
+from kagent_render.compiler.lock.fields import Fields, omit_empty, sort_keys
 from kagent_render.compiler.model.origins import parse_destination
-from kagent_render.manifests.hub import (
-    SecretKeyRef,
-)
+from kagent_render.manifests.hub import SecretKeyRef
 
 
 def describe_sandbox(boundary: CompiledBoundary) -> Fields:

@@ -10,19 +10,10 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from kagent_render.common.formats.document import as_mapping
-from kagent_render.compiler.lock.fields import (
-    IGNORED,
-    Fields,
-    copy_spec,
-)
+from kagent_render.compiler.lock.fields import IGNORED, Fields, copy_spec
 from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.manifests.config import RenderConfig, SubstrateConfig
-from kagent_render.manifests.hub import (
-    Harness,
-    OciSource,
-    S3Source,
-    Variant,
-)
+from kagent_render.manifests.hub import Harness, OciSource, S3Source, Variant
 from kagent_render.manifests.packages.oci_reference import registry_host
 from kagent_render.manifests.renderconfig import RenderConfigSpec
 
@@ -46,10 +37,7 @@ def copy_settings(config: RenderConfig, ignored: Collection[str]) -> Fields:
         unused.append("substrate.resources.cpu")
     if substrate.memory_bytes == defaults.memory_bytes:
         unused.append("substrate.resources.memory")
-    # A name also covers the lines below it, such as `NAME.field` and `NAME[key]`.
-    prefixes = tuple(f"{name}{separator}" for name in unused for separator in ".[")
-    used = {key: value for key, value in lines.items() if not f"{key}.".startswith(prefixes)}
-    return {key: value for key, value in used.items() if value not in ({}, IGNORED)}
+    return {key: value for key, value in _omit_settings(lines, unused).items() if value not in ({}, IGNORED)}
 
 
 def select_agent_settings(settings: Fields, compiled: CompiledPair, config: RenderConfig) -> Fields:
@@ -63,9 +51,9 @@ def select_harness_settings(settings: Fields, harness: Harness) -> Fields:
 
 
 def _omit_settings(settings: Fields, names: Iterable[str]) -> Fields:
-    """Return the settings, except the named ones and those below them."""
-    unused = tuple(f"{name}." for name in names)
-    return {key: value for key, value in settings.items() if not f"{key}.".startswith(unused)}
+    """Leave out the named settings and those below them, such as `NAME.field` or `NAME[key]`."""
+    prefixes = tuple(f"{name}{separator}" for name in names for separator in ".[")
+    return {key: value for key, value in settings.items() if not f"{key}.".startswith(prefixes)}
 
 
 def _list_overridden_settings(harness: Harness) -> Iterator[str]:

@@ -11,18 +11,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from kagent_render.common.diagnostics.model import ObjectRef
-from kagent_render.compiler.lock.fields import (
-    Fields,
-    copy_fields,
-    copy_spec,
-    omit_empty,
-)
+from kagent_render.compiler.lock.fields import Fields, copy_fields, copy_spec, omit_empty
 from kagent_render.compiler.lock.inputs import CompiledPair
-from kagent_render.compiler.lock.model import (
-    OWN_IMAGE_NOTE,
-    object_key,
-    tool_key,
-)
+from kagent_render.compiler.lock.model import OWN_IMAGE_NOTE, object_key, tool_key
 from kagent_render.compiler.lock.objects import copy_unknown, describe_origin, find_model
 from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
 from kagent_render.compiler.resolve.approvals import (
@@ -32,12 +23,7 @@ from kagent_render.compiler.resolve.approvals import (
     tool_approvals,
 )
 from kagent_render.compiler.resolve.templates import ResolvedTemplate
-from kagent_render.manifests.hub import (
-    AgentBinding,
-    AgentTemplate,
-    McpBinding,
-    Variant,
-)
+from kagent_render.manifests.hub import AgentBinding, AgentTemplate, McpBinding, Variant
 from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.shape import FieldShape, find_field_shape
 
