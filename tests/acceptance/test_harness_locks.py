@@ -6,9 +6,11 @@ import shutil
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.acceptance.project import CONFIG, HARNESS, KAGENT_API, MODEL, NAMESPACE, PROPOSAL_API, Project
 from tests.running import run
+from tests.sample_manifests import build_manifest
 from tests.tokens import fake_token
 
 LOCK = f"rendered/{NAMESPACE}/{HARNESS}/harness.lock.yaml"
@@ -76,3 +78,62 @@ def test_both_forms_of_init_write_the_same_settings(project: Project) -> None:
 def test_unused_harness_cannot_avoid_its_lock_with_a_reserved_name(project: Project) -> None:
     project.add(PROPOSAL_API, "Harness", "kustomization.yaml", spec={"python": {}})
     assert project.refuse()["reason"] == "NameInvalid"
+
+
+def add_spare_harness(project: Project, pool: str) -> None:
+    """Add a Harness that no agent uses, and that has a model of its own."""
+    compaction = {"compactionInterval": 5, "summarizer": {"modelConfigRef": {"name": "summaries"}}}
+    substrate = {"workerPoolRef": {"name": pool}, "snapshotPolicy": {"location": "default"}}
+    project.add(
+        KAGENT_API, "Harness", "spare", spec={"kagent": {"compaction": compaction}, "substrate": substrate}
+    )
+    project.add(KAGENT_API, "ModelConfig", "summaries", spec={"provider": "OpenAI", "model": "small"})
+
+
+@pytest.mark.parametrize(
+    ("kind", "namespace", "name", "expected_pool"),
+    [
+        ("ModelConfig", NAMESPACE, "summaries", "old"),
+        ("AgentTemplate", NAMESPACE, "spare", "new"),
+        ("Harness", "other", "spare", "new"),
+        ("Harness", NAMESPACE, "summaries", "new"),
+    ],
+)
+def test_only_an_error_in_its_own_objects_holds_the_lock_back(
+    project: Project, kind: str, namespace: str, name: str, expected_pool: str
+) -> None:
+    add_spare_harness(project, "old")
+    project.render()
+    add_spare_harness(project, "new")
+    invalid = build_manifest(KAGENT_API, kind, name, namespace, spec={"unknown": 1})
+    file = "summaries" if expected_pool == "old" else "invalid"
+    (project.root / f"agents/{file}.yaml").write_text(yaml.safe_dump(invalid))
+    assert project.run("render", "--keep-going").status == 1
+    harness = project.read("spare/harness.lock.yaml")["spec"]["harness"]
+    assert harness["substrate.workerPoolRef.name"] == expected_pool
+
+
+def test_invalid_capability_record_holds_the_lock_back(project: Project) -> None:
+    project.deny_capability("streaming")
+    project.render()
+    before = (project.root / LOCK).read_text()
+    (project.root / "record.yaml").write_text("{")
+    assert project.run("render", "--keep-going").status != 0
+    assert (project.root / LOCK).read_text() == before
+
+
+def test_lock_of_a_deleted_harness_goes_once_nothing_has_an_error(project: Project) -> None:
+    add_spare_harness(project, "pool")
+    project.render()
+    lock, source = project.root / LOCK.replace(HARNESS, "spare"), project.root / "agents/spare.yaml"
+    source.write_text("apiVersion: api.kagent.dev/v1alpha3\nkind: [")
+    assert (project.run("render", "--keep-going").status, lock.exists()) == (1, True)
+    source.unlink()
+    project.render()
+    assert not lock.exists()
+
+
+def test_key_in_an_unused_harness_is_refused(project: Project) -> None:
+    add_spare_harness(project, "pool")
+    project.edit("spare", "spec.env", [{"name": "A", "value": fake_token("ghp_", 36)}])
+    assert project.refuse()["object"]["name"] == "spare"
