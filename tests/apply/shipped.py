@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import ssl
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +30,8 @@ _FILE = yaml.safe_load((REPOSITORY / "kustomize/apply/settings.yaml").read_text(
 _KEY_SET = jwts.key_set(jwts.jwk("RS256"))
 """The key is generated on first use. Threads that raced for it would sign with one and trust another."""
 SERVICE_HOST = _FILE["advertise-grpc"].partition(":")[0]
+CALLER = "ann"
+"""The subject of `ShippedSettings.token`."""
 
 
 class ShippedSettings:
@@ -46,7 +49,7 @@ class ShippedSettings:
         self.renew_certificate()
         (self._mounts / "jwks.json").write_bytes(_KEY_SET)
         policy = {"rules": [{"subjects": ["*"], "namespaces": ["*"], "verbs": ["*"]}]}
-        self.token = self.sign_token("ann")
+        self.token = self.sign_token(CALLER)
         self.headers = {"authorization": f"Bearer {self.token}"}
 
         self.values: dict[str, Any] = {}
@@ -76,10 +79,23 @@ class ShippedSettings:
     @contextmanager
     def serve(self, *flags: str, wrapper: tuple[str, ...] = ()) -> Iterator[ServerProcess]:
         """Run `kagent-apply serve` with these settings, on a PostgreSQL of its own."""
-        with postgresql.running() as database:
-            store = f"--store={database.fresh_database()}"
-            with running(self._mounts.parent, *self.flags, store, *flags, wrapper=wrapper) as server:
-                yield server
+        with (
+            postgresql.running() as database,
+            self.serve_on(database.fresh_database(), *flags, wrapper=wrapper) as server,
+        ):
+            yield server
+
+    @contextmanager
+    def serve_on(
+        self, store: str, *flags: str, env: Mapping[str, str] | None = None, wrapper: tuple[str, ...] = ()
+    ) -> Iterator[ServerProcess]:
+        """Run `kagent-apply serve` with these settings, on the database with the URL `store`."""
+        token_file = self._mounts / "token"
+        token_file.write_text(self.token)
+        client_flags = (f"--tls-ca={self.ca_file}", f"--token-file={token_file}")
+        arguments = (*self.flags, f"--store={store}", *flags)
+        with running(self._mounts.parent, *arguments, env=env, wrapper=wrapper) as server:
+            yield replace(server, client_flags=client_flags)
 
     def renew_certificate(self) -> str:
         """Swap a symbolic link to a new certificate, as the kubelet does, and return the certificate."""

@@ -34,6 +34,8 @@ class ServerProcess:
 
     process: subprocess.Popen[bytes]
     log: Path
+    client_flags: tuple[str, ...] = ()
+    """The credentials that a client command needs."""
 
     @property
     def log_text(self) -> str:
@@ -58,7 +60,7 @@ class ServerProcess:
 
     def call(self, *args: str) -> Run:
         """Run a client command against this server."""
-        return call(*args, "--server", self.address)
+        return call(*args, "--server", self.address, *self.client_flags)
 
     def reply(self, *args: str) -> Any:
         """Run a command that must succeed, and return its JSON output."""

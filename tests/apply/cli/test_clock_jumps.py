@@ -17,10 +17,11 @@ import pytest
 from tests.apply.backends.substrate.fake_control import HANG
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import Served, serve
-from tests.apply.cli.calling import call
-from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit, running, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit, wait_for
 from tests.apply.cli.substrates import is_serving
 from tests.apply.e2e.client import Client
+from tests.apply.shipped import ShippedSettings
+from tests.apply.store.conftest import BOTH
 from tests.running import EXAMPLE
 from tests.support import skip_or_fail
 
@@ -38,6 +39,7 @@ class Scene:
     control: V1Control
     served: Served
     clock: Path
+    shipped: ShippedSettings
 
     def jump(self, hours: int) -> None:
         """Set the server's clock offset."""
@@ -60,18 +62,22 @@ def clock_library(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return built
 
 
-@pytest.fixture(scope="module")
-def scene(tmp_path_factory: pytest.TempPathFactory, clock_library: Path) -> Iterator[Scene]:
+@pytest.fixture(scope="module", params=BOTH)
+def scene(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, clock_library: Path
+) -> Iterator[Scene]:
+    """Run a server on SQLite, whose clock jumps with it, or on PostgreSQL, whose clock does not."""
+    store = "" if request.param == "sqlite" else request.getfixturevalue("postgresql_server").fresh_database()
     place = tmp_path_factory.mktemp("jumps")
-    clock = place / "clock"
+    clock, shipped = place / "clock", ShippedSettings(place / "run")
     clock.write_bytes(bytes(8))
     repository, control = commit(place / "repository", EXAMPLE), V1Control()
     env = {"LD_PRELOAD": str(clock_library), "SHIFTED_CLOCK": str(clock)}
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
-        with running(place / "run", "--repo", str(repository), *flags, env=env) as server:
+        with shipped.serve_on(store, "--repo", str(repository), *flags, env=env) as server:
             wait_for(lambda: is_serving(server))
-            yield Scene(server, control, served, clock)
+            yield Scene(server, control, served, clock, shipped)
             assert server.end(signal.SIGTERM) == 0
             assert "Traceback" not in server.log_text
 
@@ -108,7 +114,8 @@ def test_pagination_is_unaffected(scene: Scene) -> None:
         made.append(
             scene.reply("create", *AGENT[2:], "--request-id", f"page-{number}")["agentInstance"]["id"]
         )
-    listed, token, client = list[str](), "", Client(scene.server.address, "")
+    listed, token = list[str](), ""
+    client = Client(scene.server.address, scene.shipped.token, scene.shipped.ca_file)
     for hours in (9, -9, 4, -4, 0):
         scene.jump(hours)
         page = {"limit": 1, "page_token": token}
@@ -123,11 +130,11 @@ def test_pagination_is_unaffected(scene: Scene) -> None:
 
 @pytest.mark.parametrize("hours", [6, -6])
 def test_operation_in_progress_runs_once(scene: Scene, hours: int) -> None:
-    """The jump makes the lease appear either expired or valid for hours."""
+    """With SQLite, the jump makes the lease appear either expired or valid for hours."""
     scene.served.release.clear()
     scene.control.fail("CreateActorEgressPolicy", HANG)
-    args = ("create", *AGENT, "--request-id", f"held{hours}", "--server", scene.server.address, "-o", "json")
-    thread = threading.Thread(target=call, args=args)
+    args = ("create", *AGENT, "--request-id", f"held{hours}", "-o", "json")
+    thread = threading.Thread(target=scene.server.call, args=args)
     thread.start()
     assert scene.served.hanging.acquire(timeout=TIMEOUT)
     before = len(scene.control.actors)

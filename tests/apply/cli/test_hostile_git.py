@@ -10,15 +10,17 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, running, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, wait_for
 from tests.apply.revisions.harness import Upstream
+from tests.apply.shipped import ShippedSettings
+from tests.postgresql import PostgreSQL
 from tests.render.artifacts.git.backend import git_backend
 from tests.render.artifacts.git.packs import endless_pack
 from tests.render.artifacts.git.repositories import Node, git
 from tests.running import EXAMPLE, tree
 from tests.servers import Answer, Request, ScriptedServer, drip, serving
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.server]
 
 
 @dataclass
@@ -51,7 +53,7 @@ class Scene:
 
 
 @pytest.fixture(scope="module")
-def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
+def scene(postgresql_server: PostgreSQL, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     place = tmp_path_factory.mktemp("hostile")
     upstream = Upstream.make(place / "served" / "r")
     upstream.git("config", "uploadpack.allowFilter", "true")
@@ -59,7 +61,7 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
     honest = git_backend(place / "served")
     with serving(honest) as remote:
         args = ("--repo", f"{remote.url}/r", "--ref", "main", "--echo", "--poll", "3600")
-        with running(place / "run", *args) as server:
+        with ShippedSettings(place / "run").serve_on(postgresql_server.fresh_database(), *args) as server:
             result = Scene(server, upstream, remote, honest)
             wait_for(result.serves)
             yield result

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit, running, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit, wait_for
+from tests.apply.shipped import ShippedSettings
 from tests.postgresql import PostgreSQL
 from tests.running import EXAMPLE
 
@@ -88,8 +89,7 @@ def stop_during_startup(server: ServerProcess, number: int) -> None:
 def test_stops_while_database_hangs(tmp_path: Path, repository: Path, number: int) -> None:
     with black_hole() as hole:
         store = f"postgresql://kagent@{hole.address}/kagent?connect_timeout=600"
-        args = ("--repo", str(repository), "--echo", "--store", store)
-        with running(tmp_path, *args) as server:
+        with ShippedSettings(tmp_path).serve_on(store, "--repo", str(repository), "--echo") as server:
             hole.wait_for_request()
             server.process.send_signal(signal.SIGHUP)  # SIGHUP must not stop the server.
             stop_during_startup(server, number)
@@ -102,18 +102,21 @@ def test_stops_during_blocked_postgresql_migration(
     import psycopg
 
     url = postgresql_server.fresh_database()
-    args = ("--repo", str(repository), "--echo", "--store", url)
+    args = ("--repo", str(repository), "--echo")
     waiting = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
     with psycopg.connect(url) as other:
         other.execute("SELECT pg_advisory_lock(%s)", [0x6B61_6765_6E74])
-        with running(tmp_path / "first", *args) as server:
+        with ShippedSettings(tmp_path / "first").serve_on(url, *args) as server:
             wait_for(lambda: postgresql_server.execute(waiting) != [(0,)])
             stop_during_startup(server, signal.SIGTERM)
-    with running(tmp_path / "second", *args) as server:
+    with ShippedSettings(tmp_path / "second").serve_on(url, *args) as server:
         assert server.reply("create", *AGENT)["agentInstance"]["state"].endswith("READY")
 
 
-def test_stops_while_credential_plugin_hangs(tmp_path: Path, repository: Path) -> None:
+@pytest.mark.server
+def test_stops_while_credential_plugin_hangs(
+    tmp_path: Path, repository: Path, postgresql_server: PostgreSQL
+) -> None:
     started = tmp_path / "started"
     plugin = {
         "apiVersion": "client.authentication.k8s.io/v1",
@@ -123,7 +126,7 @@ def test_stops_while_credential_plugin_hangs(tmp_path: Path, repository: Path) -
     }
     file = kubeconfig(tmp_path, "127.0.0.1:1", exec=plugin)
     args = ("--repo", str(repository), "--echo", "--cluster", "--kubeconfig", str(file))
-    with running(tmp_path / "run", *args) as server:
+    with ShippedSettings(tmp_path / "run").serve_on(postgresql_server.fresh_database(), *args) as server:
         wait_for(started.exists)
         stop_during_startup(server, signal.SIGTERM)
 
@@ -140,14 +143,18 @@ def _substrate(hole: BlackHole, directory: Path) -> tuple[str, ...]:
     return ("--substrate", f"dns:///{hole.address}", "--substrate-plaintext")
 
 
+@pytest.mark.server
 @pytest.mark.parametrize("silent", [_git, _cluster, _substrate])
 def test_hanging_dependency_does_not_prevent_shutdown(
-    tmp_path: Path, repository: Path, silent: Callable[[BlackHole, Path], tuple[str, ...]]
+    tmp_path: Path,
+    repository: Path,
+    postgresql_server: PostgreSQL,
+    silent: Callable[[BlackHole, Path], tuple[str, ...]],
 ) -> None:
     with black_hole() as hole:
         echo = () if silent is _substrate else ("--echo",)
         args = ("--repo", str(repository), *echo, *silent(hole, tmp_path))
-        with running(tmp_path / "run", *args) as server:
+        with ShippedSettings(tmp_path / "run").serve_on(postgresql_server.fresh_database(), *args) as server:
             assert server.address
             hole.wait_for_request()
             assert server.end(signal.SIGTERM) == 0

@@ -8,7 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -23,9 +22,11 @@ from tests.apply.e2e.client import Client, actor_names, state, until
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import Upstream, edition, revision
+from tests.apply.shipped import ShippedSettings
+from tests.postgresql import PostgreSQL
 from tests.support import repeats
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.server]
 
 CALLERS = 400
 NEVER = "00000000-0000-4000-8000-000000000001"
@@ -48,6 +49,7 @@ class Running:
     directory: Path
     upstream: Upstream
     control: V1Control
+    ca_file: Path
     edition: int = 1
     address: str = ""
     _open: ExitStack = field(default_factory=ExitStack)
@@ -69,7 +71,7 @@ class Running:
 
     def caller(self) -> Client:
         """Return a client for a new caller."""
-        return Client(self.address, token(next(self._callers)))
+        return Client(self.address, token(next(self._callers)), self.ca_file)
 
     def commit(self, number: int, caller: Client) -> None:
         """Commit another version of the example and wait until it is served."""
@@ -211,15 +213,16 @@ class Machine(RuleBasedStateMachine):
 
 
 @pytest.fixture
-def running(tmp_path: Path) -> Iterator[Running]:
-    """Run a server with SQLite and a fake Substrate."""
+def running(postgresql_server: PostgreSQL, tmp_path: Path) -> Iterator[Running]:
+    """Run a server with the shipped settings and a fake Substrate."""
     upstream = agents.upstream(tmp_path / "repository")
     tokens = tokens_file(tmp_path / "tokens.yaml", CALLERS)
-    given: dict[str, Any] = {"repo": str(upstream.directory), "ref": "main", "listen": "127.0.0.1:0"}
+    shipped, store = ShippedSettings(tmp_path), postgresql_server.fresh_database()
+    given = shipped.values | {"repo": str(upstream.directory), "ref": "main", "store": store}
     control = V1Control()
     with actors.substrate(control) as address:
         given |= {"substrate": address, "substrate_plaintext": True, "tokens": tokens}
-        created = Running(Settings(**given), tmp_path / "state", upstream, control)
+        created = Running(Settings(**given), tmp_path / "state", upstream, control, shipped.ca_file)
         created.start()
         yield created
         created.stop()

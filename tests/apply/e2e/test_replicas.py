@@ -15,6 +15,7 @@ from tests.apply.e2e.client import Client, actors_of, instance_of, retrying, sta
 from tests.apply.e2e.conftest import Deployment, token, tokens_file
 from tests.apply.e2e.processes import Process, serving
 from tests.apply.revisions.harness import edition
+from tests.apply.shipped import ShippedSettings
 from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.server
@@ -40,21 +41,23 @@ def replicas(postgresql_server: PostgreSQL, tmp_path_factory: pytest.TempPathFac
     place = tmp_path_factory.mktemp("replicas")
     upstream = agents.upstream(place / "repository")
     tokens = tokens_file(place / "tokens.yaml")
-    control = V1Control()
+    control, shipped = V1Control(), ShippedSettings(place)
     with actors.substrate(control) as address:
-        arguments = ["--repo", str(upstream.directory), "--ref", "main", "--tokens", str(tokens)]
+        arguments = [*shipped.flags, "--log-format", "text"]
+        arguments += ["--repo", str(upstream.directory), "--ref", "main", "--tokens", str(tokens)]
         arguments += ["--store", postgresql_server.fresh_database()]
         arguments += ["--substrate", address, "--substrate-plaintext"]
         with serving(place / "one", *arguments) as one, serving(place / "two", *arguments) as two:
             configuration = ("postgresql", "socket")
             read_actors = partial(actors.in_substrate, control)
             deployments = (
-                Deployment(configuration, one.address, upstream, read_actors),
-                Deployment(configuration, two.address, upstream, read_actors),
+                Deployment(configuration, one.address, upstream, read_actors, shipped.ca_file),
+                Deployment(configuration, two.address, upstream, read_actors, shipped.ca_file),
             )
             for deployment in deployments:
                 deployment.until_serving(edition(1))
-            yield Replicas(deployments, (one, two), Client(one.address), Client(two.address))
+            clients = [Client(process.address, ca_file=shipped.ca_file) for process in (one, two)]
+            yield Replicas(deployments, (one, two), *clients)
 
 
 def test_replicas_share_instances(replicas: Replicas) -> None:

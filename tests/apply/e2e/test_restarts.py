@@ -14,19 +14,20 @@ from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.e2e.workload import run_workload
 from tests.apply.shipped import ShippedSettings
 from tests.ports import free_port
+from tests.postgresql import PostgreSQL
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.server]
 
 CLIENTS = 8
 RESTARTS = 6
 
 
-def test_concurrent_clients_survive_restarts(tmp_path: Path) -> None:
+def test_concurrent_clients_survive_restarts(postgresql_server: PostgreSQL, tmp_path: Path) -> None:
     upstream = agents.upstream(tmp_path / "repository")
     tokens, state = tokens_file(tmp_path / "tokens.yaml"), tmp_path / "state"
     address = f"127.0.0.1:{free_port()}"
     shipped = ShippedSettings(tmp_path)
-    values = shipped.values | {"listen": address}
+    values = shipped.values | {"listen": address, "store": postgresql_server.fresh_database()}
     settings = Settings(**values, repo=str(upstream.directory), ref="main", echo=True, tokens=tokens)
     clients = [Client(address, token(place), shipped.ca_file) for place in range(CLIENTS)]
     with run_workload(clients, seed=3) as working:

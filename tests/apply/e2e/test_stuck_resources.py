@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply import Client, Settings
+from kagent_apply import Settings
 from kagent_apply.common.background import run_in_thread
 from kagent_apply.common.isolation import NamespaceThreads
 from kagent_runtime.engine import EchoEngine
@@ -19,16 +19,18 @@ from tests.apply.backends.substrate.serving import serve
 from tests.apply.backends.substrate.workers import serve_router
 from tests.apply.e2e.client import until
 from tests.apply.e2e.composition import run_in_process
+from tests.apply.shipped import ShippedSettings
 from tests.fleets import publish_fleet, write_fleet_team
+from tests.postgresql import PostgreSQL
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.server]
 
 TEAMS = ("attic", "bakery")
 
 
 @pytest.mark.parametrize("fault", [Fault("UNAVAILABLE"), HANG], ids=["fails", "hangs"])
 def test_lost_node_takes_no_thread_of_another_team_and_loses_nothing(
-    fault: Fault, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    fault: Fault, postgresql_server: PostgreSQL, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # With one thread in each pool, a single stuck call would stop everyone who shared that pool.
     for module in ("conversations.actors", "instances.service", "server.dispatch"):
@@ -52,18 +54,18 @@ def test_lost_node_takes_no_thread_of_another_team_and_loses_nothing(
     publish(1)
     with ExitStack() as stack:
         served, port = stack.enter_context(serve(control))
+        router = stack.enter_context(serve_router(control, tmp_path / "workers", EchoEngine()))
+        shipped = ShippedSettings(tmp_path)
         settings = Settings(
+            **shipped.on_substrate(f"dns:///127.0.0.1:{port}", router),
             repo=str(repository),
             poll=0.2,
-            listen="127.0.0.1:0",
-            substrate=f"dns:///127.0.0.1:{port}",
-            substrate_router=stack.enter_context(serve_router(control, tmp_path / "workers", EchoEngine())),
-            substrate_plaintext=True,
+            store=postgresql_server.fresh_database(),
             shared_worker_pools=("workers/pool",),
             on_new_revision="update",
         )
         server, _ = stack.enter_context(run_in_process(settings, tmp_path / "state"))
-        client = stack.enter_context(Client(f"127.0.0.1:{server.port}", timeout=90))
+        client = stack.enter_context(shipped.client(f"127.0.0.1:{server.port}", timeout=90))
         until(lambda: is_deployed({""}))
         outdated, healthy = map(create, TEAMS)
         first = {pair.serving for pair in client.list_revisions().pairs}
