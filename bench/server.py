@@ -13,6 +13,7 @@ from pathlib import Path
 from bench.installation import CURRENT, Installation
 from bench.measure import user_environment
 from bench.repository import Repository, commit_agents
+from tests.apply.shipped import ShippedSettings
 
 _READY = re.compile(rb"ready on (127\.0\.0\.1:\d+)")
 
@@ -26,12 +27,14 @@ class Server:
 
 
 @contextmanager
-def run_server(directory: Path, *flags: str, installation: Installation = CURRENT) -> Iterator[Server]:
+def run_server(
+    directory: Path, shipped: ShippedSettings, store: str, *flags: str, installation: Installation = CURRENT
+) -> Iterator[Server]:
     """Serve `FIRST_AGENT` with echo actors on the local backend. The state is kept in `directory/state`."""
     repository = Repository(directory, installation)
     if not repository.root.exists():
         commit_agents(repository, 1)
-    command = [str(installation.kagent_apply), "serve", "--listen=127.0.0.1:0", "--echo"]
+    command = [str(installation.kagent_apply), "serve", *shipped.flags, f"--store={store}", "--echo"]
     command += [f"--repo={repository.root}", f"--state={directory / 'state'}", *flags]
     environment = user_environment()
     with subprocess.Popen(

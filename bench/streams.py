@@ -5,14 +5,11 @@ from __future__ import annotations
 import asyncio
 import json
 import statistics
-import tempfile
 import time
 import uuid
-from collections.abc import Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -44,36 +41,20 @@ class Streamed:
 
 @contextmanager
 def run_gateway(
-    directory: Path, source: Server, instances: int, installation: Installation = CURRENT
-) -> Iterator[tuple[Server, list[str]]]:
-    """Run kagent-apply with SQLite on disk, and yield it with the A2A tenants of new instances."""
-    repository = Repository(directory, installation)
-    commit_agents(repository, 1)
-    namespace, harness, template = FIRST_AGENT
-    with (
-        tempfile.TemporaryDirectory() as state,
-        run_module(
-            SERVERS, "gateway", source.address, str(repository.root), state, installation=installation
-        ) as gateway,
-    ):
-        with Client(gateway.address) as client, ThreadPoolExecutor(16) as pool:
-            create = partial(client.create, harness=harness, template=template)
-            created = list(pool.map(create, [namespace] * instances))
-        yield gateway, [f"{namespace}/{instance.id}" for instance in created]
-
-
-@contextmanager
-def run_shipped_gateway(
-    directory: Path, source: Server, instances: int, shipped: ShippedSettings
+    directory: Path,
+    source: Server,
+    instances: int,
+    shipped: ShippedSettings,
+    installation: Installation = CURRENT,
 ) -> Iterator[tuple[Server, dict[str, str]]]:
-    """Do the same with the shipped settings and PostgreSQL. Each tenant comes with its owner's token."""
-    repository = Repository(directory, CURRENT)
+    """Run kagent-apply, and yield it with the A2A tenants of new instances, each with its owner's token."""
+    repository = Repository(directory, installation)
     commit_agents(repository, 1)
     namespace, harness, template = FIRST_AGENT
     with postgresql.running() as database:
         settings = json.dumps(shipped.values | {"store": database.fresh_database()})
         arguments = source.address, str(repository.root), str(directory / "state"), settings
-        with run_module(SERVERS, "gateway", *arguments) as gateway:
+        with run_module(SERVERS, "gateway", *arguments, installation=installation) as gateway:
             tokens: dict[str, str] = {}
             while len(tokens) < instances:
                 token = shipped.sign_token(f"caller-{len(tokens)}")
@@ -87,12 +68,10 @@ def run_shipped_gateway(
 async def stream(
     gateway: Server,
     source: Server,
-    tenants: Sequence[str],
+    shipped: ShippedSettings,
+    tenants: Mapping[str, str],
     rate: int,
     events: int,
-    *,
-    ca_file: Path | None = None,
-    tokens: Mapping[str, str] | None = None,
 ) -> Streamed:
     """Open one stream for each tenant, and read `events` events from each, at `rate` per second."""
     delays: list[float] = []
@@ -115,18 +94,15 @@ async def stream(
         message = a2a.Message(message_id=str(uuid.uuid4()), role=a2a.ROLE_USER, parts=parts)
         return a2a.SendMessageRequest(tenant=tenant, message=message)
 
-    if ca_file:
-        channel = grpc.aio.secure_channel(gateway.address, grpc.ssl_channel_credentials(ca_file.read_bytes()))
-    else:
-        channel = grpc.aio.insecure_channel(gateway.address)
+    credentials = grpc.ssl_channel_credentials(shipped.ca_file.read_bytes())
     async with (
-        channel,
+        grpc.aio.secure_channel(gateway.address, credentials) as channel,
         grpc.aio.insecure_channel(source.address) as control,
     ):
         send = A2AServiceStub(channel).SendStreamingMessage  # type: ignore[no-untyped-call]
         calls = []
-        for tenant in tenants:
-            headers = [("authorization", f"Bearer {tokens[tenant]}")] if tokens else []
+        for tenant, token in tenants.items():
+            headers = [("authorization", f"Bearer {token}")]
             calls.append(send(request(tenant), timeout=600, metadata=headers))
         await asyncio.gather(*(read(call, 2, a2a.TASK_STATE_WORKING) for call in calls))
         opened = read_cpu_seconds(gateway.pid)

@@ -25,6 +25,7 @@ from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.cli.real_server import running
 from tests.apply.controller.cluster import Cluster, Object
 from tests.apply.e2e.actors import substrate
+from tests.apply.shipped import ShippedSettings
 from tests.cluster.definitions import shipped_crds
 from tests.fleets import publish_fleet, write_fleet_team
 from tests.links import Link
@@ -104,7 +105,7 @@ def render_fleet(repository: Path, agents: int, image_version: int) -> list[list
 
 
 def start_replicas(directory: Path, server: ApiServer, stack: ExitStack) -> list[Replica]:
-    """Start two replicas with the shipped RBAC, and their PostgreSQL and fake Substrate."""
+    """Start two replicas with the shipped settings and RBAC, and their PostgreSQL and fake Substrate."""
     server.kubectl("create", "serviceaccount", "kagent-apply", "--namespace=kagent")
     server.kubectl("apply", f"--filename={REPOSITORY}/kustomize/apply/cluster/access.yaml")
     token = server.kubectl("create", "token", "kagent-apply", "--namespace=kagent").out.strip()
@@ -116,7 +117,9 @@ def start_replicas(directory: Path, server: ApiServer, stack: ExitStack) -> list
     control = V1Control()
     control.boot, control.max_page_size = boot, 100
     address = stack.enter_context(substrate(control))
+    shipped = ShippedSettings(directory)
     flags = (
+        *shipped.flags,
         "--cluster",
         f"--store={stack.enter_context(postgresql.running()).fresh_database()}",
         f"--substrate={address}",
@@ -128,7 +131,7 @@ def start_replicas(directory: Path, server: ApiServer, stack: ExitStack) -> list
         link, kubeconfig = stack.enter_context(Link(server.port)), server.write_kubeconfig(name, token)
         kubeconfig.write_text(kubeconfig.read_text().replace(f":{server.port}", f":{link.port}"))
         started = stack.enter_context(running(directory / name, *flags, f"--kubeconfig={kubeconfig}"))
-        client = stack.enter_context(Client(started.address, timeout=_GIVE_UP_SECONDS))
+        client = stack.enter_context(shipped.client(started.address, timeout=_GIVE_UP_SECONDS))
         replicas.append(Replica(client, started.process.pid, link))
     return replicas
 

@@ -21,6 +21,7 @@ from kagent_apply.store.sql import open_store
 from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskStore
 from kagent_runtime.protocol import text_event
 from tests import postgresql
+from tests.apply.shipped import ShippedSettings
 
 LIMIT = 1.5
 
@@ -37,7 +38,8 @@ def forks(_: Path, size: Size) -> Iterator[Result]:
 
 
 def _compare(database: str, directory: Path, url: str, size: Size) -> Result:
-    with run_server(directory, "--store", url) as server, Client(server.address) as client:
+    shipped = ShippedSettings(directory)
+    with run_server(directory, shipped, url) as server, shipped.client(server.address) as client:
         create = partial(client.create, _NAMESPACE, harness=_HARNESS, template=_TEMPLATE)
         task_counts = {create().id: size.templates, create().id: 1}
     # Writing the history directly to the store keeps the data directories equal.
@@ -45,7 +47,7 @@ def _compare(database: str, directory: Path, url: str, size: Size) -> Result:
         for instance, count in task_counts.items():
             for _ in range(count):
                 _add_task(TaskStore(store.database), instance)
-    with run_server(directory, "--store", url) as server, Client(server.address) as client:
+    with run_server(directory, shipped, url) as server, shipped.client(server.address) as client:
         long, short = (client.create_checkpoint(_NAMESPACE, instance) for instance in task_counts)
         ratio = alternate(
             partial(_time_fork, client, long.id), partial(_time_fork, client, short.id), 3 * size.rounds

@@ -51,10 +51,11 @@ def _serving(directory: Path, conversations: int) -> Iterator[Callable[[], float
     http = httpx.Client(trust_env=False, timeout=300, verify=shipped.ssl_context(), headers=shipped.headers)
     with postgresql.running() as database, http:
         url = database.fresh_database()
-        flags = [*shipped.flags, "--store", url, "--http-listen", a2a, "--metrics-listen", probes]
+        flags = ["--http-listen", a2a, "--metrics-listen", probes]
         flags.append("--queue-timeout=15m")  # The whole burst waits for a few workers.
         # The idle timeout is Substrate's default.
-        with run_server(directory, *flags, "--max-actors", str(WORKERS), "--idle-timeout", "10") as server:
+        flags += ["--max-actors", str(WORKERS), "--idle-timeout", "10"]
+        with run_server(directory, shipped, url, *flags) as server:
             namespace, _, agent = FIRST_AGENT
             send = partial(_send, http, f"https://{a2a}/agents/{namespace}/{agent}/message:send")
             first = send()

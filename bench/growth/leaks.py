@@ -28,7 +28,7 @@ def leaks(directory: Path, size: Size) -> Iterator[Result]:
     shipped = ShippedSettings(directory)
     with (
         postgresql.running() as database,
-        run_server(directory, *shipped.flags, "--store", database.fresh_database()) as server,
+        run_server(directory, shipped, database.fresh_database()) as server,
     ):
         _run_lifecycles(shipped, server, first)
         before = _measure_usage(server, directory / "state")

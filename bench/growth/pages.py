@@ -10,7 +10,6 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
-import grpc
 from sqlalchemy import Connection, insert, literal, select
 
 from bench.growth.results import Result, Size, alternate, ratio_result
@@ -32,6 +31,7 @@ from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.schema import INSTANCE, LISTING, immutable_values, listing_keys, mutable_values
 from kagent_apply.store.sql import open_store
 from tests import postgresql
+from tests.apply.shipped import CALLER, ShippedSettings
 
 LIMIT = 1.5
 
@@ -62,20 +62,21 @@ def _compare(database: str, directory: Path, urls: tuple[str, str], size: Size) 
     large, small = 10 * size.factor * size.templates, size.templates
     tokens = _choose_pages(_fill(urls[0], max(large, 4 * _PAGE_SIZE)))
     _fill(urls[1], max(small, 4 * _PAGE_SIZE))
+    shipped = ShippedSettings(directory)
     with (
-        run_server(directory / "many", "--store", urls[0]) as many,
-        run_server(directory / "few", "--store", urls[1]) as few,
+        run_server(directory / "many", shipped, urls[0]) as many,
+        run_server(directory / "few", shipped, urls[1]) as few,
     ):
         for selection, labels in (("", {}), (", by labels", _REVISION.labels)):
-            baseline = _time_page(few.address, "", labels)
+            baseline = _time_page(shipped, few.address, "", labels)
             for page, token in tokens.items():
-                ratio = alternate(_time_page(many.address, token, labels), baseline, 3 * size.rounds)
+                ratio = alternate(_time_page(shipped, many.address, token, labels), baseline, 3 * size.rounds)
                 name = f"{page} page of {large:,}{selection}, {database}"
                 yield ratio_result(name, ratio, LIMIT, f"the first of {small:,}")
 
 
 def _fill(url: str, count: int) -> Sequence[str]:
-    """Store `count` READY instances for the user `local` and return their sorted ids.
+    """Store `count` READY instances for `CALLER` and return their sorted ids.
 
     The store writes the first one. The others are copies of its rows, because reserving each takes minutes.
     """
@@ -92,7 +93,7 @@ def _new_ready_instance() -> Instance:
     instance_id = new_instance_id(now)
     status, members = LifecycleStatus(State.READY, claim=1), plan_members(instance_id, _REVISION)
     agent, revision, labels = _REVISION.agent, _REVISION.revision, _REVISION.labels
-    return Instance(instance_id, agent, "local", instance_id, revision, labels, status, members, now, now)
+    return Instance(instance_id, agent, CALLER, instance_id, revision, labels, status, members, now, now)
 
 
 def _copy_rows(original: Instance, copies: Sequence[Instance], connection: Connection) -> None:
@@ -114,7 +115,9 @@ def _choose_pages(ids: Sequence[str]) -> dict[str, str]:
     }
 
 
-def _time_page(server: str, token: str, labels: Mapping[str, str]) -> Callable[[], float]:
+def _time_page(
+    shipped: ShippedSettings, server: str, token: str, labels: Mapping[str, str]
+) -> Callable[[], float]:
     """Return a timer that requests one page repeatedly."""
     request = api.ListAgentInstancesRequest(
         namespace=_REVISION.agent.namespace,
@@ -123,7 +126,7 @@ def _time_page(server: str, token: str, labels: Mapping[str, str]) -> Callable[[
     )
 
     def measure() -> float:
-        with grpc.insecure_channel(server) as channel:
+        with shipped.channel(server) as channel:
             call = channel.unary_unary(
                 "/kagent.api.v1alpha1.AgentInstanceService/ListAgentInstances",
                 request_serializer=api.ListAgentInstancesRequest.SerializeToString,

@@ -11,9 +11,9 @@ from bench.growth.results import Result, Size
 from bench.repository import FIRST_AGENT
 from bench.server import run_server
 from bench.speed.service import send_short_message
-from kagent_apply import Client
 from tests import postgresql
 from tests.apply.server.a2a_calls import Caller, message
+from tests.apply.shipped import ShippedSettings
 from tests.links import Link, link_to
 
 MAX_FOR_CREATION = 8
@@ -24,20 +24,22 @@ _CALLS = 30
 def round_trips(directory: Path, _: Size) -> Iterator[Result]:
     """Count every message to the database during a request, even those that its caller does not wait for."""
     with postgresql.running() as database, postgresql.pooled(database, "transaction") as pooled:
-        yield from _measure(directory, "direct", database.fresh_database())
-        yield from _measure(directory, "PgBouncer", pooled)
+        yield from _measure(directory / "direct", "direct", database.fresh_database())
+        yield from _measure(directory / "pooled", "PgBouncer", pooled)
 
 
 def _measure(directory: Path, route: str, url: str) -> Iterator[Result]:
     namespace, harness, template = FIRST_AGENT
+    shipped = ShippedSettings(directory)
     with (
         link_to(url) as (link, linked_url),
-        run_server(directory / route, "--store", linked_url) as server,
-        Client(server.address) as client,
+        run_server(directory, shipped, linked_url) as server,
+        shipped.client(server.address) as client,
     ):
         create = partial(client.create, namespace, harness=harness, template=template)
         instance = create().id
-        agent = Caller(Mock(address=server.address), "GRPC", f"{namespace}/{template}")
+        addresses = Mock(address=server.address)
+        agent = Caller(addresses, "GRPC", f"{namespace}/{template}", shipped.headers, ca_file=shipped.ca_file)
 
         def send_to_agent() -> None:
             task = agent.call("SendMessage", message=message("Hello") | {"contextId": instance})["task"]

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import random
-import re
 import signal
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,9 +11,10 @@ import pytest
 import yaml
 
 from bench.growth.results import Result, Size
-from bench.installation import CURRENT
+from bench.measure import read_peak_memory
 from tests.api_server import ApiServer
 from tests.apply.controller.cluster import Cluster, Object
+from tests.apply.shipped import ShippedSettings
 from tests.cluster.definitions import shipped_crd
 from tests.publishing import Shop, skill_text, source
 
@@ -26,6 +25,8 @@ _SKILL_KIB = (10, 20, 30, 50, 50, 80, 150, 250, 450, 750)
 
 _TOUCHED_COPIES = 25
 """How many skills change while the server runs."""
+
+_LOADED = "loaded the applied revisions"
 
 
 def shared_skills(directory: Path, size: Size) -> Iterator[Result]:
@@ -44,9 +45,9 @@ def shared_skills(directory: Path, size: Size) -> Iterator[Result]:
                 cluster.apply(objects)
                 skills += [value for value in objects if value["kind"] == "PreparedSkill"]
                 del skills[_TOUCHED_COPIES:]
-            peaks.append(_measure_peak(cluster, skills, directory / f"state-{len(peaks)}"))
+            peaks.append(_measure_peak(cluster, skills, directory / f"server-{len(peaks)}"))
     label = f"peak memory of serve --cluster, {many} agents that share ten skills"
-    yield Result(label, peaks[1] / peaks[0], LIMIT, f"{few} agents, {peaks[0] // 1024} MiB")
+    yield Result(label, peaks[1] / peaks[0], LIMIT, f"{few} agents, {peaks[0] // 2**20} MiB")
 
 
 def _render_agents(directory: Path, count: int) -> list[Path]:
@@ -81,27 +82,15 @@ def _read_objects(directory: Path) -> list[Object]:
     return objects
 
 
-def _measure_peak(cluster: Cluster, skills: list[Object], state: Path) -> int:
-    """Return the server's peak memory in KiB, after it has started and then seen `skills` change."""
-    command = [
-        str(CURRENT.kagent_apply),
-        "serve",
-        "--cluster",
-        "--echo",
-        "--cluster-writes=nothing",
-        "--poll=3600",
-    ]
-    command += ["--listen=127.0.0.1:0", f"--state={state}", f"--kubeconfig={cluster.kubeconfig}"]
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as server:
-        assert server.stderr
-        try:
-            next(line for line in server.stderr if "ready on" in line)
-            for skill in skills:
-                skill["metadata"].setdefault("labels", {})["touched"] = "yes"
-            cluster.apply(skills)
-            server.send_signal(signal.SIGHUP)
-            next(line for line in server.stderr if "loaded the applied revisions" in line)
-            (peak,) = re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{server.pid}/status").read_text())
-        finally:
-            server.terminate()
-    return int(peak)
+def _measure_peak(cluster: Cluster, skills: list[Object], directory: Path) -> int:
+    """Return the server's peak memory in bytes, after it has started and then seen `skills` change."""
+    flags = ("--cluster", f"--kubeconfig={cluster.kubeconfig}", "--cluster-writes=nothing", "--poll=3600")
+    with ShippedSettings(directory).serve("--echo", *flags) as server:
+        server.until("ready on")
+        loads = server.log_text.count(_LOADED)
+        for skill in skills:
+            skill["metadata"].setdefault("labels", {})["touched"] = "yes"
+        cluster.apply(skills)
+        server.process.send_signal(signal.SIGHUP)
+        server.until(_LOADED, loads + 1)
+        return read_peak_memory(server.process.pid)

@@ -45,7 +45,7 @@ def print_load(calls: int) -> None:
             with temporary_directory() as directory, postgresql.running(fsync=True) as database:
                 shipped = ShippedSettings(directory)
                 with (
-                    run_server(directory, *shipped.flags, "--store", database.fresh_database()) as server,
+                    run_server(directory, shipped, database.fresh_database()) as server,
                     shipped.client(server.address) as client,
                 ):
                     load = measure_load([prepare(client) for _ in range(caller_count)], calls)

@@ -1,6 +1,7 @@
 """The least that a durable call can cost: an empty RPC that commits one row.
 
-`python -m bench.speed.one_row_server POSTGRESQL_URL` prints its address and serves until stdin is closed.
+`python -m bench.speed.one_row_server TLS_DIRECTORY POSTGRESQL_URL` prints its address and serves until stdin
+is closed.
 """
 
 from __future__ import annotations
@@ -12,11 +13,13 @@ from concurrent.futures import ThreadPoolExecutor
 import grpc
 import psycopg
 
+from bench.tls import read_credentials
+
 _SERVICE = "bench.OneRow"
 METHOD = f"/{_SERVICE}/Commit"
 
 
-def main(url: str) -> None:
+def main(tls_directory: str, url: str) -> None:
     with psycopg.connect(url, autocommit=True) as connection:
         connection.execute("CREATE TABLE call (id uuid PRIMARY KEY)")
 
@@ -26,7 +29,7 @@ def main(url: str) -> None:
 
         methods = {"Commit": grpc.unary_unary_rpc_method_handler(commit)}
         server = grpc.server(ThreadPoolExecutor(1), [grpc.method_handlers_generic_handler(_SERVICE, methods)])
-        port = server.add_insecure_port("127.0.0.1:0")
+        port = server.add_secure_port("127.0.0.1:0", read_credentials(tls_directory))
         server.start()
         print(f"127.0.0.1:{port}", flush=True)
         sys.stdin.read()
@@ -34,4 +37,4 @@ def main(url: str) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(*sys.argv[1:])

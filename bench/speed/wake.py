@@ -11,6 +11,7 @@ from bench.installation import CURRENT, Installation
 from bench.measure import Cost
 from bench.speed.workload import CannotMeasureError, Workload
 from kagent_local.conformance.model import scripted_model
+from tests import postgresql
 from tests.apply.agents.harness import agent, commit_agents
 from tests.sandboxes.cluster import Cluster, run_cluster
 from tests.sandboxes.gvisor import find_obstacle
@@ -23,9 +24,10 @@ def first_token(engine: str, installation: Installation, directory: Path, _size:
         raise CannotMeasureError("the sandboxes can run only this checkout")
     if obstacle := find_obstacle():
         raise CannotMeasureError(obstacle)
-    with scripted_model() as model:
+    with scripted_model() as model, postgresql.running(fsync=True) as database:
         commit_agents(directory, "https://model.test/v1", agent("assistant"), variant=engine, env=[])
-        with run_cluster(directory, Outside({("model.test", HTTPS): model.server_port})) as cluster:
+        outside = Outside({("model.test", HTTPS): model.server_port})
+        with run_cluster(directory, outside, database.fresh_database()) as cluster:
             timer = _Timer(cluster)
             yield Workload(timer.after_pause, {"a cold start": timer.cold, "an awake actor": timer.awake})
 

@@ -22,6 +22,7 @@ from tests.apply.backends.substrate.fake_v1 import Sandboxes, V1Control, golden_
 from tests.apply.conversations.fleet import Router, dial
 from tests.apply.e2e.actors import substrate
 from tests.apply.revisions.harness import NAMESPACE
+from tests.apply.shipped import ShippedSettings
 from tests.ports import free_port
 from tests.sandboxes.gvisor import Sandbox, SandboxError
 from tests.sandboxes.network import Outside
@@ -111,7 +112,7 @@ class Cluster:
 
 
 @contextmanager
-def run_cluster(directory: Path, outside: Outside) -> Iterator[Cluster]:
+def run_cluster(directory: Path, outside: Outside, store: str = "") -> Iterator[Cluster]:
     """Serve the repository `directory/repo`, and wait until all of its golden snapshots are taken."""
     tools_port = free_port()
     outside.services["kagent-apply.kagent.svc.cluster.local", 8085] = tools_port
@@ -120,20 +121,20 @@ def run_cluster(directory: Path, outside: Outside) -> Iterator[Cluster]:
         workers = stack.enter_context(closing(GvisorWorkers(V1Control(), directory / "snapshots", outside)))
         handler = Router(lambda actor: workers.channels[actor.partition("/")[2]])
         router = grpc.server(stack.enter_context(ThreadPoolExecutor(16)), [handler])
+        router_address = f"127.0.0.1:{router.add_insecure_port('127.0.0.1:0')}"
+        shipped = ShippedSettings(directory)
+        values = shipped.on_substrate(stack.enter_context(substrate(workers.control)), router_address)
         settings = Settings(
+            **values | {"tools_listen": f"127.0.0.1:{tools_port}"},
             repo=str(directory / "repo"),
             state=directory / "state",
-            listen="127.0.0.1:0",
-            tools_listen=f"127.0.0.1:{tools_port}",
+            store=store,
             idle_timeout=0,  # The callers decide when to pause, whatever the load of the machine.
-            substrate=stack.enter_context(substrate(workers.control)),
-            substrate_router=f"127.0.0.1:{router.add_insecure_port('127.0.0.1:0')}",
-            substrate_plaintext=True,
         )
         router.start()
         stack.callback(router.stop, None)
         server = stack.enter_context(serve(settings))
-        client = stack.enter_context(Client(server.address, timeout=_TIMEOUT))
+        client = stack.enter_context(shipped.client(server.address, timeout=_TIMEOUT))
         deadline = time.monotonic() + _TIMEOUT
         while not (pairs := client.list_revisions().pairs) or not all(pair.serving for pair in pairs):
             assert not workers.boot_failures, workers.boot_failures
