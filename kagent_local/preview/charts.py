@@ -21,7 +21,7 @@ def preview(project: Project, *, offline: bool = False, skills: Mapping[str, Pat
     """Return `Project.preview`, with the objects that the project refers to and that a chart installs."""
 
     def find_missing(documents: Sequence[Document]) -> list[Document]:
-        from kagent_review.inventory.view import find_chart_objects  # slow to import
+        from kagent_review.inventory.chart_objects import find_chart_objects  # slow to import
 
         return find_chart_objects(documents, RunOptions(project.path, offline=offline), no_progress)
 

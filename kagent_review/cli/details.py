@@ -1,7 +1,7 @@
 """Format the section that `show AGENT` prints for each agent: its abilities, their causes and its settings.
 
-The input is the agent's entry in `show -o json`. Most of the section consists of *rows*, each of which is a
-label with one or more lines beside it:
+The settings are those of `show -o json`. Most of the section consists of *rows*, each of which is a label
+with one or more lines beside it:
 
     Model          gpt-6.1-terra (OpenAI)
     Tools          orders at http://orders.shop/mcp
@@ -20,16 +20,12 @@ from kagent_render.common.diagnostics.text import Style, printable
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_review.access.entrances import NO_DEPLOYER
-from kagent_review.cli.selection import (
-    format_rows,
-    wrap,
-)
-from kagent_review.show.revisions import (
-    format_conditions,
-    format_tree,
-    is_pending,
-    is_rendered,
-)
+from kagent_review.access.profiles import Profile
+from kagent_review.access.report import describe_paths, format_ability, group_by_ability
+from kagent_review.cli.selection import format_rows, wrap
+from kagent_review.show.agents import ShownAgent
+from kagent_review.show.description import describe_outcome
+from kagent_review.show.revisions import RenderedAgent, format_conditions, format_tree
 
 _VALUE_COLUMN: Final = 17
 _PROMPT_LINES: Final = 4
@@ -51,48 +47,52 @@ _Json = dict[str, Any]
 _Row = tuple[str, Iterable[str]]
 
 
-def format_details(agents: Sequence[_Json], style: Style, verbose: bool) -> Iterator[str]:
+def format_details(agents: Sequence[ShownAgent], style: Style, verbose: bool) -> Iterator[str]:
     """Yield the escaped lines for some agents. `verbose` adds their whole prompts and all their settings."""
     for index, agent in enumerate(agents):
         if index:
             yield ""
-        kind = f"  {style.dim('PlatformAgent')}" if agent["kind"] == "PlatformAgent" else ""
-        state = "" if agent["valid"] else f"  {style.bad('✗ does not compile')}"
-        where = f" in {agent['environment']}" if agent["environment"] else ""
-        where += "" if agent["deployed"] else NO_DEPLOYER
-        yield f"{style.bold(printable(agent['id'] + where))}{kind}{state}"
-        if is_rendered(agent):
-            yield from (*format_rows(_revision_rows(agent, verbose), "  ", _VALUE_COLUMN, style.dim), "")
-        yield from _format_abilities(agent, style)
-        if "agents" in agent:
-            yield from _format_agent(agent, style, verbose)
-        elif "plugins" in agent:
-            yield from _format_platform_agent(agent, style, verbose)
+        settings = describe_outcome(agent.outcome)
+        kind = f"  {style.dim('PlatformAgent')}" if agent.is_platform_agent else ""
+        state = "" if settings["valid"] else f"  {style.bad('✗ does not compile')}"
+        where = f" in {agent.environment}" if agent.environment else ""
+        where += "" if agent.profile.is_deployed else NO_DEPLOYER
+        yield f"{style.bold(printable(agent.name + where))}{kind}{state}"
+        if agent.rendered:
+            rows = _revision_rows(agent, agent.rendered, verbose)
+            yield from (*format_rows(rows, "  ", _VALUE_COLUMN, style.dim), "")
+        yield from _format_abilities(agent.profile, style)
+        if "agents" in settings:
+            yield from _format_agent(settings, agent.profile, style, verbose)
+        elif "plugins" in settings:
+            yield from _format_platform_agent(settings, style, verbose)
 
 
-def _revision_rows(agent: _Json, verbose: bool) -> Iterator[_Row]:
-    revision = agent["revision"] or "none"
-    note = " (from the manifests; not in the output)" if is_pending(agent) else ""
+def _revision_rows(agent: ShownAgent, rendered: RenderedAgent, verbose: bool) -> Iterator[_Row]:
+    revision = rendered.revision or "none"
+    note = " (from the manifests; not in the output)" if rendered.is_pending else ""
     yield "Revision", [(revision if verbose else abbreviate_hashes(revision)) + note]
-    yield "Conditions", format_conditions(agent)
-    yield "Tree", [agent["name"], *format_tree(agent["tree"])] if agent["tree"] else []
-    yield "Abilities", [] if agent["abilities"] else [NO_ABILITIES]
+    yield "Conditions", format_conditions(rendered)
+    yield "Tree", [agent.ref.name, *format_tree(rendered.tree)] if rendered.tree else []
+    yield "Abilities", [] if agent.rows else [NO_ABILITIES]
 
 
-def _format_abilities(agent: _Json, style: Style) -> Iterator[str]:
-    if agent.get("installedElsewhere"):
+def _format_abilities(profile: Profile, style: Style) -> Iterator[str]:
+    if profile.is_installed_elsewhere:
         yield "  This agent is installed from elsewhere. The project adds these plugins to it:"
         return
-    for ability in agent["abilities"]:
-        yield from map(style.bold if ability["approval"] else style.bad, wrap(f"  Can {ability['summary']}"))
-    for (first, *rest), abilities in agent["paths"].items():
-        rows = [("Path", [first, *(f"→ {step}" for step in rest)]), ("  gives", abilities)]
+    abilities = group_by_ability(profile.list_tool_powers())
+    for ways in abilities:
+        paint = style.bold if ways[0].tool.needs_approval else style.bad
+        yield from map(paint, wrap(f"  Can {format_ability(ways)}"))
+    for (first, *rest), given in describe_paths(profile).items():
+        rows = [("Path", [first, *(f"→ {step}" for step in rest)]), ("  gives", given)]
         yield from ("", *format_rows(rows, "  ", _VALUE_COLUMN, style.dim))
-    if agent["abilities"]:
+    if abilities:
         yield ""
 
 
-def _format_agent(agent: _Json, style: Style, verbose: bool) -> Iterator[str]:
+def _format_agent(agent: _Json, profile: Profile, style: Style, verbose: bool) -> Iterator[str]:
     """Yield the settings of an agent, and then a section for each of its sub-agents."""
     sandboxes = {sandbox["path"]: _sandbox_rows(sandbox) for sandbox in agent["sandboxes"]}
     for member in agent["agents"]:
@@ -106,7 +106,7 @@ def _format_agent(agent: _Json, style: Style, verbose: bool) -> Iterator[str]:
             note = style.dim(f"{member['isolation']}: uses {runtime}")
             yield from ("", f"  {style.bold(f'Sub-agent {printable(path)}')}  {note}")
         else:
-            rows += _runtime_rows(agent, verbose)
+            rows += _runtime_rows(agent, profile, verbose)
         yield from format_rows(rows, "    " if path else "  ", _VALUE_COLUMN, style.dim)
 
 
@@ -150,12 +150,15 @@ def _format_secret(secret: _Json) -> str:
     return f"{secret['name']}/{secret['key']}" + (f" {use}" if hosts or secret["variables"] else "")
 
 
-def _runtime_rows(agent: _Json, verbose: bool) -> Iterator[_Row]:
+def _runtime_rows(agent: _Json, profile: Profile, verbose: bool) -> Iterator[_Row]:
     yield (
         "Not followed",
-        [f"{name}: its server or workload is not in Git; try `--cluster`" for name in agent["deadEnds"]],
+        [
+            f"{name}: its server or workload is not in Git; try `--cluster`"
+            for name in profile.list_dead_ends()
+        ],
     )
-    yield "Cannot work", [f"{name}: its server turns it off" for name in agent["disabledTools"]]
+    yield "Cannot work", [f"{name}: its server turns it off" for name in profile.list_disabled_tools()]
     runtime = agent["runtime"]
     image = [abbreviate_hashes(agent["image"])] if agent["image"] else []
     if runtime is None:  # kagent 0.x has no Harnesses.

@@ -24,7 +24,7 @@ from kagent_render.manifests.config import config_path
 from kagent_render.manifests.objects import get_field
 from kagent_render.pipeline.status import AgentResult
 from kagent_review.access.environments import Environment
-from kagent_review.access.evaluation import Access, is_rendered
+from kagent_review.access.evaluation import Access
 from kagent_review.access.findings import Fact, Finding
 from kagent_review.access.names import Located
 from kagent_review.access.steps import Step
@@ -93,7 +93,7 @@ def _list_expected(side: Side, environment: Access) -> dict[PairRef, AgentResult
     list_destinations = cache(partial(_list_destinations, side))
     expected: dict[PairRef, AgentResult] = {}
     for path, project in side.projects.items():
-        if project.compilation is None or not is_rendered(project.opened):
+        if project.compilation is None or not project.opened.is_rendered:
             continue
         config = config_path(path)
         # If production defines one of staging's agents, then a team that only staging has is not here either.

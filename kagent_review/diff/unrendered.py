@@ -21,7 +21,6 @@ from kagent_render.common.values import group_by
 from kagent_render.compiler.output.layout import classify_path
 from kagent_render.manifests.config import config_path, output_path
 from kagent_render.manifests.redaction.display import format_sentence
-from kagent_review.access.evaluation import is_rendered
 from kagent_review.access.findings import Fact, Finding
 from kagent_review.access.names import Located, format_environments
 from kagent_review.access.steps import Step
@@ -75,7 +74,7 @@ def drop_broken_builds(review: Review, head: Side) -> Review:
     """Return the review without the unreviewed files that only repeat a rendered project's finding."""
     reported = {path for finding in review.findings for path in finding.projects}
     # Any other project deploys its manifests as they are, so the reader needs their diff.
-    rendered = [head.projects[path] for path in reported if is_rendered(head.projects[path].opened)]
+    rendered = [head.projects[path] for path in reported if head.projects[path].opened.is_rendered]
     builds = _list_broken_builds(head, rendered)
     unreviewed = tuple(file for file in review.unreviewed if file.origin not in builds)
     return replace(review, unreviewed=unreviewed, gap_count=review.gap_count - len(builds))

@@ -15,7 +15,7 @@ a unit. Adding `--set rbac.clusterScoped=true` to it is a risk, but editing the 
 We never run these files, so every check here is a heuristic that searches their text.
 docs/reference/inputs.md lists the cases for users. All paths are relative to the repository.
 
-There are three places to start reading. `files.py` checks files, and hands them on to `scripts.py`,
-`programs.py` or `values.py`. `generators.py` checks objects from which a controller creates other objects.
-`installation.py` checks the settings of kagent itself.
+Start reading at `collect.py`, which runs the checks. `files.py` checks files, and hands them on to
+`scripts.py`, `programs.py` or `values.py`. `generators.py` checks objects from which a controller creates
+other objects. `installation.py` checks the settings of kagent itself.
 """

@@ -8,12 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from kagent_render.common.formats.document import Document
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.sources.files.checkout import Checkout
+from kagent_render.sources.files.parsing import may_contain_object
 from kagent_review.inventory.blobs import Blob
-from kagent_review.inventory.kinds.base import (
-    BuildContext,
-    Source,
-    is_object,
-)
+from kagent_review.inventory.kinds.base import BuildContext, Source, is_object
 
 
 class FileSource(Source):
@@ -27,3 +26,10 @@ class FileSource(Source):
 
     def _read_written(self, _is_wanted: Callable[[Blob], bool], /) -> list[Document]:
         return list(filter(is_object, self.checkout.documents(self.path)))
+
+
+def may_be_manifest(checkout: Checkout, path: str) -> bool:
+    """Return whether a file is worth parsing. A chart's templates only look like manifests."""
+    if not path.endswith(MANIFEST_SUFFIXES) or checkout.find_chart(path) is not None:
+        return False
+    return may_contain_object(checkout.peek(path))

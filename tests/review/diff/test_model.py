@@ -8,11 +8,11 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_review.diff.changes import ChangeKind, Effect
+from kagent_review.diff.locks import classify_lock
 from kagent_review.diff.model import (
     LockState,
     Review,
     SubjectType,
-    classify_lock,
     make_subject,
 )
 from kagent_review.diff.verdict import format_verdict

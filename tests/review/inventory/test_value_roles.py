@@ -151,7 +151,7 @@ def test_role_in_the_values_of_a_downloaded_chart_counts(shop: Repository, tmp_p
     shop.commit()
     shop.write(_FORMS[form]("cluster-admin"))
     with patch(
-        "kagent_review.inventory.view.ChartStore.fetch",
+        "kagent_review.inventory.chart_store.ChartStore.fetch",
         return_value=(tmp_path / "raw-1.0.0.tgz").read_bytes(),
     ):
         review = shop.run("diff").json

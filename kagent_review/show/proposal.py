@@ -13,13 +13,14 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from kagent_render.common.formats.document import Document, as_list, as_mapping
+from kagent_render.common.formats.document import as_list, as_mapping
 from kagent_render.manifests.objects import get_list, is_foreign_agent
 from kagent_render.manifests.redaction.display import format_sentence
 from kagent_render.sources.files.rewrite import format_document
 from kagent_review.inventory.gaps.remedies import KAGENT_CHART
 from kagent_review.inventory.kinds.base import Gap
 from kagent_review.inventory.search import Inventory
+from kagent_review.inventory.view import RepositoryView
 
 _VERSION: Final = re.compile(
     # In a command: `helm/kagent:0.7.1`, or `helm/kagent ... --version 0.7.1`.
@@ -33,23 +34,18 @@ _VERSION: Final = re.compile(
 """Matches a version of kagent's chart, or of the chart of its CRDs, which is released with it."""
 
 
-def format_proposal(
-    config: Document, gaps: Sequence[Gap], inventory: Inventory, *, lists_local: bool, may_exclude: bool
-) -> str:
-    """Return a configuration that lists the charts of some gaps, or "" if there is nothing to add.
-
-    Args:
-        config: The repository's top configuration.
-        gaps: What could not be read.
-        inventory: What the repository deploys.
-        lists_local: Whether a local chart may be listed. It would change which agents a project renders.
-        may_exclude: Whether to exclude the files that are still gaps once the charts are listed.
-    """
-    spec, notes = dict(as_mapping(config.value.get("spec"))), []
+def propose_config(view: RepositoryView, gaps: Sequence[Gap]) -> str:
+    """Return the repository's `kagent-render.yaml` with what the remedies of `gaps` add, or ""."""
+    config = view.top.config
+    if config is None:
+        return ""
+    spec, notes = dict(as_mapping(config.document.value.get("spec"))), []
     charts = _merge_listings(gap.listing for gap in gaps if gap.listing)
-    charts = {name: chart for name, chart in charts.items() if lists_local or name == KAGENT_CHART}
+    # Listing a local chart would change which agents a project with a target renders.
+    if config.target:
+        charts = {name: chart for name, chart in charts.items() if name == KAGENT_CHART}
     if KAGENT_CHART in charts:
-        version = charts[KAGENT_CHART].get("version") or _guess_version(inventory)
+        version = charts[KAGENT_CHART].get("version") or _guess_version(view.inventory)
         # Put the version directly below the chart.
         charts[KAGENT_CHART] = {"chart": KAGENT_CHART, "version": version, **charts[KAGENT_CHART]}
     if charts:
@@ -59,10 +55,11 @@ def format_proposal(
             *({"helm": chart} for chart in charts.values()),
         ]
 
-    if may_exclude and (exclusions := _list_exclusions(gaps, charts.values())):
+    # Exclusions apply only to files, and a cluster has none.
+    if view.options.stdin is None and (exclusions := _list_exclusions(gaps, charts.values())):
         notes.append("Excluded files are never reviewed. Exclude one only if its hint allows it.")
         spec["sources"] = [*get_list(spec, "sources"), *exclusions]
-    text = "".join(f"# {note}\n" for note in notes) + format_document({**config.value, "spec": spec})
+    text = "".join(f"# {note}\n" for note in notes) + format_document({**config.document.value, "spec": spec})
     # An address may hold a password, and a copy without it would not work.
     return text if notes and format_sentence(text) == text else ""
 
