@@ -16,6 +16,7 @@ from typing import Any, cast
 from unittest.mock import Mock
 
 import pytest
+import yaml
 
 from kagent_apply.controller import applied
 from kagent_apply.controller.applied import ClusterRevisions, FailedCondition
@@ -23,20 +24,25 @@ from kagent_apply.controller.client import PREPARED_TEMPLATES, REVISIONS, Kubern
 from kagent_apply.controller.objects import Object, build_object, object_key, parse_outer_levels
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot
-from kagent_apply.revisions.verified import VerifiedRevision
+from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_apply.store.interface import StoreError
 from kagent_render.compiler.lock.io import compute_revision, from_document
 from kagent_render.sources.git.errors import RefError
 from tests.apply.controller.cluster import objects
-from tests.apply.revisions.harness import HARNESS, NAMESPACE, agent, edition, revision
+from tests.apply.revisions.harness import NAMESPACE, agent, edition, revision
+from tests.support import REPOSITORY
 
 REVIEWER, COORDINATOR = agent("reviewer"), agent("coordinator")
+NAMESPACES = NAMESPACE, "other"
 NESTED = {"notes": json.loads("[" * 300 + "]" * 300)}
 
 
 @dataclass
 class MemoryCluster:
-    """Stores objects and counts their versions. `failures` has the HTTP status of unreadable namespaces."""
+    """Stores objects and counts their versions.
+
+    `failures` has the HTTP status of each `NAMESPACE` or `NAMESPACE/PLURAL` that cannot be read.
+    """
 
     stored: dict[tuple[str, str, str], Object] = field(default_factory=dict)
     failures: dict[str, int] = field(default_factory=dict)
@@ -56,8 +62,8 @@ class MemoryCluster:
         del self.stored[f"{value['kind'].lower()}s", *object_key(value)]
 
     def list(self, resource: Resource, namespace: str, name: str = "") -> Listing:
-        if namespace in self.failures:
-            raise KubernetesError("refused", status=self.failures[namespace])
+        if status := self.failures.get(namespace) or self.failures.get(f"{namespace}/{resource.plural}"):
+            raise KubernetesError("refused", status=status)
         found = {}
         for key, value in self.stored.items():
             if key[:2] == (resource.plural, namespace) and name in ("", key[2]):
@@ -74,7 +80,7 @@ class Server:
     def __init__(self, *values: Object) -> None:
         self.cluster, self.served = MemoryCluster(), Mock(**{"find.return_value": None})
         self.cluster.apply(values)
-        self.source = ClusterRevisions(cast("Any", self.cluster), (NAMESPACE, "other"), self.served)
+        self.source = ClusterRevisions(cast("Any", self.cluster), NAMESPACES, self.served)
         self.snapshot = CommitSnapshot("", {})
 
     def poll(self) -> dict[AgentName, str]:
@@ -89,6 +95,12 @@ class Server:
                 found[each.agent] = getattr(each.result, "reason", entry.committed)
         assert found.keys() == self.snapshot.pairs.keys()
         return found
+
+    def verified(self) -> VerifiedRevision:
+        self.poll()
+        (only,) = self.source.state.revisions
+        assert isinstance(only.result, VerifiedRevision), only.result
+        return only.result
 
     def failure(self) -> FailedCondition:
         self.poll()
@@ -281,17 +293,13 @@ def test_unreadable_namespace_keeps_its_agents_unless_it_is_forbidden(
 
 
 @pytest.mark.parametrize("resource", [REVISIONS, PREPARED_TEMPLATES], ids=str)
-def test_namespace_is_withdrawn_if_any_kind_is_forbidden(resource: Resource) -> None:
-    server = Server(*rendered("reviewer"))
-    list_objects = server.cluster.list
-
-    def refuse(listed: Resource, namespace: str) -> Listing:
-        if (listed, namespace) == (resource, NAMESPACE):
-            raise KubernetesError("refused", status=HTTPStatus.FORBIDDEN)
-        return list_objects(listed, namespace)
-
-    server.source._api.list = refuse  # type: ignore[method-assign, assignment]
-    assert server.poll() == {}
+@pytest.mark.parametrize(("forbidden", "readable"), [NAMESPACES, NAMESPACES[::-1]])
+def test_namespace_is_withdrawn_if_any_kind_is_forbidden(
+    resource: Resource, forbidden: str, readable: str
+) -> None:
+    server = Server(*(stray_lock("a-b", {}, namespace, agent="a") for namespace in NAMESPACES))
+    server.cluster.failures[f"{forbidden}/{resource.plural}"] = HTTPStatus.FORBIDDEN
+    assert list(server.poll()) == [AgentName(readable, "b", "a")]
 
 
 def test_losing_one_namespace_checks_the_access_to_the_others() -> None:
@@ -300,35 +308,64 @@ def test_losing_one_namespace_checks_the_access_to_the_others() -> None:
     server.poll()
     for resource, watched in server.source._watched.items():
         watched._watches[NAMESPACE] = Mock(is_alive=True, listing=server.cluster.list(resource, NAMESPACE))
-    server.cluster.failures = dict.fromkeys((NAMESPACE, "other"), HTTPStatus.FORBIDDEN)
+    server.cluster.failures = dict.fromkeys(NAMESPACES, HTTPStatus.FORBIDDEN)
     with pytest.raises(RefError):
         server.poll()
 
 
-def test_changes_wait_for_the_next_poll_and_the_smallest_goes_first(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("busy", "quiet"), [NAMESPACES, NAMESPACES[::-1]])
+def test_changes_wait_for_the_next_poll_and_the_smallest_goes_first(
+    monkeypatch: pytest.MonkeyPatch, busy: str, quiet: str
+) -> None:
     monkeypatch.setattr(applied, "time", Mock(monotonic=itertools.count().__next__))
     monkeypatch.setattr(applied, "_VERIFY_SECONDS", 1.5)  # enough for one revision
-    server = Server(*rendered("reviewer"), *rendered("researcher"))
+    server = Server(*(stray_lock(name, {}, quiet) for name in ("x", "y")))
     server.source._request_poll = request_poll = Mock()
-    first = server.poll()
-    assert (len(first), request_poll.called) == (2, False)  # The first poll is always complete.
 
-    server.cluster.apply([*rendered("reviewer", 2), *rendered("researcher", 2)])
-    server.cluster.apply([stray_lock("a-b", {}, "other", agent="a")])
-    assert server.poll() == first | {AgentName("other", "b", "a"): "LockInvalid"}
-    assert request_poll.call_count == 1
+    def poll() -> set[str]:
+        server.poll()
+        return {each.value["metadata"]["name"] for each in server.source.state.revisions}
 
     def is_current(namespace: str, name: str = "") -> bool:
         return server.source.is_current(server.source.state, REVISIONS, namespace, name)
 
-    assert [is_current(NAMESPACE), is_current("other")] == [False, True]
-    assert [is_current(NAMESPACE, f"incident-reviewer-{HARNESS}"), is_current(NAMESPACE, "x")] == [
-        False,
-        True,
-    ]
-    server.poll()
-    assert server.poll()[REVIEWER] == digest("reviewer", 2)
-    assert is_current(NAMESPACE)
+    assert (poll(), request_poll.called) == ({"x", "y"}, False)  # The first poll is always complete.
+    server.cluster.apply([stray_lock("a", {}, busy), stray_lock("b", {}, busy), stray_lock("z", {}, quiet)])
+    assert (poll(), request_poll.call_count) == ({"x", "y", "z"}, 1)
+    assert [is_current(busy), is_current(quiet)] == [False, True]
+    assert [is_current(busy, "a"), is_current(busy, "x")] == [False, True]
+
+    # Without a watch, nothing would ask for the next poll.
+    server.source._request_poll = None
+    assert (poll(), is_current(busy)) == ({"a", "b", "x", "y", "z"}, True)
+
+
+def test_revision_has_every_skill_and_can_be_verified_again_from_the_cache() -> None:
+    files = (REPOSITORY / "examples/oncall/rendered").glob("*/*/assistant/**/*.yaml")
+    values = [yaml.load(file.read_text(), yaml.CSafeLoader) for file in files if file.stem != "kustomization"]
+    result = Server(*values).verified()
+    assert result.revision.skills.keys() == result.revision.members[0].skills.keys()
+    assert sum(value["kind"] == SKILL for value in values) > 1
+    assert verify_pair(result.revision.agent, result.lock, result.manifests.get).digest == result.digest
+
+
+def test_skill_stays_shared_only_while_an_agent_has_it() -> None:
+    server = Server(*rendered("coordinator"))
+
+    def read_archive(number: int, *, after_removal: bool) -> bytes:
+        if after_removal:
+            server.cluster.stored.clear()
+        for change in range(3):
+            server.cluster.apply([stray_lock("box", {"change": change})])
+            server.poll()
+        server.cluster.delete(stray_lock("box", {}))
+        server.cluster.apply(rendered("coordinator", number))
+        (archive,) = server.verified().revision.skills.values()
+        return archive
+
+    first = read_archive(1, after_removal=False)
+    assert read_archive(2, after_removal=False) is first
+    assert read_archive(2, after_removal=True) is not first
 
 
 def test_state_is_current_only_if_the_api_server_has_the_same_objects() -> None:
@@ -372,10 +409,8 @@ def test_serving_revision_is_remembered_without_asking_the_store() -> None:
 
 
 def test_revision_that_only_another_replica_knows_comes_from_the_store() -> None:
-    other = Server(*rendered("reviewer", 3))
-    other.poll()
-    result = other.source.state.revisions[0].result
-    assert isinstance(result, VerifiedRevision)
+    result = Server(*rendered("reviewer", 3)).verified()
+    assert sync_lock(Server(*rendered("reviewer")), 1, digest("reviewer", 3)) is None
 
     server = Server(*rendered("reviewer"))
     assert sync_lock(server, 1, digest("reviewer")) is not None

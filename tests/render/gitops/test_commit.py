@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from datetime import UTC, datetime
 from pathlib import Path
@@ -10,7 +11,7 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.manifests.paths import BRANCH_CONFIG
-from tests.git_repositories import git
+from tests.git_repositories import commit_files, git
 from tests.render.agentplugin.platform import write_platform
 from tests.render.gitops.branches import (
     BRANCH,
@@ -23,7 +24,7 @@ from tests.render.gitops.branches import (
     list_files,
     read_file,
 )
-from tests.render.team import edit, write_team
+from tests.render.team import CONFIG, edit, write_team
 from tests.running import run, tree
 
 
@@ -82,6 +83,8 @@ def test_only_changed_agents_are_rewritten(repository: Path) -> None:
     result = commit_ok(repository)
     assert {path.split("/")[3] for path in result["changed"]} == {"critic", "lead"}  # lead uses critic
     assert result["source"] == source
+    message = git(repository, "log", "-1", "--format=%b", BRANCH)
+    assert re.findall(r"^- team/runtime/(\w+) sha256:", message, re.MULTILINE) == ["critic", "lead"]
     assert git(repository, "rev-parse", f"{BRANCH}^") == tip == result["old"]
     assert (
         git(repository, "diff", "--no-renames", "--name-only", f"{BRANCH}^", BRANCH).splitlines()
@@ -126,14 +129,15 @@ def test_renamed_output_directory_is_moved(repository: Path) -> None:
     assert commit_ok(repository)["changed"] == []
 
 
-def test_moved_project_leaves_only_unmanaged_files_behind(repository: Path) -> None:
+@pytest.mark.parametrize("path", [".", "team"])
+def test_moved_project_leaves_only_unmanaged_files_behind(repository: Path, path: str) -> None:
     before = list_files(repository)
     add_files(repository, {"rendered/notes.txt": b"mine\n"})
     (repository / "team").mkdir()
     git(repository, "mv", *(path.name for path in repository.glob("*.yaml")), "team")
     git(repository, "commit", "--quiet", "--message", "move the project")
-    commit_ok(repository)
-    assert list_files(repository) == ["rendered/notes.txt", *(f"team/{path}" for path in before)]
+    commit_ok(repository, path)
+    assert list_files(repository) == ["rendered/notes.txt", *(f"team/{name}" for name in before)]
 
 
 def test_moved_root_with_same_output_directory_loses_no_files(tmp_path: Path) -> None:
@@ -259,6 +263,30 @@ def test_multiple_roots_have_separate_output(tmp_path: Path) -> None:
     result = commit_ok(tmp_path, "--allow-empty")
     assert {path.split("/")[1] for path in result["changed"]} == {"a"}
     assert [path for path in list_files(tmp_path) if path.startswith("teams/a")] == []
+    assert "- team/runtime/lead removed" in git(tmp_path, "log", "-1", "--format=%b", BRANCH)
+
+
+@pytest.fixture
+def with_empty_project(repository: Path) -> Path:
+    """Add a second project, which has no agents."""
+    commit_files(repository, {"inner/kagent-render.yaml": CONFIG.encode()})
+    return repository
+
+
+@pytest.mark.parametrize("file", ["inner/kagent-render.yaml", "inner/agents.yaml"])
+def test_failed_project_blocks_the_commit_of_the_others(with_empty_project: Path, file: str) -> None:
+    tip = git(with_empty_project, "rev-parse", BRANCH)
+    edit(with_empty_project / "lead.yaml", "You lead.", "You lead them.")
+    commit_files(with_empty_project, {file: b"apiVersion: kagent.dev/v1alpha2\nkind: ["})
+    result = run("commit", "--offline", "--branch", BRANCH, cwd=with_empty_project)
+    assert (result.status != 0, "up to date" in result.err) == (True, False)
+    assert git(with_empty_project, "rev-parse", BRANCH) == tip
+
+
+def test_output_moves_beside_another_project(with_empty_project: Path) -> None:
+    edit_and_commit(with_empty_project, "spec:\n", "spec:\n  output: manifests\n", "kagent-render.yaml")
+    commit_ok(with_empty_project)
+    assert {path.partition("/")[0] for path in list_files(with_empty_project)} == {".kagent", "manifests"}
 
 
 @pytest.fixture(scope="module")
@@ -343,6 +371,9 @@ def test_removing_every_agent_needs_allow_empty(repository: Path) -> None:
     assert LOCK in list_files(repository)
     commit_ok(repository, "--allow-empty")
     assert LOCK not in list_files(repository)
+    # No agent is left to lose when the output moves.
+    edit_and_commit(repository, "spec:\n", "spec:\n  output: manifests\n", "kagent-render.yaml")
+    commit_ok(repository)
 
 
 def test_invalid_configuration_on_branch_blocks_commit(repository: Path) -> None:

@@ -84,13 +84,17 @@ def test_hook_still_rejects_invalid_sources(project: Path) -> None:
     assert run("render", "--staged", "--exit-code", cwd=project).status == 1
 
 
-def test_skills_come_from_the_branch_of_a_fresh_clone(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_removed_first", [False, True])
+def test_skills_come_from_the_branch_of_a_fresh_clone(tmp_path: Path, is_removed_first: bool) -> None:
     origin = shutil.copytree(REPOSITORY / "examples/oncall", tmp_path / "origin")
     edit(origin / "kagent-render.yaml", "spec:\n", f"spec:\n{SETTING}")
     commit_files(origin, {})
-    assert run("commit", "--offline", cwd=origin).status == 0
+    # The new branch takes its skills from the output beside the sources, or else from that output's history.
+    if not is_removed_first:
+        assert run("commit", "--offline", cwd=origin).status == 0
     shutil.rmtree(origin / "rendered")
     commit_files(origin, {})
+    assert run("commit", "--offline", cwd=origin).status == 0
     git(tmp_path, "clone", "--quiet", "origin", "clone")
     clone = tmp_path / "clone"
     git(clone, "tag", BRANCH)  # A tag must not pass for the branch.
@@ -158,6 +162,15 @@ def test_commit_refuses_a_branch_with_sources(project: Path, files: dict[str, st
     result = run("commit", cwd=project)
     assert (result.status, "not an output branch" in result.err) == (2, True)
     assert git(project, "show-ref") == before
+
+
+def test_empty_branch_can_become_the_output_branch(project: Path) -> None:
+    git(project, "switch", "--quiet", "--orphan", "release")
+    git(project, "commit", "--quiet", "--allow-empty", "--message", "start")
+    git(project, "switch", "--quiet", "main")
+    name_branch(project, "release")
+    assert run("commit", cwd=project).status == 0
+    assert LOCK in list_files(project, "release")
 
 
 @pytest.mark.parametrize(
