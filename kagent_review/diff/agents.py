@@ -126,7 +126,7 @@ class AgentComparer:
                 document=next((profile.document for profile in agent.profiles), None),
             )
             self._result.subjects.append(add_warnings(subject, warnings))
-        elif match.before and match.before.is_broken_example:
+        elif match.before and match.before.is_broken_and_inferred:
             self._result.invalid += 1
         else:
             self._result.unchanged[agent.type] += 1
@@ -223,8 +223,8 @@ def _read_states(match: MatchedAgent) -> tuple[SubjectSnapshot | None, SubjectSn
     new = match.after.state if match.after else None
     # Without a configuration, a broken example cannot be excluded and would fail every review. Its
     # manifests are compared anyway, so a blank state takes the place of the compile error.
-    if match.before and match.before.is_broken_example:
+    if match.before and match.before.is_broken_and_inferred:
         old = SubjectSnapshot(LockState.CURRENT)
-        if match.after and match.after.is_broken_example:
+        if match.after and match.after.is_broken_and_inferred:
             new = old
     return old, new

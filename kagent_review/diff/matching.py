@@ -170,7 +170,7 @@ def _is_loose_within(agent: AgentVersion, files: set[str]) -> bool:
 
 
 def _is_left_by_error(match: MatchedAgent, head: Side) -> bool:
-    """Return whether an agent only seems to be removed, because it names a missing Harness."""
+    """Return whether an agent only seems to be removed, because of an error such as a missing Harness."""
     if match.after and match.after.state.state is not LockState.ORPHANED:
         return False
     project = head.projects.get(match.latest.project.opened.repo_path)

@@ -9,9 +9,13 @@ from __future__ import annotations
 import copy
 import itertools
 import json
+import os
+import queue
+import threading
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from http import HTTPStatus
+from pathlib import Path
 from typing import Any, cast
 from unittest.mock import Mock
 
@@ -20,17 +24,27 @@ import yaml
 
 from kagent_apply.controller import applied
 from kagent_apply.controller.applied import ClusterRevisions, FailedCondition
-from kagent_apply.controller.client import PREPARED_TEMPLATES, REVISIONS, KubernetesError, Listing, Resource
+from kagent_apply.controller.client import (
+    PREPARED_TEMPLATES,
+    REVISIONS,
+    SKILLS,
+    KubernetesError,
+    Listing,
+    Resource,
+)
 from kagent_apply.controller.objects import Object, build_object, object_key, parse_outer_levels
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.reader import CommitSnapshot
 from kagent_apply.revisions.verified import VerifiedRevision, verify_pair
 from kagent_apply.store.interface import StoreError
+from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.compiler.lock.io import compute_revision, from_document
+from kagent_render.manifests.packages.prepared import skill_object_name
 from kagent_render.sources.git.errors import RefError
 from tests.apply.controller.cluster import objects
-from tests.apply.revisions.harness import NAMESPACE, agent, edition, revision
-from tests.support import REPOSITORY
+from tests.apply.revisions.forging import forged
+from tests.apply.revisions.harness import NAMESPACE, agent, edited, edition, revision
+from tests.publishing import Shop, skill_text, source
 
 REVIEWER, COORDINATOR = agent("reviewer"), agent("coordinator")
 NAMESPACES = NAMESPACE, "other"
@@ -340,13 +354,67 @@ def test_changes_wait_for_the_next_poll_and_the_smallest_goes_first(
     assert (poll(), is_current(busy)) == ({"a", "b", "x", "y", "z"}, True)
 
 
-def test_revision_has_every_skill_and_can_be_verified_again_from_the_cache() -> None:
-    files = (REPOSITORY / "examples/oncall/rendered").glob("*/*/assistant/**/*.yaml")
-    values = [yaml.load(file.read_text(), yaml.CSafeLoader) for file in files if file.stem != "kustomization"]
-    result = Server(*values).verified()
-    assert result.revision.skills.keys() == result.revision.members[0].skills.keys()
-    assert sum(value["kind"] == SKILL for value in values) > 1
-    assert verify_pair(result.revision.agent, result.lock, result.manifests.get).digest == result.digest
+def test_every_skill_is_assembled_from_its_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop, names = Shop.create(tmp_path, monkeypatch), ("large", "small")
+    files: dict[str, Any] = {f"{name}/SKILL.md": skill_text(name) for name in names}
+    commit = shop.publish(files | {"large/data.bin": os.urandom(700_000)})
+    shop.write(skills=[{"name": name, "source": source(commit, name)} for name in names])
+    manifests = shop.root / "clerk.yaml"
+    manifests.write_text(manifests.read_text().replace("namespace: shop", f"namespace: {NAMESPACE}"))
+    shop.render()
+    values = []
+    for file in (shop.root / "rendered").glob("*/*/clerk/**/*.yaml"):
+        if file.stem != "kustomization":
+            values += yaml.load_all(file.read_text(), yaml.CSafeLoader)
+    parts = [value for value in values if value["kind"] == SKILL]
+    assert len(parts) > len(names)
+
+    # A larger version of the small skill has left a second part behind.
+    name = skill_object_name(PairRef(NAMESPACE, "plain", "clerk"), "", "small", 1)
+    leftover = parts[0] | {"metadata": {"namespace": NAMESPACE, "name": name}}
+    assert len(Server(*values, leftover).verified().revision.skills) == len(names)
+
+
+def test_revision_can_be_verified_again_from_the_cache() -> None:
+    result = Server(*rendered("coordinator")).verified()
+    assert verify_pair(COORDINATOR, result.lock, result.manifests.get).digest == digest("coordinator")
+
+
+def test_template_that_is_protected_from_flux_is_verified() -> None:
+    files: Any = edited(
+        edition(1),
+        forged("reviewer", lambda spec: spec["containers"][0]["env"].append({"name": "A", "value": "${B}"})),
+    )
+    assert Server(*objects(files, "reviewer")).poll() == {REVIEWER: revision("reviewer", files)}
+
+
+def test_doctor_needs_no_store() -> None:
+    *others, lock = rendered("reviewer")
+    server = Server(*others, lock | {"status": {"servingRevision": digest("reviewer", 2)}})
+    server.source = ClusterRevisions(cast("Any", server.cluster), NAMESPACES)
+    assert server.poll() == {REVIEWER: digest("reviewer")}
+
+
+def test_every_kind_is_watched_until_the_server_stops() -> None:
+    server, has_stopped = Server(), threading.Event()
+    watched: queue.Queue[Resource] = queue.Queue()
+
+    def watch(listing: Listing, resource_version: str) -> list[object]:
+        watched.put(listing.resource)
+        has_stopped.wait()
+        raise KubernetesError("the watch has expired", status=HTTPStatus.GONE)
+
+    server.cluster.watch = watch  # type: ignore[attr-defined]
+    server.source.start(Mock())
+    try:
+        server.poll()
+        assert {watched.get(timeout=60) for _ in range(6)} == {REVISIONS, PREPARED_TEMPLATES, SKILLS}
+        server.cluster.apply(rendered("reviewer"))
+        assert server.poll() == {}  # The watches have not reported it, and nothing is listed again.
+        server.source.stop()
+        assert server.poll() == {REVIEWER: digest("reviewer")}
+    finally:
+        has_stopped.set()
 
 
 def test_skill_stays_shared_only_while_an_agent_has_it() -> None:
