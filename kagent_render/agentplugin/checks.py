@@ -154,7 +154,7 @@ def _check_config_hash(compiled: CompiledAgent) -> Iterator[Diagnostic]:
 def _check_size(compiled: CompiledAgent) -> Iterator[Diagnostic]:
     """Report a ConfigMap that exceeds 1 MiB. The error points at the plugin with the largest config."""
     size = sum(len(key) + len(text.encode()) for key, text in compiled.data.items())
-    if size > MAX_CONFIG_BYTES and compiled.rendered:
+    if size > MAX_CONFIG_BYTES:
         longest = max(compiled.rendered, key=lambda plugin: len(plugin.config))
         yield longest.document.diagnostic(
             Reason.PLUGIN_CONFIG_INVALID,

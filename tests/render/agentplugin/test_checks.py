@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.agentplugin.checks import check_agent
+from kagent_render.agentplugin.checks import check_agent, check_replaced_entries, report_assumptions
 from kagent_render.agentplugin.model import PullFailure
 from kagent_render.agentplugin.status import report_orphans
 from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.manifests.external import STAND_IN_PATH
 from kagent_render.manifests.hub import (
     IMAGE_VOLUMES_ANNOTATION,
     AgentPlugin,
@@ -101,6 +104,24 @@ GONE: Images = {
             plugin("p"), FRONT, [("PluginNotServed", "warning", "p: spec.targetProfile")], id="front door"
         ),
         pytest.param(
+            plugin("p", profile="cluster-a"),
+            FRONT,
+            [("ProfileNotFound", "info", "p: spec.targetProfile")],
+            id="profile of a cluster with a front door",
+        ),
+        pytest.param(
+            plugin("p", profile="default"),
+            agent(),
+            [("ProfileNotFound", "warning", "p: spec.targetProfile")],
+            id="default profile by name",
+        ),
+        pytest.param(
+            plugin("p"),
+            agent(pod_annotations={HASH: ""}),
+            [("ConfigHashOverridden", "warning", f"{AGENT}: spec.deployment.podAnnotations[{HASH}]")],
+            id="empty restart trigger",
+        ),
+        pytest.param(
             plugin("p"),
             agent(pod_annotations={HASH: "1"}),
             [("ConfigHashOverridden", "warning", f"{AGENT}: spec.deployment.podAnnotations[{HASH}]")],
@@ -127,6 +148,12 @@ GONE: Images = {
         ),
         pytest.param(
             plugin("p"),
+            agent(home="//opt/./data", mounts=("/tmp", "opt/data/plugins/p")),
+            [("PluginMountConflict", "warning", "p: metadata.name")],
+            id="relative mount path",
+        ),
+        pytest.param(
+            plugin("p"),
             agent(volumes=("plugin-p",), mounts=("/opt/data/plugins/p",)),
             [("PluginMountConflict", "warning", "p: metadata.name")],
             id="volume and mount conflict",
@@ -140,6 +167,18 @@ def test_reason_severity_and_field(
     candidate: AgentPlugin, of: PlatformAgent, expected: list[Summary]
 ) -> None:
     assert [_summarize(found) for found in _check(candidate, of=of)] == expected
+
+
+def test_every_plugin_is_checked() -> None:
+    of = agent(front_door=True, volumes=("plugin-q", "plugin-r"), mounts=("/opt/data/plugins/r",))
+    found = _check(plugin("p", profile="platform"), plugin("q"), plugin("r"), of=of)
+    assert [_summarize(diagnostic) for diagnostic in found] == [
+        ("PluginNotServed", "warning", "q: spec.targetProfile"),
+        ("PluginNotServed", "warning", "r: spec.targetProfile"),
+        ("PluginMountConflict", "warning", "q: metadata.name"),
+        ("PluginMountConflict", "warning", "r: metadata.name"),
+    ]
+    assert "volume `plugin-r` and mount path `/opt/data/plugins/r`" in found[-1].message
 
 
 def test_every_diagnostic_has_position_and_hint() -> None:
@@ -175,6 +214,49 @@ def test_oversized_config_map_is_reported_at_largest_config(
     assert [_summarize(found) for found in _check(*plugins)] == [
         ("PluginConfigInvalid", "error", f"{name}: spec.config") for name in expected
     ]
+
+
+@pytest.mark.parametrize(
+    ("last_entry", "is_too_large"),
+    [("aa", False), ("aaa", True), ("ä", False), ("äa", True)],
+    ids=["at the limit", "one byte more", "two-byte character", "two-byte character and one more"],
+)
+def test_config_map_size_counts_the_bytes_of_keys_and_values(last_entry: str, is_too_large: bool) -> None:
+    data = {"a": "x" * (1024 * 1024 - 4), "b": last_entry}
+    compiled = replace(compile_plugins(plugin("p")), data=data)
+    assert [found.reason for found in check_agent(compiled, {})] == ["PluginConfigInvalid"] * is_too_large
+
+
+def test_replacing_the_operators_entries_is_a_warning() -> None:
+    compiled = compile_plugins(plugin("p"), plugin("q", profile="platform", config="platforms: {a: {}}"))
+    (found,) = check_replaced_entries(compiled)
+    assert _summarize(found) == ("OperatorConfigReplaced", "warning", f"{AGENT}: metadata.name")
+    assert "`managed-config.yaml` and `profile-platform.overlay.yaml` with" in found.message
+    assert not list(check_replaced_entries(compile_plugins(plugin("p"))))
+
+
+@pytest.mark.parametrize(
+    ("path", "kube_version", "fields"),
+    [
+        ("agent.yaml", "1.35", []),
+        ("agent.yaml", "1.34", []),
+        ("agent.yaml", None, ["kind"]),
+        (STAND_IN_PATH, "1.35", ["spec.agentRef"]),
+        (STAND_IN_PATH, None, ["spec.agentRef", "kind"]),
+    ],
+)
+def test_unknown_agent_or_cluster_is_noted_on_the_first_plugin(
+    path: str, kube_version: str | None, fields: list[str]
+) -> None:
+    of = agent()
+    of = replace(of, document=replace(of.document, path=path))
+    found = list(
+        report_assumptions(compile_plugins(plugin("p"), plugin("q"), of=of, kube_version=kube_version))
+    )
+    assert [_summarize(note) for note in found] == [
+        ("PluginNotChecked", "info", f"p: {field}") for field in fields
+    ]
+    assert all(note.message and note.hint for note in found)
 
 
 def test_pull_failure_includes_cause_and_hint() -> None:
@@ -285,6 +367,42 @@ SECRET = {"secretKeyRef": {"name": "s", "key": "k"}}
             (PluginEnvVar("X", source=SECRET),),
             [("PluginConflict", "warning", "q: spec.env[0].name")],
             id="another source",
+        ),
+        pytest.param(
+            (PluginEnvVar("X", source=SECRET),), (PluginEnvVar("X", source={**SECRET}),), [], id="same Secret"
+        ),
+        pytest.param(
+            (PluginEnvVar("X", source=SECRET),),
+            (PluginEnvVar("X", source={"secretKeyRef": {"name": "s", "key": "other"}}),),
+            [("PluginConflict", "warning", "q: spec.env[0].name")],
+            id="another key of the Secret",
+        ),
+        pytest.param(
+            (PluginEnvVar("X", source=SECRET),),
+            variables(X=""),
+            [("PluginConflict", "warning", "q: spec.env[0].name")],
+            id="empty value instead of a Secret",
+        ),
+        pytest.param(
+            variables(X="a", Y="b"),
+            variables(X="A", Y="b "),
+            [
+                ("PluginConflict", "warning", "q: spec.env[0].name"),
+                ("PluginConflict", "warning", "q: spec.env[1].name"),
+            ],
+            id="values are compared exactly",
+        ),
+        pytest.param(variables(path="1", home="2"), variables(PATHS="3"), [], id="similar names"),
+        pytest.param(
+            (*variables(PATH="1"), *variables(PATH="2", HOME="/x", API_SERVER_KEY="y", PYTHONPATH="3")),
+            (),
+            [
+                ("ReservedEnvName", "error", "p: spec.env[1].name"),
+                ("ReservedEnvName", "error", "p: spec.env[4].name"),
+                ("EnvOverridesOperator", "info", "p: spec.env[2].name"),
+                ("EnvOverridesOperator", "info", "p: spec.env[3].name"),
+            ],
+            id="several in one plugin",
         ),
         pytest.param(
             (*variables(X="2"), *variables(X="1")),

@@ -7,8 +7,15 @@ from collections.abc import Iterable, Mapping
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.agentplugin.checks import BUNDLED_PLUGINS, check_images
-from kagent_render.agentplugin.model import CompiledAgent, HermesManifest, ImageVolumes, PluginImage
+from kagent_render.agentplugin.checks import check_images
+from kagent_render.agentplugin.model import (
+    CompiledAgent,
+    HermesManifest,
+    ImageVolumes,
+    PluginImage,
+    PullFailure,
+)
+from kagent_render.agentplugin.status import BUILT_IN_PLUGINS
 from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourcePosition
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.hub import AgentPlugin, PlatformAgent, PluginEnvVar
@@ -52,11 +59,12 @@ def check(
     images: list[PluginImage],
     *plugins: AgentPlugin,
     locked: tuple[PluginImage, ...] = (),
-    current: tuple[PluginImage, ...] = (),
+    current: tuple[PluginImage | PullFailure, ...] = (),
     defined: tuple[str, ...] = (),
 ) -> list[Diagnostic]:
     agent = compiled(by_reference(images), *plugins)
-    found = list(check_images(agent, by_reference(locked), by_reference(current), defined))
+    responses = {response.reference: response for response in current}
+    found = list(check_images(agent, by_reference(locked), responses, defined))
     assert all(one.field == "spec.image" and one.source == SourcePosition("0.yaml", 6, 3) for one in found)
     assert all(not one.is_error and one.hint and not one.message.endswith(".") for one in found)
     return found
@@ -99,6 +107,17 @@ def test_moved_tag(rendered: str, snapshot: SnapshotAssertion) -> None:
     (moved,) = check([image(TAG, rendered)], agent, locked=locked, current=current)
     assert (moved.reason.value, moved.severity) == ("ImageTagMoved", Severity.WARNING)
     assert (moved.message, moved.hint) == snapshot
+
+
+@pytest.mark.parametrize(
+    ("locked", "reason", "digest"), [((image(TAG, OLD),), "ImageTagMoved", OLD), ((), "ImageTagMutable", NEW)]
+)
+def test_deleted_tag_counts_as_moved_if_it_is_locked(
+    locked: tuple[PluginImage, ...], reason: str, digest: str
+) -> None:
+    found = check([image(TAG)], plugin(image=TAG), locked=locked, current=(PullFailure(TAG, "not found"),))
+    assert summarize(found) == [(reason, "warning")]
+    assert f"`{TAG}@{digest}`" in (found[0].hint or "")
 
 
 @pytest.mark.parametrize(
@@ -149,9 +168,10 @@ def requires(*plugins: str, env: tuple[str, ...] = ()) -> PluginImage:
 
 OTHER = f"ghcr.io/team/pubsub@{NEW}"
 ADAPTER = image(OTHER, name="pubsub-adapter")
+BUNDLED = (*BUILT_IN_PLUGINS, "agent_roster", "legacy_slash_commands")
 
 
-@pytest.mark.parametrize("name", ["pubsub", "pubsub-adapter", "triage", *sorted(BUNDLED_PLUGINS)])
+@pytest.mark.parametrize("name", ["pubsub", "pubsub-adapter", "triage", *BUNDLED])
 def test_dependency_matches_object_manifest_or_bundled_name(name: str) -> None:
     found = check([requires(name), ADAPTER], plugin(), plugin("pubsub", OTHER))
     assert "PluginDependencyMissing" not in dict(summarize(found))
@@ -173,6 +193,30 @@ def test_missing_plugin_dependency(name: str, beside: list[AgentPlugin]) -> None
     assert missing.severity is Severity.WARNING
     assert f"plugin `{name}`" in missing.message
     assert "without `targetProfile`" in (missing.hint or "")
+
+
+@pytest.mark.parametrize("others", [[], [PluginImage(OTHER, NEW)]], ids=["unresolved", "uninspected"])
+@pytest.mark.parametrize("profile", ["", "platform"])
+def test_dependency_in_the_same_profile_needs_no_inspected_image(
+    profile: str, others: list[PluginImage]
+) -> None:
+    plugins = plugin("pubsub", OTHER, profile), plugin(profile=profile)
+    found = check([requires("pubsub", "session_store"), *others], *plugins)
+    assert found == []
+
+
+def test_plugin_without_a_profile_is_no_dependency_for_one_with_a_profile() -> None:
+    found = check([requires("pubsub")], plugin("pubsub", OTHER), plugin(profile="platform"))
+    assert summarize(found) == [("PluginDependencyMissing", "warning")]
+
+
+def test_every_problem_of_an_image_is_reported() -> None:
+    known = image(TAG, name="other", requires_env=("TOKEN",))
+    assert summarize(check([known], plugin(image=TAG))) == [
+        ("ImageTagMutable", "warning"),
+        ("PluginImageMismatch", "warning"),
+        ("PluginDependencyMissing", "warning"),
+    ]
 
 
 @pytest.mark.parametrize(

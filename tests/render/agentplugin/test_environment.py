@@ -1,12 +1,13 @@
-"""Tests for merging the environment variables of plugins."""
+"""Tests for merging and checking the environment variables of plugins."""
 
 from typing import Any
 
 import pytest
 
-from kagent_render.agentplugin.environment import RESERVED_VARIABLES, operator_defaults
+from kagent_render.agentplugin.environment import RESERVED_VARIABLES, check_secret_keys, operator_defaults
 from kagent_render.manifests.hub import GoogleChat, PlatformAgent, Slack
-from tests.render.agentplugin.agents import agent, compile_plugins, plugin, variables
+from tests.render.agentplugin.agents import NAMESPACE, agent, compile_plugins, plugin, variables
+from tests.sample_manifests import object_index
 
 
 def _env(*plugins: Any, **values: Any) -> list[tuple[str, str, int, str | None]]:
@@ -79,14 +80,65 @@ def test_operator_variable_names_and_order() -> None:
         (agent(google_chat=GoogleChat()), "GOOGLE_CHAT_RELAY_URL", False),
         (agent(google_chat=GoogleChat(enabled=True)), "GOOGLE_CHAT_RELAY_URL", True),
         (agent(), "SLACK_RELAY_URL", False),
+        (agent(slack=Slack()), "SLACK_RELAY_URL", False),
         (agent(slack=Slack(enabled=True)), "SLACK_RELAY_URL", True),
         (agent(), "ALERT_DAILY_LIMIT_INFO", False),
         (agent(variables=("ALERT_DAILY_LIMIT_INFO",)), "ALERT_DAILY_LIMIT_INFO", True),
+        (agent(variables=("ALERT_DAILY_LIMIT_WARNING",)), "ALERT_DAILY_LIMIT_WARNING", True),
+        (agent(variables=("ALERT_DAILY_LIMIT_CRITICAL",)), "ALERT_DAILY_LIMIT_CRITICAL", True),
         (agent(variables=("MY_OWN", "PATH")), "MY_OWN", False),
         (agent(), "ENABLE_LEADER_ELECTION", False),
+        (agent(replicas=0), "ENABLE_LEADER_ELECTION", False),
+        (agent(replicas=3), "ENABLE_LEADER_ELECTION", True),
         (agent(replicas=2), "ENABLE_LEADER_ELECTION", True),
     ],
 )
 def test_operator_defaults_depend_on_agent_settings(of: PlatformAgent, name: str, there: bool) -> None:
     assert (name in operator_defaults(of)) is there
     assert not set(operator_defaults(of)) & set(RESERVED_VARIABLES)
+
+
+SECRETS = [
+    f"{{apiVersion: v1, kind: Secret, metadata: {{namespace: {namespace}, name: {name}}}, data: {data}}}"
+    for namespace, name, data in (
+        (NAMESPACE, "slack", "{token: YQ==}"),
+        (NAMESPACE, "empty", "{}"),
+        ("other", "github", "{token: YQ==}"),
+    )
+]
+PLUGIN_WITH_SECRETS = f"""\
+apiVersion: kubeagents.x-k8s.io/v1alpha1
+kind: AgentPlugin
+metadata: {{name: p, namespace: {NAMESPACE}}}
+spec:
+  agentRef: platform-agent
+  image: registry.example.com/p:v1
+  env:
+  - {{name: PLAIN, value: text}}
+  - {{name: FIRST, valueFrom: {{%s}}}}
+  - {{name: SECOND, valueFrom: {{secretKeyRef: {{name: slack, key: missing}}}}}}
+"""
+
+
+@pytest.mark.parametrize(
+    ("source", "is_reported"),
+    [
+        ("secretKeyRef: {name: slack, key: token}", False),
+        ("secretKeyRef: {name: slack, key: typo}", True),
+        ("secretKeyRef: {name: slack, key: typo, optional: false}", True),
+        ("secretKeyRef: {name: slack, key: typo, optional: true}", False),
+        ("configMapKeyRef: {name: slack, key: typo}", False),
+        pytest.param("secretKeyRef: {name: empty, key: typo}", False, id="filled in the cluster"),
+        pytest.param("secretKeyRef: {name: github, key: typo}", False, id="in another namespace"),
+        pytest.param("secretKeyRef: {key: typo}", False, id="without a name"),
+    ],
+)
+def test_key_that_a_secret_lacks_is_reported(source: str, is_reported: bool) -> None:
+    index = object_index(PLUGIN_WITH_SECRETS % source, *SECRETS)
+    found = list(check_secret_keys(compile_plugins(*index.agent_plugins.values()), index.secrets))
+    assert [(warning.reason, warning.severity.value, warning.field) for warning in found] == [
+        ("CredentialKeysUnknown", "warning", f"spec.env[{position}].valueFrom.secretKeyRef.key")
+        for position in ([1, 2] if is_reported else [2])
+    ]
+    assert "`slack`" in found[-1].message
+    assert "`missing`" in (found[-1].hint or "")
