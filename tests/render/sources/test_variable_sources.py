@@ -1,0 +1,162 @@
+"""Test which copy of a ConfigMap or Secret gives a Flux Kustomization its variables."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+import yaml
+
+from kagent_render.common.fs import MemoryFiles
+from kagent_render.sources.builds.built import BuildError
+from kagent_render.sources.builds.entrypoints import Finder
+from kagent_render.sources.builds.output import BuildOutputReader
+from kagent_render.sources.builds.variable_sources import VariableSources
+from kagent_render.sources.files.checkout import Checkout
+from tests.review.inventory.repository import flux, patch
+from tests.sample_manifests import build_manifest
+from tests.support import find_program
+
+OWN = "clusters/prod/agents.yaml"
+FILES = {OWN: flux("./agents"), "agents/prompts.yaml": build_manifest("v1", "ConfigMap", "${NAME}")}
+
+
+def settings(
+    model: str = "small", namespace: str | None = None, kind: str = "ConfigMap", name: str = "settings"
+) -> dict[str, Any]:
+    return build_manifest("v1", kind, name, namespace, data={"MODEL": model})
+
+
+def open_sources(
+    files: dict[str, Any], *peers: str, project: str = "", for_inventory: bool = False
+) -> VariableSources:
+    """Return the sources of the Kustomization in `OWN`. `peers` are the files of the builds beside it."""
+    contents = {path: yaml.safe_dump(value).encode() for path, value in (FILES | files).items()}
+    checkout = Checkout(MemoryFiles({} if project else contents), MemoryFiles(contents), project)
+    finder = Finder(checkout, {}, lambda _: False, for_inventory=for_inventory)
+    own, *others = (finder.candidates(path)[0] for path in (OWN, *peers))
+    return VariableSources(finder, BuildOutputReader(finder, []), own, others)
+
+
+COPIES = {
+    "peer": {"far/peer.yaml": flux("./peer", "peer"), "peer/settings.yaml": settings("peer")},
+    "agents": {"agents/settings.yaml": settings("agents")},
+    "other": {"clusters/other.yaml": flux("./other", "other"), "other/settings.yaml": settings("other")},
+    "sibling": {"clusters/prod/b.yaml": flux("./sibling", "b"), "sibling/settings.yaml": settings("sibling")},
+    "clusters/prod": {"clusters/prod/settings.yaml": settings("file")},
+    "clusters/dev": {"clusters/dev/settings.yaml": settings("dev")},
+    "away/prod": {"away/prod/settings.yaml": settings("away")},
+    "undeployed": {
+        "undeployed/kustomization.yaml": {"resources": ["settings.yaml"]},
+        "undeployed/settings.yaml": settings("undeployed"),
+    },
+}
+"""The files that add a copy, by the directory that holds the copy."""
+
+
+@pytest.mark.parametrize(
+    ("winner", "losers"),
+    [
+        ("peer", ["sibling", "other", "clusters/prod"]),
+        ("agents", ["sibling", "other", "clusters/prod"]),
+        ("agents", ["peer"]),
+        ("other", ["clusters/prod", "undeployed"]),
+        ("sibling", ["other"]),
+        ("clusters/prod", ["clusters/dev", "away/prod", "undeployed"]),
+        ("clusters/dev", ["away/prod", "undeployed"]),
+    ],
+)
+def test_deployed_copy_wins_and_then_the_closest(winner: str, losers: list[str]) -> None:
+    files: dict[str, Any] = {"far/peer.yaml": flux("./peer", "peer")}
+    for directory in (winner, *losers):
+        files |= COPIES[directory]
+    sources = open_sources(files, "far/peer.yaml")
+    found = sources.find("ConfigMap", "settings")
+    assert found is not None
+    assert [found.path] == sources.chosen_files == [f"{winner}/settings.yaml"]
+
+
+@pytest.mark.parametrize("directory", ["agents", "saved"], ids=["in a build", "in a file"])
+@pytest.mark.parametrize(
+    ("copy", "own_namespace", "is_found"),
+    [
+        (settings(), "flux-system", True),
+        (settings(namespace="flux-system"), "flux-system", True),
+        (settings(namespace="other"), "flux-system", False),
+        (settings(namespace="other"), None, True),
+        (settings(kind="Secret"), "flux-system", False),
+        (settings(name="settings-2"), "flux-system", False),
+    ],
+)
+def test_copy_must_have_the_kind_name_and_namespace(
+    directory: str, copy: dict[str, Any], own_namespace: str | None, is_found: bool
+) -> None:
+    own = flux("./agents") | {"metadata": {"name": "agents", "namespace": own_namespace}}
+    sources = open_sources({OWN: own, f"{directory}/settings.yaml": copy})
+    assert (sources.find("ConfigMap", "settings") is not None) is is_found
+
+
+def test_every_file_that_could_change_the_choice_is_an_input() -> None:
+    unrelated = {"web.yaml": flux("./web", "web"), "web/page.yaml": settings(name="page")}
+    secrets = {"a/token.yaml": settings(kind="Secret"), "clusters/token.yaml": settings(kind="Secret")}
+    sources = open_sources(COPIES["other"] | COPIES["sibling"] | unrelated | secrets, project="project")
+    sources.find("ConfigMap", "settings")
+    sources.find("Secret", "settings")
+    # Adding a kustomization to a deployed directory would change its build.
+    builds = {
+        "other/settings.yaml",
+        "other/kustomization.yaml",
+        "sibling/settings.yaml",
+        "sibling/kustomization.yaml",
+    }
+    assert sources.inputs == {*builds, *secrets}
+    assert sources.chosen_files == ["../sibling/settings.yaml", "../clusters/token.yaml"]
+
+
+@pytest.mark.parametrize("models", [("a", "b"), ("a", "a", "b"), ("a", "b", "a")])
+def test_equally_close_copies_must_agree(models: tuple[str, ...]) -> None:
+    files = {f"copies/{index}.yaml": settings(model) for index, model in enumerate(models)}
+    sources = open_sources(files)
+    with pytest.raises(BuildError) as raised:
+        sources.find("ConfigMap", "settings")
+    (error,) = raised.value.diagnostics
+    assert error.source is not None
+    assert (error.reason, error.source.path) == ("VariableUnresolved", OWN)
+    assert (sources.inputs, sources.chosen_files) == (set(files), [])
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"b.yaml": settings("small", namespace="flux-system")},
+        {"b.yaml": settings("large"), "agents/prompts.yaml": settings(name="prompts")},
+    ],
+    ids=["the same data", "no variable is used"],
+)
+def test_first_copy_is_chosen_if_the_choice_cannot_matter(files: dict[str, Any]) -> None:
+    sources = open_sources({"a.yaml": settings("small"), **files})
+    sources.find("ConfigMap", "settings")
+    assert sources.chosen_files == ["a.yaml"]
+
+
+def test_build_that_cannot_be_planned_is_passed_over() -> None:
+    broken = {"other/kustomization.yaml": {"resources": ["settings.yaml", "missing.yaml"]}}
+    sources = open_sources(COPIES["other"] | COPIES["clusters/prod"] | broken)
+    sources.find("ConfigMap", "settings")
+    assert sources.chosen_files == ["clusters/prod/settings.yaml"]
+
+
+@pytest.mark.oracle
+def test_failed_build_stops_a_lock_but_not_a_review() -> None:
+    find_program("kustomize")
+    broken = {"clusters/other.yaml": flux("./other", "other", patches=[patch("a/b", "c", "ConfigMap")])}
+    files = COPIES["other"] | COPIES["sibling"] | broken
+    sources = open_sources(files)
+    with pytest.raises(BuildError) as raised:
+        sources.find("ConfigMap", "settings")
+    assert [error.reason for error in raised.value.diagnostics] == ["BuildFailed"]
+    assert "other/settings.yaml" in sources.inputs
+
+    sources = open_sources(files, for_inventory=True)
+    sources.find("ConfigMap", "settings")
+    assert sources.chosen_files == ["sibling/settings.yaml"]
