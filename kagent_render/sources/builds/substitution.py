@@ -103,7 +103,11 @@ class Variables:
             problem = (
                 f"the variable `{name}` may come from {self.unknown[-1]}, which is not in the repository"
             )
-            return _mark(problem, name, operator)
+            return _mark(problem, name, length + operator)
+        # An operator can turn an unknown value into any other, so it must show in the result. That includes
+        # a default, because the unknown value may be empty.
+        if value and (problems := list(read_markers(value))):
+            return value + (_mark(problems[0], name, length + operator) if length or operator else "")
         if default and not length:
             # A default can have expressions of its own, but Flux does not unescape `$$` in it.
             return value or _EXPRESSION.sub(
@@ -113,9 +117,6 @@ class Variables:
             problem = f"the variable `{name}` is not defined"
             self.undefined.add(problem)
             return _mark(problem, name)
-        # An operator can turn an unknown value into any other, so it must show in the result.
-        if problems := list(read_markers(value)):
-            return value + (_mark(problems[0], name, length + operator) if length or operator else "")
         if length and not operator:
             return str(len(value.encode()))
         # A length cannot be combined with an operator. No operator starts with `?`, so that gives a marker.
