@@ -213,25 +213,29 @@ def test_invalid_names() -> None:
     assert Variables(dict.fromkeys(valid + invalid, "")).invalid_names == invalid
 
 
+MISSING = {"kind": "Secret", "name": "missing"}
+INLINE = {"substitute": {"A": ""}}
+
+
 @pytest.mark.parametrize(
-    ("variables", "metadata", "applies"),
+    ("post_build", "metadata", "applies"),
     [
-        (load(), {}, False),
-        (load("Secret/missing?"), {}, False),
-        (load(substituteStrategy="WithVariables"), {}, False),
-        (load(substituteStrategy="Always"), {}, True),
-        (load("Secret/missing"), {}, True),
-        (load(substitute={"A": ""}), {}, True),
-        (load(substitute={"A": ""}), {"labels": {OPT_OUT: "disabled"}}, False),
-        (load(substitute={"A": ""}), {"annotations": {OPT_OUT: "disabled"}}, False),
-        (load(substitute={"A": ""}), {"labels": {OPT_OUT: "enabled", "other": "disabled"}}, True),
-        (load(substitute={"A": ""}), {"labels": {OPT_OUT: "x"}, "annotations": {OPT_OUT: "disabled"}}, False),
-        (load(substituteStrategy="Always"), {"labels": {OPT_OUT: "disabled"}}, False),
+        ({}, {}, False),
+        ({"substituteFrom": [{**MISSING, "optional": True}]}, {}, False),
+        ({"substituteFrom": [MISSING]}, {}, True),
+        ({"substituteStrategy": "WithVariables"}, {}, False),
+        ({"substituteStrategy": "Always"}, {}, True),
+        ({"substituteStrategy": "Always"}, {"labels": {OPT_OUT: "disabled"}}, False),
+        (INLINE, {}, True),
+        (INLINE, {"labels": {OPT_OUT: "disabled"}}, False),
+        (INLINE, {"annotations": {OPT_OUT: "disabled"}}, False),
+        (INLINE, {"labels": {OPT_OUT: "enabled", "other": "disabled"}}, True),
+        (INLINE, {"labels": {OPT_OUT: "enabled"}, "annotations": {OPT_OUT: "disabled"}}, False),
     ],
 )
-def test_when_flux_substitutes(variables: Variables, metadata: dict[str, Any], applies: bool) -> None:
+def test_when_flux_substitutes(post_build: dict[str, Any], metadata: dict[str, Any], applies: bool) -> None:
     (document,) = documents(yaml.safe_dump({"metadata": metadata}))
-    assert variables.applies_to(document) is applies
+    assert load_variables(post_build, find).applies_to(document) is applies
 
 
 def test_list_variables() -> None:
