@@ -114,9 +114,10 @@ spec:
   agentRef: platform-agent
   image: registry.example.com/p:v1
   env:
-  - {{name: PLAIN, value: text}}
+  - {{name: REPLACED, valueFrom: {{secretKeyRef: {{name: slack, key: unused}}}}}}
   - {{name: FIRST, valueFrom: {{%s}}}}
   - {{name: SECOND, valueFrom: {{secretKeyRef: {{name: slack, key: missing}}}}}}
+  - {{name: REPLACED, value: text}}
 """
 
 

@@ -71,6 +71,7 @@ def expose(value: Any) -> tuple[Any, list[tuple[FieldPath, str]]]:
         ("${VERSION#v} ${VERSION#*.} ${VERSION##*.}", "1.2.3 2.3 3"),
         ("${VERSION%.*} ${VERSION%%.*} ${VERSION%?}", "v1.2 v1 v1.2."),
         ("<${A##*}> <${A%%*}> ${A#*} ${A%*} <${A#baNana}> <${A%baNana}>", "<> <> baNana baNana <> <>"),
+        ("${VERSION#[a-z]} ${VERSION%.[0-9]}", "1.2.3 v1.2"),
         ("${A#B} ${A%A} ${A#}", "baNana baNana baNana"),
         ("${A:+x} ${A:+} ${A:+x\ny} ${A: -2} ${A: -12}", "baNana baNana baNana baNana baNana"),
     ],
@@ -150,6 +151,7 @@ def test_missing_source_may_define_any_other_variable() -> None:
         ("Secret/missing", ["${A}", "${B}", "${A:=one}", "${A:=two}", "${A^^}", "${#A}"]),
         ("Secret/text", ["${TOKEN}", "${OTHER}", "${TOKEN:1}", "${TOKEN:2}", "${#TOKEN}", "${#TOKEN:1}"]),
         ("Secret/text", ["${TOKEN}", "${TOKEN:=one}", "${TOKEN:=two}"]),  # The Secret's value may be empty.
+        ("Secret/missing", [f"${{HOST:=host-{number}}}" for number in range(100)]),
         ("ConfigMap/first", ["${A-one}", "${A-two}", "${B-one}"]),
     ],
 )
@@ -201,6 +203,7 @@ def test_missing_source_may_override_only_earlier_ones(is_optional: bool) -> Non
     assert variables.overridable == {"A": label}
     assert (variables.optional, variables.unknown) == (([label], []) if is_optional else ([], [label]))
     assert load("ConfigMap/first", missing, substitute={"A": "a"}).overridable == {"B": label}
+    assert load("ConfigMap/first", "Secret/earlier", missing).overridable == {"A": label, "B": label}
 
 
 def test_name_of_a_source_cannot_control_the_terminal() -> None:

@@ -67,10 +67,10 @@ COPIES = {
     ],
 )
 def test_deployed_copy_wins_and_then_the_closest(winner: str, losers: list[str]) -> None:
-    files: dict[str, Any] = {"far/peer.yaml": flux("./peer", "peer")}
+    files: dict[str, Any] = {"web.yaml": flux("./web", "web"), "far/peer.yaml": flux("./peer", "peer")}
     for directory in (winner, *losers):
         files |= COPIES[directory]
-    sources = open_sources(files, "far/peer.yaml")
+    sources = open_sources(files, "web.yaml", "far/peer.yaml")
     found = sources.find("ConfigMap", "settings")
     assert found is not None
     assert [found.path] == sources.chosen_files == [f"{winner}/settings.yaml"]
@@ -137,6 +137,12 @@ def test_first_copy_is_chosen_if_the_choice_cannot_matter(files: dict[str, Any])
     sources = open_sources({"a.yaml": settings("small"), **files})
     sources.find("ConfigMap", "settings")
     assert sources.chosen_files == ["a.yaml"]
+
+
+def test_own_build_competes_with_an_equally_close_peer() -> None:
+    sources = open_sources(COPIES["agents"] | COPIES["sibling"], "clusters/prod/b.yaml")
+    with pytest.raises(BuildError, match=r"`sibling/settings\.yaml` and `agents/settings\.yaml`"):
+        sources.find("ConfigMap", "settings")
 
 
 def test_build_that_cannot_be_planned_is_passed_over() -> None:
