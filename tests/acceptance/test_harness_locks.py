@@ -137,3 +137,34 @@ def test_key_in_an_unused_harness_is_refused(project: Project) -> None:
     add_spare_harness(project, "pool")
     project.edit("spare", "spec.env", [{"name": "A", "value": fake_token("ghp_", 36)}])
     assert project.refuse()["object"]["name"] == "spare"
+
+
+@pytest.mark.parametrize("broken", [HARNESS, "spare"])
+def test_harness_with_an_error_or_a_warning_holds_back_no_other_lock(project: Project, broken: str) -> None:
+    add_spare_harness(project, "pool")
+    project.render()
+    variables = {HARNESS: "hunter2-Xk93-fjQ7-pLm1", "spare": "hunter2-Xk93-fjQ7-pLm1"}
+    variables[broken] = fake_token("ghp_", 36)
+    for name, value in variables.items():
+        project.edit(name, "spec.env", [{"name": "API_KEY", "value": value}])
+    diagnostics = project.run("render", "--keep-going").json["diagnostics"]
+    assert {"error", "warning"} <= {found["severity"] for found in diagnostics}
+    for name in variables:
+        lock = project.root / LOCK.replace(HARNESS, name)
+        assert ("API_KEY" in lock.read_text()) == (name != broken)
+
+
+def test_key_in_the_settings_never_reaches_the_lock(project: Project) -> None:
+    project.render()
+    before = (project.root / LOCK).read_text()
+    project.edit(CONFIG, "spec.substrate.snapshotLocation", f"s3://snapshots/{fake_token('ghp_', 36)}")
+    assert project.run("render", "--keep-going").status == 1
+    assert (project.root / LOCK).read_text() == before
+
+
+def test_link_in_place_of_the_lock_is_not_kept_as_its_content(project: Project) -> None:
+    project.render()
+    (project.root / LOCK).unlink()
+    (project.root / LOCK).symlink_to(project.root / "kagent-render.yaml")
+    project.edit(HARNESS, "spec.workload", None)
+    assert project.run("check").status == 1

@@ -90,6 +90,7 @@ def test_anything_else_decides_nothing(message: Message) -> None:
     with pytest.raises(InvalidAnswerError) as refusal:
         read_decisions(message, CALLS)
     assert "a (delete), b (scale)" in refusal.value.hint
+    assert str(refusal.value) == refusal.value.message
 
 
 def test_decisions_survive_their_message() -> None:

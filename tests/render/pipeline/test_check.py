@@ -476,3 +476,11 @@ def test_conflict_in_a_manifest_is_not_solved_by_excluding_it(incident: Path) ->
     error = run("check", "-o", "json", cwd=incident).errors[0]
     assert (error["reason"], error["source"]["line"]) == ("YAMLInvalid", text.count("\n") + 1)
     assert "resolve the conflict" in error["hint"]
+
+
+def test_project_that_is_only_reviewed_needs_no_locks_and_deploys_nothing(plain_team: Path) -> None:
+    settings = "apiVersion: render.kagent.dev/v1alpha1\nkind: RenderConfig\nspec: {namespace: team}\n"
+    (plain_team / "kagent-render.yaml").write_text(settings)
+    assert run("check", cwd=plain_team).status == 0
+    generated = run("generate", cwd=plain_team)
+    assert (generated.status != 0, generated.out) == (True, "")

@@ -91,7 +91,12 @@ def test_ignored_output_is_an_error_until_the_hint_is_followed(repo: Repository,
 def test_failure_of_git_is_no_answer(tmp_path: Path, env: dict[str, str], cause: str) -> None:
     for example in ("incident", "oncall"):
         commit_all(shutil.copytree(REPOSITORY / "examples" / example, tmp_path / example))
-    assert run("check", "--frozen", "--strict", cwd=tmp_path / "incident", env=env).status == 0
+    passed = run("check", "--frozen", "--strict", cwd=tmp_path / "incident", env=env)
+    assert (passed.status, "warning" in passed.err) == (0, False)
+    # If the check fails, an ignored file may be the cause, so the note becomes a warning.
+    (tmp_path / "incident/rendered/extra.yaml").touch()
+    failed = run("check", "--frozen", "-o", "json", cwd=tmp_path / "incident", env=env).json["diagnostics"]
+    assert [found["severity"] for found in failed if found["reason"] == "SourceUnreadable"] == ["warning"]
     results = [
         run(command, "--offline", cwd=tmp_path / "incident", env=env) for command in ("render", "diff")
     ]

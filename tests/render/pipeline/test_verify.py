@@ -14,6 +14,7 @@ from kagent_render.manifests.packages.package import Package
 from kagent_render.pipeline import cache
 from tests.cached import EXAMPLE_PLUGIN, cache_example_plugin, read_package
 from tests.git_repositories import commit_all
+from tests.render.gitops.branches import isolate_git
 from tests.render.pipeline.tampering import COPY, build_tampered
 from tests.render.team import edit
 from tests.running import run, tree
@@ -114,3 +115,37 @@ def test_base_excuses_an_artifact_that_only_moved(incident: Path, monkeypatch: p
     assert run("render", "--offline", cwd=incident).status == 0
     requests = serve(read_package(EXAMPLE_PLUGIN), monkeypatch)
     assert (run("verify", "--base=HEAD", cwd=incident).status, requests) == (0, [])
+
+
+@pytest.fixture
+def with_output_branch(incident: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the example without its output, which belongs on a branch that does not exist yet."""
+    isolate_git(monkeypatch)
+    shutil.rmtree(incident / "rendered")
+    edit(incident / "kagent-render.yaml", "\nspec:\n", "\nspec:\n  outputBranch: deploy\n")
+    commit_all(incident)
+    return incident
+
+
+def list_reasons(directory: Path, *args: str) -> list[str]:
+    return [error["reason"] for error in run(*args, "-o", "json", cwd=directory).errors]
+
+
+def test_source_that_differs_from_the_output_branch_is_detected(
+    with_output_branch: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    serve(build_tampered(), monkeypatch)
+    assert run("commit", cwd=with_output_branch).status == 0
+    serve(read_package(EXAMPLE_PLUGIN), monkeypatch)
+    (with_output_branch / "agents/broken.yaml").write_text("apiVersion: kagent.dev/v1alpha2\nkind: [")
+    assert list_reasons(with_output_branch, "check") == ["YAMLInvalid"]
+    assert sorted(list_reasons(with_output_branch, "verify")) == ["ArtifactDigestMismatch", "YAMLInvalid"]
+
+
+def test_only_an_offline_check_leaves_a_new_skill_for_the_output_branch(
+    with_output_branch: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert list_reasons(with_output_branch, "check", "--offline") == []
+    assert list_reasons(with_output_branch, "verify", "--offline") == ["ArtifactUnavailableOffline"]
+    requests = serve(read_package(EXAMPLE_PLUGIN), monkeypatch)
+    assert (list_reasons(with_output_branch, "check"), len(requests)) == ([], 1)
