@@ -111,12 +111,13 @@ def _mutate(module: str, names: list[str], workers: int) -> None:
 
     results = SourceFileMutationData(path=Path(module))
     results.load()
+    tested = [name for name in results.exit_code_by_key if not names or name in names]
     with _report_path(module).open("w") as report:
-        for name in names or results.exit_code_by_key:
+        for name in tested:
             status = status_by_exit_code[results.exit_code_by_key[name]]
             if status != "killed":
                 report.write(f"# {status}: {name}\n{get_diff_for_mutant(name, path=module)}\n\n")
-        print(f"{module}: tested {len(names or results.exit_code_by_key)} mutants")
+    print(f"{module}: tested {len(tested)} mutants")
 
 
 def _report_path(module: str) -> Path:
@@ -130,36 +131,40 @@ def _read_survivors(module: str) -> list[str]:
     )
 
 
+def _check_module(module: str, *, only_survivors: bool, workers: int) -> str:
+    """Mutate a module, and return a line that starts with `passed` or `FAILED`."""
+    # A module that has no report yet is tested in full.
+    is_repeat = only_survivors and _report_path(module).exists()
+    names = _read_survivors(module) if is_repeat else []
+    if names or not is_repeat:
+        # mutmut keeps its settings and results in global variables, so each module gets a process.
+        process = multiprocessing.Process(target=_mutate, args=(module, names, workers))
+        process.start()
+        process.join()
+        if process.exitcode != 0:
+            return f"FAILED  {module}: mutmut could not run its tests; see the output above"
+    survivors, accepted = len(_read_survivors(module)), MODULES[module]["accepted"]
+    verdict = "passed" if survivors <= accepted else "FAILED"
+    return f"{verdict}  {_report_path(module)}: {survivors} survived, {accepted} accepted"
+
+
 def main() -> int:
     """Mutate the chosen modules. Return 1 if one has more survivors than we have read and accepted."""
-    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser = argparse.ArgumentParser(description="Look for faults that no test notices.")
     parser.add_argument("paths", nargs="*", help="modules or directories in mutate.toml; by default, all")
     parser.add_argument("--survivors", action="store_true", help="test only the last run's survivors")
-    parser.add_argument("--workers", type=int, default=os.cpu_count())
+    parser.add_argument("--workers", type=int, default=os.cpu_count(), help="mutants to test at once")
     options = parser.parse_args()
     for path in options.paths:
         if not any(module.startswith(path) for module in MODULES):
             parser.error(f"`{path}` matches no module; add it to scripts/mutate.toml, with its tests")
 
-    summary, status = [], 0
-    for module in [module for module in MODULES if module.startswith(tuple(options.paths or [""]))]:
-        names = _read_survivors(module) if options.survivors else []
-        if options.survivors and not names:
-            continue
-        # mutmut keeps its settings and results in global variables, so each module gets a process.
-        process = multiprocessing.Process(target=_mutate, args=(module, names, options.workers))
-        process.start()
-        process.join()
-        if process.exitcode != 0:
-            summary.append(f"FAILED  {module}: mutmut could not run its tests; see the output above")
-            status = 1
-            continue
-        survivors, accepted = len(_read_survivors(module)), MODULES[module]["accepted"]
-        verdict = "passed" if survivors <= accepted else "FAILED"
-        summary.append(f"{verdict}  {_report_path(module)}: {survivors} survived, {accepted} accepted")
-        status |= survivors > accepted
+    summary = []
+    for module in MODULES:
+        if not options.paths or module.startswith(tuple(options.paths)):
+            summary.append(_check_module(module, only_survivors=options.survivors, workers=options.workers))
     print("\n".join(summary))
-    return status
+    return 1 if any(line.startswith("FAILED") for line in summary) else 0
 
 
 if __name__ == "__main__":

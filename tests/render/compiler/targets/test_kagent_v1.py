@@ -298,3 +298,12 @@ def test_only_a_preview_stands_in_for_what_kagent_installs(tmp_path: Path, harne
     plan = Project.open(tmp_path).preview()
     assert [found.reason for found in plan.diagnostics if found.is_error] == ["ModelConfigNotFound"]
     assert not plan.locked
+
+
+def test_harness_that_is_only_in_the_cluster_gets_no_lock(tmp_path: Path) -> None:
+    root = write_shop(tmp_path)
+    for file in root.glob("*.yaml"):
+        documents = [value for value in yaml.safe_load_all(file.read_text()) if value["kind"] != "Harness"]
+        file.write_text(yaml.safe_dump_all(documents))
+    assert run("render", cwd=root).status == 0
+    assert [file.name for file in root.rglob("*.lock.yaml")] == ["revision.lock.yaml"]
