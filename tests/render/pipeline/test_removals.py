@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 from collections.abc import Callable
@@ -12,7 +13,9 @@ from pathlib import Path
 import pytest
 
 from tests.git_repositories import commit_all, git
-from tests.render.team import MEMBER, edit
+from tests.render.agentplugin.platform import KEEPER
+from tests.render.agentplugin.platform import LOCK as PLATFORM_LOCK
+from tests.render.team import DEDICATED, MEMBER, edit
 from tests.running import run, tree
 from tests.support import LINUX_ONLY, skip_or_fail
 
@@ -144,6 +147,82 @@ def test_removing_every_agent_needs_a_flag(project: Path, mode: tuple[str, ...])
     git(project, "cat-file", "-e", f"{'deploy' if mode == COMMIT else 'HEAD'}:rendered/kustomization.yaml")
 
 
+def list_removals(directory: Path) -> list[str]:
+    """Render whatever compiles, and return the agents and plugins that are reported as removed."""
+    result = run("render", "--offline", "--keep-going", cwd=directory)
+    assert result.status in (0, 1), result.err
+    return re.findall(r"removed (?:AgentPlugin )?(\w+/[\w-]+)", result.err)
+
+
+def test_agent_can_be_removed_while_all_others_fail(team: Path) -> None:
+    (team / "lead.yaml").unlink()
+    for name in ("helper", "critic"):
+        edit(team / f"{name}.yaml", "name: aws", "name: gone")
+    assert list_removals(team) == ["team/lead"]
+    assert {path.name for path in team.glob("rendered/team/runtime/*/")} == {"helper", "critic"}
+
+
+def test_agent_that_loses_a_sandbox_is_not_removed(team: Path) -> None:
+    edit(team / "lead.yaml", DEDICATED, "")
+    assert list_removals(team) == []
+
+
+def test_only_a_plugin_that_leaves_the_output_is_reported(mixed: Path) -> None:
+    edit(mixed / "helper.yaml", "You are the helper.", "You help.")
+    edit(mixed / "stockout.yaml", "agentRef:", "unknown: 1\n  agentRef:")
+    (mixed / "lab.yaml").write_text(KEEPER)
+    assert list_removals(mixed) == ["lab/probe"]
+
+
+def test_damaged_lock_names_no_plugins(platform: Path) -> None:
+    (platform / PLATFORM_LOCK).write_text("{")
+    (platform / "unrelated").symlink_to("/nowhere")
+    assert list_removals(platform) == []
+
+
+def test_namesake_of_another_kind_does_not_stand_for_an_unread_plugin(platform: Path) -> None:
+    link(platform / "stockout.yaml")
+    (platform / "texts.yaml").write_text(
+        "apiVersion: v1\nkind: ConfigMap\nmetadata: {namespace: ops, name: stockout}\n"
+    )
+    assert ("error", "SourceUnreadable", "stockout.yaml") in findings(platform, "render", "--offline")
+
+
+MISSING_PATH = "resources: [missing.yaml]\n"
+
+
+def test_missing_path_stops_a_removal_outside_git(team: Path) -> None:
+    (team / "web").mkdir()
+    (team / "web/kustomization.yaml").write_text(MISSING_PATH)
+    (team / "lead.yaml").unlink()
+    assert ("error", "BuildFailed", "web/kustomization.yaml") in findings(team, "render")
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new"),
+    [
+        ("lead.yaml", "description: Leads.", "unknown: 1"),
+        ("lab.yaml", "  harness:", "  harness: 1\n  unknown:"),
+    ],
+    ids=["agent", "PlatformAgent"],
+)
+def test_path_that_was_missing_before_does_not_stop_a_removal(
+    mixed: Path, file: str, old: str, new: str
+) -> None:
+    (mixed / "web").mkdir()
+    (mixed / "web/kustomization.yaml").write_text(MISSING_PATH)
+    edit(mixed / file, old, new)  # The commit still defines the agent, although with an error.
+    commit_all(mixed)
+    (mixed / "web/kustomization.yaml").write_text(f"# The path is on another line now.\n{MISSING_PATH}")
+    (mixed / file).unlink()
+    assert run("render", "--offline", cwd=mixed).status == 0
+
+
+def test_placeholder_is_reported_beside_a_failed_agent(team: Path) -> None:
+    edit(team / "lead.yaml", "name: aws", "name: gone")
+    assert ("error", "PlaceholderDigest", "harness.yaml") in findings(team, "check", "--strict")
+
+
 @pytest.mark.parametrize(
     ("file", "text", "refused"),
     [("inputs.yaml", "Be brief.", True), ("lead.yaml", "Leads.", True), ("inputs.yaml", "not-kept", False)],
@@ -210,3 +289,37 @@ def test_overlay_is_an_error_exactly_if_kustomize_changes_the_output(team: Path)
         assert reported == (kustomize(team / "overlay") != base), overlay
     exclude(team, "overlay")
     assert run("check", cwd=team).status == 0
+
+
+@pytest.mark.parametrize(
+    ("plugin_target", "listed", "target", "is_refused"),
+    [
+        ("operator", "rendered", "{kind: PreparedActorTemplate, name: helper-.*}", True),
+        ("operator", "rendered", "{kind: PreparedRevision, name: lead-runtime}", True),
+        ("operator", "rendered/team/runtime/lead", "{kind: PreparedRevision}", True),
+        ("operator", "rendered/team/runtime/lead/revision.lock.yaml", "{kind: PreparedRevision}", True),
+        ("operator", "rendered", "{kind: AgentPlugin, name: probe}", True),
+        ("operator", "rendered/lab", "{kind: PreparedRevision}", False),
+        ("kustomize", "rendered", "{kind: AgentPlugin}", False),
+    ],
+)
+def test_patch_of_any_deployed_object_is_refused_although_other_agents_fail(
+    mixed: Path, plugin_target: str, listed: str, target: str, is_refused: bool
+) -> None:
+    edit(mixed / "kagent-render.yaml", "pluginTarget: kustomize", f"pluginTarget: {plugin_target}")
+    (mixed / "failing.yaml").write_text(MEMBER.format("aide").replace("name: aws", "name: gone"))
+    edit(mixed / "stockout.yaml", "agentRef:", "unknown: 1\n  agentRef:")
+    (mixed / "overlay").mkdir()
+    (mixed / "overlay/kustomization.yaml").write_text(
+        f"resources: [../{listed}]\npatches: [{{target: {target}, {ADD}}}]\n"
+    )
+    errors = {reason for severity, reason, _ in findings(mixed, "check", "--offline") if severity == "error"}
+    assert ("OverlayUnsupported" in errors) == is_refused
+
+
+def test_overlay_cannot_change_an_output_that_deploys_nothing(team: Path) -> None:
+    edit(team / "kagent-render.yaml", "ateapi/v1", "kagent/v1")
+    edit(team / "lead.yaml", DEDICATED, "")
+    (team / "overlay").mkdir()
+    (team / "overlay/kustomization.yaml").write_text("resources: [../rendered]\nnamePrefix: a-\n")
+    assert run("render", cwd=team).status == 0
