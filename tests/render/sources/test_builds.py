@@ -9,7 +9,6 @@ import yaml
 
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.sources.builds.programs import run_builder
-from kagent_render.sources.builds.secrets import blank_secrets, is_encrypted
 from tests.git_repositories import git
 from tests.render.artifacts.git.helpers import script
 from tests.review.inventory.repository import AGENTS, Repository, config
@@ -53,28 +52,6 @@ def test_build_has_no_network_alias_or_token(
     environment: dict[str, str], name: str, value: str | None
 ) -> None:
     assert environment.get(name) == value
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        '{"kind": Secret, data: {key: tulip}}',
-        "{kind: 'Secret', data: {key: tulip}}",
-        "{kind : Secret, data: {key: tulip}}",
-        "{kind: Secret, metadata: {annotations: {last-applied: tulip}}}",
-        "{kind: SecretGenerator, Literals: [key=tulip]}",
-    ],
-)
-def test_secret_is_blanked_however_it_is_written(text: str) -> None:
-    assert "tulip" not in blank_secrets(text)
-
-
-@pytest.mark.parametrize("field", ["data", "stringData"])
-def test_secret_with_one_plain_value_is_not_encrypted(field: str) -> None:
-    secret = {"data": {"a": CIPHERTEXT}, "stringData": {"b": CIPHERTEXT}}
-    assert is_encrypted(yaml.safe_dump(secret).encode())
-    secret[field]["c"] = "tulip"
-    assert not is_encrypted(yaml.safe_dump(secret).encode())
 
 
 @pytest.fixture

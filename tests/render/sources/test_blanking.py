@@ -1,0 +1,214 @@
+"""The second build gets a dummy in place of each Secret value, and everything else as it was.
+
+`test_builds.py` checks the effect with kustomize itself.
+"""
+
+from typing import Any
+
+import pytest
+import yaml
+
+from kagent_render.sources.builds.secrets import (
+    NAME_HASH,
+    blank_file,
+    blank_secrets,
+    blank_sources,
+    blank_value,
+    find_copies,
+    is_encrypted,
+    without_comments,
+)
+
+ACCOUNT = "kubernetes.io/service-account.name: robot"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        '{"kind": Secret, data: {a: VALUE, b: VALUE}}',
+        "{'kind': 'Secret', stringData: {key: VALUE}}",
+        '{"kind":"Secret","data":{"key":"VALUE"}}',
+        "{kind : Secret, type: Opaque, data: {key: VALUE}}",
+        "{kind: SecretGenerator, Literals: [a=VALUE, b=VALUE]}",
+        "{kind: List, items: [{kind: ConfigMap, data: {a: b}}, {kind: Secret, data: {key: VALUE}}]}",
+        "{kind: ConfigMap, data: {a: b}}\n---\n{kind: Secret, data: {key: VALUE}}\n",
+        "{kind: ConfigMap, data: {a: b}}\n--- {kind: Secret, data: {key: VALUE}}\n",
+        "{kind: Secret, data: {a: VALUE}}\n---\n{kind: Secret, data: {b: VALUE}}\n",
+    ],
+)
+def test_secret_is_blanked_however_it_is_written(text: str) -> None:
+    blanked = blank_secrets(text.replace("VALUE", "tulip=="))
+    assert list(yaml.safe_load_all(blanked)) == list(yaml.safe_load_all(text.replace("VALUE", "AAAA")))
+
+
+def test_secret_keeps_its_name_and_account_but_no_other_annotation() -> None:
+    text = f"{{kind: Secret, metadata: {{name: db, annotations: {{{ACCOUNT}, last-applied: tulip}}}}}}"
+    metadata = yaml.safe_load(blank_secrets(text))["metadata"]
+    assert metadata == {"name": "db", "annotations": yaml.safe_load(ACCOUNT)}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "{kind: ConfigMap, data: {a: b}}\n--- # A comment.\n{kind: Service}\n",
+        "{kind: Certificate, spec: {target: {kind: Secret}}}  # A comment.\n",
+        "{kind: Secret, data: [\n",
+        "{kind: Secret, date: 2026-13-01}\n",
+    ],
+    ids=["no Secret", "reference to a Secret", "invalid YAML", "invalid date"],
+)
+def test_other_text_is_left_as_it_is(text: str) -> None:
+    assert blank_secrets(text) == text
+
+
+def test_broken_document_does_not_protect_its_neighbor() -> None:
+    assert "tulip" not in blank_secrets("{kind: Secret, data: [\n---\n{kind: Secret, data: {a: tulip}}\n")
+
+
+@pytest.mark.parametrize(
+    "kustomization",
+    [
+        "secretGenerator: [{name: db, literals: [a=VALUE], envs: [db.env]}]",
+        "SecretGenerator: [{name: db, Literals: [a=VALUE]}]",
+        "configMapGenerator: [{name: settings, literals: [a=b]}]",
+        'patches: [{patch: "data:\\n  a: VALUE\\nkind: Secret\\n"}]',
+        'patches: [{Patch: "data:\\n  a: VALUE\\nkind: Secret\\n"}]',
+        'patchesStrategicMerge: [patch.yaml, "data:\\n  a: VALUE\\nkind: Secret\\n"]',
+        "{kind: ConfigMap, metadata: {annotations: {a: b}}, data: {a: b}, literals: [a=b], ports: [80]}",
+    ],
+)
+def test_only_secret_values_of_a_kustomization_are_blanked(kustomization: str) -> None:
+    real, blanked = (yaml.safe_load(kustomization.replace("VALUE", value)) for value in ("tulip", "AAAA"))
+    assert blank_value(real) == blanked
+    assert real == yaml.safe_load(kustomization.replace("VALUE", "tulip")), "the first build's input changed"
+
+
+def test_env_file_keeps_its_keys_and_any_other_file_keeps_nothing() -> None:
+    data = b"A=tulip==\nB=\xfftulip\n"
+    assert blank_file(data, is_env=True) == b"A=AAAA\nB=AAAA\n"
+    assert blank_file(data, is_env=False) == b"AAAA"
+
+
+IDENTITY = {"group": "", "version": "v1", "name": "db", "namespace": "shop"}
+
+
+@pytest.mark.parametrize(
+    ("path", "overwritten"),
+    [
+        ("data.key", "data.key"),
+        (".stringData.[tls.key]", ".stringData.[tls.key]"),
+        ("data", "data.kagent-render-blanked"),
+    ],
+)
+@pytest.mark.parametrize("kind", [{"kind": "Secret"}, {"kind": ""}, {}], ids=str)
+def test_value_is_overwritten_just_before_it_is_copied(
+    path: str, overwritten: str, kind: dict[str, str]
+) -> None:
+    replacement = {"source": IDENTITY | kind | {"fieldpath": path, "options": {"index": 1}}, "targets": []}
+    first, second = blank_sources({"Replacements": [replacement]})["Replacements"]
+    target = {
+        "select": IDENTITY | {"kind": "Secret"},
+        "fieldPaths": [overwritten],
+        "options": {"create": True},
+    }
+    assert first == {"source": IDENTITY | kind | {"fieldPath": "kind"}, "targets": [target]}
+    # A source without a kind may be a ConfigMap, whose copy must come out as it did in the first build.
+    options = None if kind.get("kind") else {"index": 1}
+    assert second == {
+        "source": IDENTITY | kind | {"fieldpath": path, "options": options},
+        "targets": [],
+    }
+
+
+def test_second_spelling_that_is_null_does_not_hide_the_path() -> None:
+    source = {"name": "db", "fieldPath": "data.key", "fieldpath": None}
+    first, _ = blank_sources([{"source": source}])
+    assert first["targets"][0]["fieldPaths"] == ["data.key"]
+
+
+def test_variable_reads_the_kind_instead_of_the_value() -> None:
+    variable = {"name": "KEY", "objref": {"kind": "Secret"}}
+    blanked = blank_sources({"vars": [variable | {"fieldRef": {"fieldPath": "data.key"}}]})
+    assert blanked == {"vars": [variable | {"fieldref": {"fieldpath": "kind"}}]}
+
+
+def test_inline_plugin_is_blanked_too() -> None:
+    plugin = {"replacements": [{"source": {"name": "db", "fieldPath": "data.key"}}]}
+    (text,) = blank_sources({"transformers": [yaml.safe_dump(plugin)]})["transformers"]
+    assert yaml.safe_load(text) == blank_sources(plugin) != plugin
+
+
+@pytest.mark.parametrize(
+    "kustomization",
+    [
+        {"replacements": [{"source": {"kind": "ConfigMap", "fieldPath": "data.key"}}]},
+        {"replacements": [{"source": {"kind": "Secret", "fieldPath": "metadata.name"}}]},
+        {"replacements": [{"source": {"name": "db", "fieldPath": "database.host"}}]},
+        {"replacements": [{"source": {"name": "db", "fieldPath": "spec.data"}}]},
+        {"vars": [{"objref": {"kind": "ConfigMap"}, "fieldref": {"fieldPath": "data.key"}}]},
+        {"transformers": ["plugin.yaml", "{kind: LabelTransformer}"]},
+        {"helmCharts": [{"source": {"fieldPath": "data.key"}}]},
+    ],
+)
+def test_what_reads_no_secret_value_is_left_as_it_is(kustomization: dict[str, Any]) -> None:
+    assert blank_sources(kustomization) == kustomization
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("data: {a: CIPHER}", True),
+        ("stringData: {a: CIPHER, b: ''}", True),
+        ("data: {a: CIPHER}\n---\ndata: {a: CIPHER}", True),
+        ("{data: {a: CIPHER, b: tulip}, stringData: {c: CIPHER}}", False),
+        ("{data: {a: CIPHER}, stringData: {b: CIPHER, c: 7}}", False),
+        ("data: {a: 'tulip ENC['}", False),
+        ("data: {a: CIPHER, b: ENCHANTED}", False),
+        ("data: {a: CIPHER}\n---\ndata: {a: tulip}", False),
+        ("data: {a: CIPHER}\n---\nitems: [{data: {a: tulip}}]", False),
+        ("data: {a: CIPHER", False),
+        ("data: {a: CIPHER, b: 2026-13-01}", False),
+        ("", False),
+    ],
+)
+def test_file_is_encrypted_only_if_every_value_is(text: str, expected: bool) -> None:
+    assert is_encrypted(text.replace("CIPHER", "'ENC[AES256_GCM,data:YWJj]'").encode()) is expected
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_same"),
+    [("a: b", "# Why.\na: b  # Because.", True), ("a: b", "a: c", False), ("a: [b", "a: [c", False)],
+)
+def test_comparison_ignores_only_comments(old: str, new: str, is_same: bool) -> None:
+    assert (without_comments(old) == without_comments(new)) is is_same
+
+
+@pytest.mark.parametrize(
+    ("name", "stem"),
+    [
+        ("db-2456789bcd", "db"),
+        ("db-fghkmt2456", "db"),
+        ("db-2456789bc", "db-2456789bc"),
+        ("db-2456789bcdf", "db-2456789bcdf"),
+        ("db2456789bcd", "db2456789bcd"),
+        ("db-production", "db-production"),
+    ],
+)
+def test_only_the_hash_of_a_generated_name_is_removed(name: str, stem: str) -> None:
+    assert NAME_HASH.sub("", name) == stem
+
+
+def test_only_objects_that_depend_on_a_value_are_copies() -> None:
+    real = [
+        "{kind: Secret, metadata: {name: db-2456789bcd}, data: {a: tulip}}",
+        "{kind: Job, secretName: db-2456789bcd}",
+        "{kind: Job, password: tulip}",
+        "{kind: Pod, password: tulip}",
+    ]
+    blanked = [text.replace("tulip", "Secret").replace("2456789bcd", "fghkmt2456") for text in real]
+    assert list(find_copies(real, blanked[::-1])) == [2, 3]
+
+
+def test_secret_whose_values_are_copied_whole_is_itself_no_copy() -> None:
+    blanked = "{kind: Secret, data: {a: AAAA, kagent-render-blanked: Secret}}"
+    assert list(find_copies(["{kind: Secret, data: {a: tulip}}"], [blanked])) == []
