@@ -118,6 +118,12 @@ def test_shared_objects_use_the_secrets_of_their_own_namespace(tmp_path: Path, r
     assert "platform/admin" in gate(tmp_path, "HEAD").out
 
 
+def test_shared_server_may_ask_for_an_actor_token(tmp_path: Path) -> None:
+    token = {"orders": {"actorJwt": {"audiences": ["orders"]}}}
+    assert run("render", cwd=write_shared(tmp_path, {"from": "All"}, token)).status == 0
+    assert "actorJwt" in (tmp_path / LOCK).read_text()
+
+
 @pytest.mark.parametrize(("allowed", "target"), [(None, "kagent/v1"), ({"from": "All"}, "ateapi/v1")])
 def test_object_that_is_not_shared_is_an_error(tmp_path: Path, allowed: Any, target: str) -> None:
     assert ("error", "CrossNamespaceReference") in reasons(write_shared(tmp_path, allowed, target=target))
