@@ -36,6 +36,13 @@ def put(path: str, content: bytes) -> Edit:
     return lambda files: files.update({f"{directory(NAME)}/{path}": content})
 
 
+def remove(path: str) -> Edit:
+    def edit(files: dict[str, Any]) -> None:
+        del files[f"{directory(NAME)}/{path}"]
+
+    return edit
+
+
 def rewrite(path: str, old: bytes, new: bytes) -> Edit:
     def edit(files: dict[str, Any]) -> None:
         content = files[f"{directory(NAME)}/{path}"]
@@ -85,7 +92,7 @@ REFUSED: dict[str, tuple[Edit, str]] = {
     "as many sandboxes as allowed, without their files": (with_sandboxes(64), "is missing"),
     "too many labels": (with_labels(257), "more than 256 labels"),
     "a sub-agent's manifest is missing": (
-        lambda files: files.pop(f"{directory(NAME)}/{REVIEWER}"),
+        remove(REVIEWER),
         "missing",
     ),
     "a sub-agent's manifest is edited": (rewrite(REVIEWER, b":80", b":81"), "spec digest"),
