@@ -97,7 +97,7 @@ def test_decisions_survive_their_message() -> None:
     decisions = [Decision(CALLS[0], approved=True), Decision(CALLS[1], approved=False, reason="Too risky.")]
     message = answer_message(decisions)
     assert read_decisions(message, CALLS) == decisions
-    assert (message.role, message.extensions) == (a2a_pb2.ROLE_USER, [EXTENSION])
+    assert (message.role, list(message.extensions)) == (a2a_pb2.ROLE_USER, [EXTENSION])
     assert message.parts[0].text == "Approved delete\nDenied scale"
     assert Decision(CALLS[0], approved=False).denial == "The user denied this tool call."
 

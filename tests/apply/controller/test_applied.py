@@ -362,7 +362,7 @@ def test_every_skill_is_assembled_from_its_parts(tmp_path: Path, monkeypatch: py
     manifests = shop.root / "clerk.yaml"
     manifests.write_text(manifests.read_text().replace("namespace: shop", f"namespace: {NAMESPACE}"))
     shop.render()
-    values = []
+    values: list[Object] = []
     for file in (shop.root / "rendered").glob("*/*/clerk/**/*.yaml"):
         if file.stem != "kustomization":
             values += yaml.load_all(file.read_text(), yaml.CSafeLoader)

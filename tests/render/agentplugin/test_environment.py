@@ -137,9 +137,10 @@ spec:
 def test_key_that_a_secret_lacks_is_reported(source: str, is_reported: bool) -> None:
     index = object_index(PLUGIN_WITH_SECRETS % source, *SECRETS)
     found = list(check_secret_keys(compile_plugins(*index.agent_plugins.values()), index.secrets))
+    positions = [1, 2] if is_reported else [2]
     assert [(warning.reason, warning.severity.value, warning.field) for warning in found] == [
         ("CredentialKeysUnknown", "warning", f"spec.env[{position}].valueFrom.secretKeyRef.key")
-        for position in ([1, 2] if is_reported else [2])
+        for position in positions
     ]
     assert "`slack`" in found[-1].message
     assert "`missing`" in (found[-1].hint or "")
