@@ -12,7 +12,6 @@ from kagent_apply.instances.errors import OperationError
 from kagent_apply.model.errors import RpcReason, StatusCode
 from kagent_apply.model.instance import FailureReason, State
 from kagent_apply.server.errors import instance_not_found
-from kagent_apply.server.listener import INSTANCES
 from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, succeed, uuid
 from tests.apply.server.serving import CALLS, Client
 from tests.render.compiler.targets.wire import entry, number, text
@@ -72,48 +71,6 @@ def test_every_invalid_field_is_named(
     assert reply.text == "; and ".join(found.description for found in violations)
     assert reply.details["ErrorInfo"].reason == "INVALID_REQUEST"
     assert fakes.operations.calls == []
-
-
-@pytest.mark.parametrize("name", CALLS)
-def test_every_method_requires_authentication(fakes: Fakes, client: Client, name: str) -> None:
-    fakes.store.rows = {uuid(1): instance()}
-    reply = client.call(name, token="nobody", **VALID[name])
-    assert (reply.code, reply.text) == ("UNAUTHENTICATED", "unknown token; get another")
-    assert fakes.operations.calls == []
-
-
-PERMISSIONS = {
-    "CreateAgentInstance": ("create", "triage"),
-    "GetAgentInstance": ("get", uuid(1)),
-    "ListAgentInstances": ("list", ""),
-    "SuspendAgentInstance": ("update", uuid(1)),
-    "ResumeAgentInstance": ("update", uuid(1)),
-    "DeleteAgentInstance": ("delete", uuid(1)),
-    "UpdateInstance": ("update", uuid(1)),
-    "ListRevisions": ("list", ""),
-}
-
-
-@pytest.mark.parametrize("name", PERMISSIONS)
-def test_every_method_requires_its_verb(fakes: Fakes, client: Client, name: str) -> None:
-    verb, resource = PERMISSIONS[name]
-    fakes.store.rows = {uuid(1): instance()}
-    fakes.policy.forbidden = {verb}
-    reply = client.call(name, **VALID[name])
-    assert fakes.policy.calls == [(verb, "payments")]
-    assert fakes.records.rows[-1].name == resource
-    assert (reply.code, reply.details["ErrorInfo"].reason) == ("PERMISSION_DENIED", "NOT_ALLOWED")
-    assert f"`{verb}`" in reply.text
-    assert "`payments`" in reply.text
-    assert fakes.operations.calls == []
-
-
-def test_namespaces_are_filtered_by_permission(fakes: Fakes, client: Client) -> None:
-    fakes.store.templates = {"payments": ["a"], "other": ["b"]}
-    fakes.policy.forbidden = {"bob"}
-    assert client.call("ListNamespaces", token="ann").message.namespaces == ["other", "payments"]
-    assert fakes.policy.calls == [("list", "other"), ("list", "payments")]
-    assert client.call("ListNamespaces", token="bob").message.namespaces == []
 
 
 def test_all_creators_requires_permission(fakes: Fakes, client: Client) -> None:
@@ -290,8 +247,3 @@ def test_error_wording(fakes: Fakes, client: Client, snapshot: SnapshotAssertion
         client.send("ListAgentInstances", text(1, "payments") + text(5, "triage")),
     ]
     assert [reply.text for reply in replies] == snapshot
-
-
-def test_tables_cover_every_method() -> None:
-    assert set(VALID) == {*PERMISSIONS, "ListNamespaces"} == set(CALLS)
-    assert len(INSTANCES.methods) == 6

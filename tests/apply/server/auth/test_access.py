@@ -13,6 +13,7 @@ from kagent_apply.server.auth.model import AccessConfigError, Caller, Credential
 from kagent_apply.settings.model import Settings
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
 from tests.apply.server.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
+from tests.apply.server.auth.servers import AUTHENTICATIONS
 from tests.tokens import fake_token
 
 HERE = "ipv4:127.0.0.1:4711"
@@ -37,6 +38,13 @@ def test_default_lets_local_caller_manage_own_instances() -> None:
     assert caller == Caller("local", (), "local")
     assert access.authorizer.allows(caller, Verb.DELETE, "anywhere")
     assert not access.authorizer.allows(caller, Verb.ALL_CREATORS, "anywhere")
+
+
+@pytest.mark.parametrize("method", ["tokens", "oidc", "certificate"])
+def test_any_authentication_method_ends_the_access_from_loopback(tmp_path: Path, method: str) -> None:
+    settings = Settings(**AUTHENTICATIONS[method](tmp_path).settings)
+    with pytest.raises(UnauthenticatedError, match="is required"):
+        open_access_control(settings, WarningLog()).authenticator.authenticate(Credentials(peer=HERE))
 
 
 def test_static_tokens_and_oidc_can_be_combined(tmp_path: Path) -> None:
