@@ -12,7 +12,6 @@ import ssl
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -20,14 +19,12 @@ from typing import Any, NamedTuple
 import grpc
 import httpx
 import trustme
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
 
 from kagent_apply import Settings, serve
 from kagent_apply.server.auth.model import Verb
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.a2a_agent import write_access_file
+from tests.apply.server.auth.certificates import issue_certificate
 from tests.apply.server.auth.helpers import replace_file
 from tests.apply.server.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
 from tests.apply.server.auth.routes import Connection
@@ -99,9 +96,12 @@ def _use_certificates(directory: Path) -> Authentication:
         "tls_client_ca": directory / "ca.pem",
         "client_cert_identity": "uri",
     }
-    untrusted = {"no certificate": Credential(), "another CA": _issue_certificate(trustme.CA(), OWNER)}
-    strangers = {**untrusted, "two names": _issue_certificate(authority, OWNER, OTHER)}
-    users = {name: _issue_certificate(authority, name) for name in (OWNER, OTHER)}
+    untrusted = {
+        "no certificate": Credential(),
+        "another CA": Credential(certificate=issue_certificate(trustme.CA(), OWNER)),
+    }
+    strangers = {**untrusted, "two names": Credential(certificate=issue_certificate(authority, OWNER, OTHER))}
+    users = {name: Credential(certificate=issue_certificate(authority, name)) for name in (OWNER, OTHER)}
     return Authentication(settings, users, strangers, tuple(untrusted), authority)
 
 
@@ -116,27 +116,6 @@ AUTHENTICATIONS: Mapping[str, Callable[[Path], Authentication]] = {
     "local": _use_nothing,
 }
 """Every way to authenticate, by its name in the audit log. The first user of each is the owner."""
-
-
-def _issue_certificate(authority: trustme.CA, *uris: str) -> Credential:
-    """Issue a certificate as SPIFFE does. trustme cannot add URIs."""
-    signer: Any = serialization.load_pem_private_key(authority.private_key_pem.bytes(), None)
-    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
-    names = [x509.DNSName("client.example"), *map(x509.UniformResourceIdentifier, uris)]
-    certificate = (
-        x509.CertificateBuilder()
-        .subject_name(x509.Name.from_rfc4514_string("CN=client"))
-        .issuer_name(x509.load_pem_x509_certificate(authority.cert_pem.bytes()).subject)
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(now - timedelta(days=1))
-        .not_valid_after(now + timedelta(days=1))
-        .add_extension(x509.SubjectAlternativeName(names), critical=False)
-        .sign(signer, hashes.SHA256())
-    )
-    pem = serialization.Encoding.PEM
-    private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-    return Credential(certificate=private + certificate.public_bytes(pem))
 
 
 class Server:

@@ -3,13 +3,22 @@
 from __future__ import annotations
 
 import hashlib
+import os
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
 from kagent_apply.server.auth.access import open_access_control
 from kagent_apply.server.auth.limits import LimitExceededError
-from kagent_apply.server.auth.model import AccessConfigError, Caller, Credentials, UnauthenticatedError, Verb
+from kagent_apply.server.auth.model import (
+    AccessConfigError,
+    Caller,
+    Credentials,
+    PeerCertificate,
+    UnauthenticatedError,
+    Verb,
+)
 from kagent_apply.settings.model import Settings
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
 from tests.apply.server.auth.jwts import AUDIENCE, ISSUER, current_claims, jwk, key_set, sign_token
@@ -22,8 +31,8 @@ HEAD = "apiVersion: apply.kagent.dev/v1alpha1\n"
 RULES = "{rules: [{subjects: [ci], namespaces: [a], verbs: [get]}]}"
 
 
-def _tokens(path: Path, subject: str) -> Path:
-    digest = hashlib.sha256(TOKEN.encode()).hexdigest()
+def _tokens(path: Path, subject: str, token: str = TOKEN) -> Path:
+    digest = hashlib.sha256(token.encode()).hexdigest()
     entry = f"{{tokens: [{{subject: {subject}, sha256: {digest}}}]}}"
     return replace_file(path, f"{HEAD}kind: TokenList\nspec: {entry}\n")
 
@@ -94,7 +103,10 @@ def test_reload_applies_valid_files_and_reports_invalid_ones(tmp_path: Path) -> 
         {"oidc_issuer": "http://issuer.example"},
         {"oidc_issuer": "http://127.0.0.1@issuer.example"},
         {"oidc_issuer": "https://[::1"},
+        {"oidc_issuer": "https://ann:rhubarb@issuer.example"},
+        {"oidc_issuer": "http://localhost.example"},
         {"oidc_audiences": ()},
+        {"oidc_audiences": (AUDIENCE, "")},
         {"oidc_prefix": " "},
         {"oidc_ca": "/"},
         {"oidc_jwks": "/"},
@@ -110,7 +122,50 @@ def test_invalid_configuration_is_rejected(given: dict[str, object]) -> None:
     assert caught.value.hint or "; " in caught.value.message
 
 
-def test_limits_are_applied() -> None:
-    access = open_access_control(Settings(max_rpcs_per_caller=1), WarningLog())
-    with access.limits.admit("a"), pytest.raises(LimitExceededError), access.limits.admit("a"):
+def test_reload_revokes_a_permission_and_a_signing_key(tmp_path: Path) -> None:
+    # Unlike the tokens, these files are no secrets, so other users may read them.
+    policy = _policy(tmp_path / "policy", RULES)
+    policy.chmod(0o644)
+    keys = replace_file(tmp_path / "jwks", key_set(jwk("ES256")).decode(), 0o644)
+    settings = Settings(policy=policy, oidc_issuer=ISSUER, oidc_audiences=(AUDIENCE,), oidc_jwks=keys)
+    access = open_access_control(settings, pytest.fail, FakeClock())
+    credentials = Credentials(sign_token(current_claims(), "ES256"))
+    assert access.authenticator.authenticate(credentials)
+    _policy(policy, "{rules: []}")
+    replace_file(keys, key_set(jwk("ES256", number=1)).decode())
+    access.reload()
+    assert not access.authorizer.allows(Caller("ci"), Verb.GET, "a")
+    with pytest.raises(UnauthenticatedError):
+        access.authenticator.authenticate(credentials)
+    access.close()
+
+
+def test_listed_token_is_accepted_even_if_it_is_a_jwt_of_another_issuer(tmp_path: Path) -> None:
+    token = sign_token(current_claims("https://other.example"), "ES256")
+    tokens = _tokens(tmp_path / "tokens", "ci", token)
+    settings = Settings(tokens=tokens, **AUTHENTICATIONS["oidc"](tmp_path).settings)
+    authenticator = open_access_control(settings, pytest.fail).authenticator
+    assert authenticator.authenticate(Credentials(token)).subject == "ci"
+
+
+def test_name_comes_from_the_configured_field_of_a_certificate() -> None:
+    access = open_access_control(Settings(client_cert_identity=("common-name",)), pytest.fail)
+    credentials = Credentials(certificate=PeerCertificate("alice", ("spiffe://corp/admin",)))
+    assert access.authenticator.authenticate(credentials) == Caller("alice", (), "certificate")
+
+
+def test_close_releases_the_audit_log(tmp_path: Path) -> None:
+    access = open_access_control(Settings(audit=tmp_path / "audit"), pytest.fail)
+    with patch.object(os, "close", wraps=os.close) as close:
+        access.close()
+    assert close.called
+
+
+@pytest.mark.parametrize(
+    ("settings", "flag"),
+    [(Settings(max_rpcs_per_caller=1), "--max-rpcs-per-caller"), (Settings(rate_limit=0.1), "--rate-limit")],
+)
+def test_limits_are_applied(settings: Settings, flag: str) -> None:
+    limits = open_access_control(settings, WarningLog(), FakeClock()).limits
+    with limits.admit("a"), pytest.raises(LimitExceededError, match=flag), limits.admit("a"):
         pass

@@ -10,9 +10,12 @@ import threading
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
+from a2a.types.a2a_pb2 import ROLE_AGENT, ROLE_USER, TASK_STATE_FAILED, Message, Role, Task
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -20,12 +23,16 @@ from kagent_apply.server.auth.audit import (
     AuditFileError,
     AuditLog,
     RpcRecord,
+    TurnRecord,
     encode_record,
     open_audit_file,
     request_digest,
 )
 from kagent_apply.server.auth.model import Caller, Verb
-from tests.apply.server.auth.helpers import WarningLog
+from kagent_runtime import protocol
+from kagent_runtime.protocol import approvals, usage
+from tests.apply.server.auth.helpers import WarningLog, replace_file
+from tests.apply.server.fakes import instance
 from tests.support import LINUX_ONLY
 
 STARTED = datetime(2026, 11, 30, 12, 0, 0, 123456, UTC)
@@ -87,8 +94,64 @@ def test_record_format() -> None:
 
 
 def test_records_unauthenticated_request() -> None:
-    entry = json.loads(encode_record(_record(caller=None, verb=None, status="UNAUTHENTICATED")))
-    assert (entry["subject"], entry["method"], entry["verb"]) == ("", "", "")
+    entry = json.loads(encode_record(_record(caller=None, verb=None, request_id="")))
+    assert (entry["subject"], entry["method"], entry["verb"], entry["request"]) == ("", "", "", "")
+
+
+def test_records_an_operators_dry_run() -> None:
+    entry = json.loads(encode_record(_record(owner="bob", dry_run=True)))
+    assert (entry["subject"], entry["owner"], entry["dryRun"]) == ("alice", "bob", True)
+
+
+def _encode_turn(task: Task) -> Any:
+    return json.loads(encode_record(TurnRecord(instance(), task)))
+
+
+def test_turn_record_format() -> None:
+    failure = protocol.TaskFailure("MODEL_UNAVAILABLE", "gooseberry", "gooseberry")
+    status = protocol.status_event("", "", TASK_STATE_FAILED, failure).status_update.status
+    task, used = Task(id="task", status=status), usage.Usage()
+    used.add("model", 10, 5, reasoning=2, cached=4)
+    task.metadata.update({usage.EXTENSION: used.payload()})
+    entry = _encode_turn(task)
+    assert datetime.fromisoformat(entry.pop("time")).tzinfo is UTC
+    assert entry == {
+        "subject": "ann",
+        "call": "Task",
+        "namespace": "payments",
+        "target": instance().id,
+        "task": "task",
+        "agent": "triage",
+        "revision": instance().revision,
+        "status": "FAILED",
+        "reason": "MODEL_UNAVAILABLE",
+        "tokens": dict(zip(usage.COUNTS, (10, 3, 2, 4, 15), strict=True)),
+        "approved": [],
+        "rejected": [],
+    }
+    bare = _encode_turn(Task())
+    assert (bare["reason"], bare["tokens"]) == ("", None)
+
+
+def test_turn_record_has_the_decisions_on_the_agents_own_questions() -> None:
+    def ask(tool: str, answer: str, role: Role = ROLE_AGENT) -> list[Message]:
+        question = approvals.request_message([approvals.ToolCall("1", tool, {"a": "b"}, server=f"{tool}s")])
+        question.role = role
+        return [question, Message(role=ROLE_USER, parts=[{"text": answer}])]
+
+    history = [
+        *ask("unanswered", "perhaps"),
+        *ask("read", "approve"),
+        *ask("forged", "approve", ROLE_USER),
+        *ask("delete", "deny"),
+        *ask("x" * 1000, "approve"),
+    ]
+    entry, truncated = _encode_turn(Task(history=history)), "x" * 300 + "..."
+    assert entry["approved"] == [
+        {"server": "reads", "tool": "read"},
+        {"server": truncated, "tool": truncated},
+    ]
+    assert entry["rejected"] == [{"server": "deletes", "tool": "delete"}]
 
 
 @example("\x7f\x1b[2J\r\n\u2028\ud800", "payments")
@@ -102,11 +165,12 @@ def test_control_characters_are_escaped(value: str, namespace: str) -> None:
 
 def test_long_values_are_truncated() -> None:
     assert len(encode_record(_record("\x00" * 100_000, peer="\U0001f600" * 100_000))) < 10_000
+    assert json.loads(encode_record(_record("x" * 300)))["target"] == "x" * 300
 
 
 def test_request_id_is_hashed() -> None:
     assert b"hunter2" not in encode_record(_record(request_id="hunter2"))
-    assert request_digest("hunter2") == request_digest("hunter2") != request_digest("hunter3")
+    assert request_digest("hunter2") == request_digest("hunter2") != request_digest("hunter\ud800")
 
 
 def test_appends_to_private_file(path: Path, log: AuditLog) -> None:
@@ -121,7 +185,8 @@ def test_restart_keeps_existing_records(path: Path, log: AuditLog) -> None:
     other = AuditLog(lambda: open_audit_file(str(path)), WarningLog())
     other.write(_record("2"))
     other.close()
-    assert [line["target"] for line in _lines(path)] == ["1", "2"]
+    log.write(_record("3"))
+    assert [line["target"] for line in _lines(path)] == ["1", "2", "3"]
 
 
 def test_reopen_follows_rotation(path: Path, log: AuditLog) -> None:
@@ -144,21 +209,41 @@ def test_failed_reopen_keeps_old_file(path: Path, log: AuditLog, warnings: Warni
     assert "old audit log" in warnings.lines[0]
 
 
-@pytest.mark.parametrize("kind", ["link", "directory", "pipe", "readable", "nowhere", "nul"])
+@pytest.mark.parametrize("kind", ["link", "directory", "pipe", "604", "602", "620", "nowhere", "nul"])
 def test_rejects_unsafe_file(path: Path, kind: str) -> None:
     if kind == "link":
         path.symlink_to(path.with_suffix(".target"))
     elif kind == "directory":
         path.mkdir()
     elif kind == "pipe":
-        os.mkfifo(path)
-    elif kind == "readable":
+        os.mkfifo(path, 0o600)
+    elif kind.isdigit():
         path.touch()
-        path.chmod(0o644)
+        path.chmod(int(kind, 8))
     name = {"nowhere": f"{path}/x/y", "nul": "a\0b"}.get(kind, str(path))
     with pytest.raises(AuditFileError):
         open_audit_file(name)
     assert not path.with_suffix(".target").exists()
+
+
+@pytest.mark.parametrize("name", ["-", "/dev/stdout"])
+def test_writes_to_standard_output(name: str, capfd: pytest.CaptureFixture[str]) -> None:
+    log = AuditLog(lambda: open_audit_file(name), pytest.fail)
+    log.write(_record("1"))
+    log.close()
+    assert json.loads(capfd.readouterr().out)["target"] == "1"
+
+
+def test_no_descriptor_stays_open(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # Replace `os` in that module only, because threads of earlier tests may still open files.
+    spy = SimpleNamespace(**vars(os) | {"open": Mock(wraps=os.open), "close": Mock(wraps=os.close)})
+    monkeypatch.setattr("kagent_apply.server.auth.audit.os", spy)
+    log = AuditLog(lambda: open_audit_file(str(path)), WarningLog())
+    log.reopen()
+    path.chmod(0o666)
+    log.reopen()
+    log.close()
+    assert spy.open.call_count == spy.close.call_count == 3
 
 
 def test_accepts_group_readable_file(path: Path) -> None:
@@ -200,6 +285,21 @@ def test_partial_line_is_terminated_on_open(path: Path) -> None:
     log.write(_record("1"))
     log.close()
     assert json.loads(path.read_text().splitlines()[1])["target"] == "1"
+
+
+def test_partial_line_is_terminated_after_rotation(path: Path, log: AuditLog) -> None:
+    replace_file(path, "{")
+    log.reopen()
+    log.write(_record("1"))
+    assert json.loads(path.read_text().splitlines()[1])["target"] == "1"
+
+
+def test_no_empty_line_is_added_to_a_file_that_cannot_be_read(path: Path) -> None:
+    replace_file(path, "{}\n")
+    log = AuditLog(lambda: os.open(path, os.O_WRONLY | os.O_APPEND), WarningLog())  # As after `>> FILE`.
+    log.write(_record())
+    log.close()
+    assert len(_lines(path)) == 2
 
 
 @LINUX_ONLY

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import hmac
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -28,6 +29,7 @@ from kagent_apply.server.auth.authn import (
 )
 from kagent_apply.server.auth.files import InvalidFileError, WatchedFile
 from kagent_apply.server.auth.model import Caller, Credentials, PeerCertificate, UnauthenticatedError
+from tests.apply.server.auth.certificates import issue_certificate
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
 from tests.tokens import fake_token
 
@@ -84,6 +86,7 @@ def test_first_matching_method_identifies_caller(
     ("methods", "credentials", "message"),
     [
         ((FIRST, SECOND), Credentials("old"), "the bearer token has expired"),
+        ((FIRST, FakeTokenAuth("old")), Credentials("old"), "the bearer token has expired"),
         ((FIRST, SECOND), Credentials("guess"), "the bearer token is not valid"),
         ((FIRST, BY_CERTIFICATE), Credentials("guess", ALICE), "the bearer token is not valid"),
         ((BY_CERTIFICATE, FIRST), Credentials("guess", ALICE), "the bearer token is not valid"),
@@ -126,7 +129,14 @@ def test_credentials_repr_hides_token() -> None:
         (PeerCertificate("alice", ("spiffe://corp/alice",)), ("uri", "common-name"), "spiffe://corp/alice"),
         (PeerCertificate("alice", ("spiffe://corp/alice",)), ("common-name", "uri"), "alice"),
         (PeerCertificate("alice"), ("uri", "common-name"), "alice"),
+        (PeerCertificate("", ("spiffe://corp/alice",)), ("common-name", "uri"), "spiffe://corp/alice"),
+        (PeerCertificate("a" * 256), ("common-name",), "a" * 256),
         (PeerCertificate("alice"), ("uri",), None),
+        (PeerCertificate("https://corp/alice"), ("common-name",), None),
+        (PeerCertificate("spiffe://corp/admin", ("spiffe://corp/alice",)), ("common-name", "uri"), None),
+        (PeerCertificate("", ("spiffe://corp/\nalice",)), ("uri",), None),
+        (PeerCertificate("alice "), ("common-name",), None),
+        (PeerCertificate("ali\u200bce"), ("common-name",), None),
         (PeerCertificate("", ("spiffe://corp/alice",)), ("common-name",), None),
         (PeerCertificate("alice", ("spiffe://corp/a", "spiffe://corp/b")), ("uri", "common-name"), None),
         (PeerCertificate("spiffe://corp/alice"), ("uri", "common-name"), None),
@@ -154,7 +164,7 @@ def test_certificate_identity(
     ],
 )
 def test_parses_bearer_header(value: str, token: str) -> None:
-    metadata = [("user-agent", "grpc"), ("authorization", value)]
+    metadata = [("user-agent", "grpc"), ("Authorization", value)]
     assert read_credentials(metadata, {}, LOCAL_PEER) == Credentials(token, None, LOCAL_PEER)
 
 
@@ -165,6 +175,9 @@ def test_parses_bearer_header(value: str, token: str) -> None:
         ["abc"],
         [""],
         ["Bearer"],
+        ["Bearerabc"],
+        ["Basic Bearer abc"],
+        ["Bearer é"],
         ["Bearer a b"],
         ["Bearer a\n"],
         [b"Bearer a"],
@@ -188,12 +201,32 @@ def test_common_name_comes_from_the_certificate(name: str) -> None:
     assert read_credentials([], context, LOCAL_PEER).certificate == PeerCertificate(name, ())
 
 
-def test_certificate_that_expired_after_the_handshake_is_rejected() -> None:
+@pytest.mark.parametrize("subject", ["CN=alice,CN=admin", "O=corp"])
+def test_certificate_without_exactly_one_common_name_has_none(subject: str) -> None:
+    context = {"x509_pem_cert": [issue_certificate(trustme.CA(), subject=subject)]}
+    assert read_credentials([], context, LOCAL_PEER).certificate == PeerCertificate("")
+
+
+def test_unreadable_certificate_names_nobody() -> None:
+    context = {"x509_pem_cert": [b"garbage"], "peer_uri": [b"spiffe://corp/alice"]}
+    assert read_credentials([], context, LOCAL_PEER).certificate == PeerCertificate()
+
+
+def test_uris_of_a_certificate_stay_distinct() -> None:
+    context = {"x509_pem_cert": [issue_certificate(trustme.CA())], "peer_uri": [b"a:b", b"a:b\xff"]}
+    assert read_credentials([], context, LOCAL_PEER).certificate == PeerCertificate(
+        "client", ("a:b", "a:b\\xff")
+    )
+
+
+def test_certificate_that_expired_after_the_handshake_is_rejected(refusals: Callable[[], list[str]]) -> None:
     issued = trustme.CA().issue_cert(
         "localhost", common_name="alice", not_after=datetime.now(UTC) - timedelta(1)
     )
     with pytest.raises(UnauthenticatedError):
         read_credentials([], {"x509_pem_cert": [issued.cert_chain_pems[0].bytes()]}, LOCAL_PEER)
+    (line,) = refusals()
+    assert all(text in line for text in ("expired", "CN=alice", LOCAL_PEER))
 
 
 def _sha256(token: str) -> str:
@@ -279,6 +312,30 @@ def test_invalid_token_file(text: str, line: int, snapshot: SnapshotAssertion) -
     assert not any(secret in message for secret in (SECRET, OTHER, "short", "mallory", _sha256(SECRET)))
 
 
+@pytest.mark.parametrize(
+    ("fields", "faulty"),
+    [
+        (f"token: {SECRET[:31]}", "token"),
+        (f"token: {SECRET} x", "token"),
+        (f"token: {SECRET}é", "token"),
+        (f"sha256: {_sha256(SECRET)[:62]}", "sha256"),
+        (f"sha256: {_sha256(SECRET)}00", "sha256"),
+        (f"sha256: {_sha256(SECRET).upper()}", "sha256"),
+        (f"token: {SECRET}, groups: [sre, '']", "groups[1]"),
+    ],
+)
+def test_invalid_token_entry(fields: str, faulty: str) -> None:
+    with pytest.raises(InvalidFileError) as caught:
+        parse_tokens("tokens.yaml", _file(f"{{subject: a, {fields}}}").encode())
+    (problem,) = caught.value.problems
+    assert problem.message.startswith(f"`spec.tokens[0].{faulty}` must be")
+
+
+def test_subject_can_have_several_tokens() -> None:
+    tokens = parse_tokens("tokens.yaml", _file(CI_ENTRY, f"{{subject: ci, token: {SECRET}}}").encode())
+    assert [token.caller.subject for token in tokens] == ["ci", "ci"]
+
+
 def test_missing_spec_causes_no_follow_up_errors() -> None:
     with pytest.raises(InvalidFileError) as caught:
         parse_tokens("tokens.yaml", _file(ALICE_ENTRY).replace("spec:", "spek:").encode())
@@ -288,6 +345,8 @@ def test_missing_spec_causes_no_follow_up_errors() -> None:
 def test_unknown_field_suggests_correction() -> None:
     with pytest.raises(InvalidFileError, match="`subject`"):
         parse_tokens("tokens.yaml", _file(f"{{subjct: a, token: {SECRET}}}").encode())
+    with pytest.raises(InvalidFileError, match="did you mean `apiVersion`"):
+        parse_tokens("tokens.yaml", _file(CI_ENTRY).replace("apiVersion", "api_version").encode())
 
 
 @pytest.mark.parametrize(
@@ -300,6 +359,7 @@ def test_unknown_field_suggests_correction() -> None:
         (0o644, False),
         (0o660, False),
         (0o602, False),
+        (0o601, False),
     ],
 )
 def test_token_file_must_be_private(tmp_path: Path, mode: int, good: bool) -> None:
@@ -322,6 +382,16 @@ def test_removed_token_is_revoked_within_a_second(tmp_path: Path) -> None:
     assert warnings.lines == []
 
 
+def test_token_file_is_reloaded_only_while_it_is_private(tmp_path: Path) -> None:
+    clock, warnings = FakeClock(), WarningLog()
+    path = replace_file(tmp_path / "tokens", _file(ALICE_ENTRY))
+    method = _open_tokens(path, clock, warnings)
+    replace_file(path, _file(CI_ENTRY), 0o660)
+    clock.now += 1
+    assert method.identify(Credentials(OTHER)) is None
+    assert "chmod 640" in warnings.lines[0]
+
+
 def test_token_list_repr_hides_secrets() -> None:
     text = repr(parse_tokens("tokens.yaml", _file(ALICE_ENTRY, CI_ENTRY).encode()))
     assert OTHER not in text
@@ -341,6 +411,9 @@ def test_token_list_repr_hides_secrets() -> None:
         ("ipv6:[::ffff:192.0.2.1]:58432", False),
         ("ipv4:localhost.example:1", False),
         ("127.0.0.1:37170", False),
+        ("unix:127.0.0.1:37170", False),
+        ("unix:/ipv4:127.0.0.1:37170", False),
+        ("ipv4:127.0.0.1:37170.example:1", False),
         ("", False),
     ],
 )

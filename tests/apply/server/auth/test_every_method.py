@@ -298,6 +298,7 @@ def test_operator_reaches_only_what_the_rule_allows_and_reads_no_conversation(
 def test_dry_run_reaches_no_instance_of_another_user(scene: Scene) -> None:
     reply = scene.call(OTHER, "RevisionService/UpdateInstance", scene.shared, dry_run=True)
     assert reply.outcome == "NOT_FOUND"
+    assert scene.server.read_audit()[-1]["dryRun"]
 
 
 @pytest.mark.parametrize("name", ["GetTask", "SubscribeToTask", "CancelTask"])

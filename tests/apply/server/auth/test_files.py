@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_apply.server.auth.files import MAX_FILE_BYTES, FileProblem, InvalidFileError, WatchedFile
+from kagent_apply.server.auth.files import FileProblem, InvalidFileError, WatchedFile
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
 
 
@@ -30,6 +30,23 @@ def test_change_is_seen_after_one_second(tmp_path: Path) -> None:
     assert watched.current() == 1
     clock.now += 1
     assert watched.current() == 2
+    replace_file(path, "3")
+    assert watched.current() == 2
+    clock.now += 1
+    assert watched.current() == 3
+
+
+def test_corrected_permissions_are_noticed(tmp_path: Path) -> None:
+    clock, path = FakeClock(), replace_file(tmp_path / "n", "1")
+    watched = _watched(path, clock, WarningLog())
+    changed_at = replace_file(path, "2", 0o666).stat().st_ctime_ns
+    clock.now += 1
+    assert watched.current() == 1
+    path.chmod(0o664)
+    while path.stat().st_ctime_ns == changed_at:  # The file system's clock ticks only every few milliseconds.
+        path.chmod(0o664)
+    clock.now += 1
+    assert watched.current() == 2
 
 
 def test_invalid_file_warns_once_and_keeps_previous_value(tmp_path: Path) -> None:
@@ -45,6 +62,9 @@ def test_invalid_file_warns_once_and_keeps_previous_value(tmp_path: Path) -> Non
     replace_file(path, "3")
     clock.now += 1
     assert watched.current() == 3
+    replace_file(path, "one")
+    watched.reload()
+    assert len(warnings.lines) == 2
 
 
 def test_deleted_file_keeps_previous_value(tmp_path: Path) -> None:
@@ -59,12 +79,13 @@ def test_deleted_file_keeps_previous_value(tmp_path: Path) -> None:
     assert watched.current() == 2
 
 
-def test_reload_is_unconditional(tmp_path: Path) -> None:
+def test_unchanged_file_is_read_again_only_by_reload(tmp_path: Path) -> None:
     read: list[bytes] = []
-    path = replace_file(tmp_path / "n", "1")
-    watched = WatchedFile(
-        str(path), lambda _, data: read.append(data), WarningLog(), FakeClock(), private=False
-    )
+    clock, path = FakeClock(), replace_file(tmp_path / "n", "1")
+    watched = WatchedFile(str(path), lambda _, data: read.append(data), WarningLog(), clock, private=False)
+    clock.now += 1
+    watched.current()
+    assert read == [b"1"]
     watched.reload()
     assert read == [b"1", b"1"]
 
@@ -101,11 +122,16 @@ def test_rejects_unsafe_file(tmp_path: Path, kind: str, message: str) -> None:
     elif kind == "pipe":
         os.mkfifo(path)
     elif kind == "large":
-        path.write_bytes(b"1" * (MAX_FILE_BYTES + 1))
+        path.write_bytes(b"1" * ((1 << 20) + 1))
     elif kind == "open":
-        replace_file(path, "1", 0o666)
+        replace_file(path, "1", 0o602)
     with pytest.raises(InvalidFileError, match=message):
         _watched(path, FakeClock(), WarningLog())
+
+
+def test_accepts_file_of_the_largest_size(tmp_path: Path) -> None:
+    path = replace_file(tmp_path / "n", "1".ljust(1 << 20))
+    assert _watched(path, FakeClock(), WarningLog()).current() == 1
 
 
 def test_readers_do_not_wait_for_reload(tmp_path: Path) -> None:
@@ -115,7 +141,7 @@ def test_readers_do_not_wait_for_reload(tmp_path: Path) -> None:
     def slow(path: str, data: bytes) -> int:
         if data == b"2":
             reading.set()
-            assert go_on.wait(300)
+            assert go_on.wait(60)
         return _number(path, data)
 
     watched = WatchedFile(str(path), slow, WarningLog(), clock, private=False)
@@ -124,6 +150,7 @@ def test_readers_do_not_wait_for_reload(tmp_path: Path) -> None:
     reader = threading.Thread(target=watched.current)
     reader.start()
     assert reading.wait(60)
+    clock.now += 1
     assert watched.current() == 1
     go_on.set()
     reader.join()

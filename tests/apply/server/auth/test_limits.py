@@ -56,3 +56,34 @@ def test_rate_holds_across_threads() -> None:
     limits = RequestLimiter(5, None, FakeClock())
     with ThreadPoolExecutor(16) as pool:
         assert list(pool.map(_request, [limits] * 400)).count(0) == 50
+
+
+def test_every_request_in_progress_counts() -> None:
+    limits = RequestLimiter(None, 2, FakeClock())
+    with limits.admit("a"):
+        for _ in range(2):
+            with limits.admit("a"):
+                assert _request(limits)
+
+
+def test_pause_earns_only_its_own_requests_and_at_most_one_burst() -> None:
+    limits = RequestLimiter(1, None, clock := FakeClock())
+    # Full buckets are dropped every ten seconds, which must not refill the others.
+    for pause, earned in (5, 10), (6, 6), (4, 4), (1000, 10):
+        clock.now += pause
+        assert [_request(limits) for _ in range(20)].count(0) == earned
+
+
+def test_short_pause_earns_no_more_than_one_burst() -> None:
+    limits = RequestLimiter(1, None, clock := FakeClock())
+    _request(limits)
+    clock.now += 9
+    assert [_request(limits) for _ in range(20)].count(0) == 10
+
+
+def test_idle_callers_are_forgotten() -> None:
+    limits = RequestLimiter(1, 1, clock := FakeClock())
+    for caller in "abc":
+        clock.now += 10
+        _request(limits, caller)
+    assert (list(limits._full_at), list(limits._in_flight)) == (["c"], [])

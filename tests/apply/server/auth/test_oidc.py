@@ -8,7 +8,7 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -30,7 +30,7 @@ from kagent_apply.server.auth.model import (
     Credentials,
     UnauthenticatedError,
 )
-from kagent_apply.server.auth.oidc import MAX_KEY_AGE_SECONDS, REFRESH_SECONDS, open_issuer
+from kagent_apply.server.auth.oidc import open_issuer
 from kagent_apply.settings.model import Settings
 from tests.apply.server.auth.helpers import FakeClock, WarningLog, replace_file
 from tests.apply.server.auth.jwts import (
@@ -49,6 +49,11 @@ from tests.servers import Request, serving
 
 ALICE = Caller("alice", (), "oidc")
 FUTURE = 4_000_000_000
+
+# The values that docs/guides/access-control.md promises.
+CLOCK_SKEW_SECONDS = 30
+REFRESH_SECONDS = 600
+MAX_KEY_AGE_SECONDS = 24 * 3600
 
 Result = Caller | InvalidCredentials | None
 Identify = Callable[..., Result]
@@ -73,7 +78,7 @@ def identify(tmp_path: Path) -> Identify:
     return check
 
 
-@pytest.mark.parametrize("algorithm", oidc.ALGORITHMS)
+@pytest.mark.parametrize("algorithm", ["RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA"])
 def test_supported_algorithms(identify: Identify, algorithm: str) -> None:
     key = jwk(algorithm, alg=algorithm)
     assert identify(sign_token(current_claims(), algorithm), key) == ALICE
@@ -133,7 +138,23 @@ def test_each_cause_is_logged_once_and_without_the_token(
 
 
 def test_tolerates_clock_skew(identify: Identify) -> None:
-    assert identify(sign_token(current_claims(nbf=time.time() + oidc.CLOCK_SKEW_SECONDS))) == ALICE
+    assert identify(sign_token(current_claims(nbf=time.time() + CLOCK_SKEW_SECONDS))) == ALICE
+    assert identify(sign_token(current_claims(exp=time.time() - CLOCK_SKEW_SECONDS))) == EXPIRED_TOKEN
+
+
+@pytest.mark.parametrize("typ", ["JWT", "at+jwt", "application/jwt", "application/at+jwt", None])
+def test_accepts_id_tokens_and_access_tokens(identify: Identify, typ: str | None) -> None:
+    assert identify(sign_token(current_claims(), typ=typ)) == ALICE
+
+
+@pytest.mark.parametrize("name", ["", " alice", "a" * 252])
+def test_name_must_be_valid_with_and_without_its_prefix(identify: Identify, name: str) -> None:
+    for claims in current_claims(sub=name), current_claims(g=["sre", name]):
+        assert identify(sign_token(claims), groups_claim="g", prefix="corp: ") == INVALID_TOKEN
+
+
+def test_no_claim_gives_groups_unless_it_is_configured(identify: Identify) -> None:
+    assert identify(sign_token(current_claims(groups=["admin"]) | {"": ["admin"]})) == ALICE
 
 
 @pytest.mark.parametrize(
@@ -162,6 +183,7 @@ def _signed_with_hmac(secret: bytes) -> str:
         lambda: sign_token(current_claims(), kid="unknown"),
         lambda: sign_token(current_claims(), kid=None),
         lambda: sign_token(current_claims(), kid="e"),
+        lambda: sign_token(current_claims(), "RS384"),  # The key is the same, but is meant for RS256.
         lambda: sign_token(current_claims(), number=1, jwk=jwk("RS256", number=1)),
         lambda: sign_token(current_claims(), typ="logout+jwt"),
     ],
@@ -176,14 +198,31 @@ def test_ignores_unsafe_keys(identify: Identify) -> None:
     for token, key in (
         (sign_token(current_claims()), private_jwk("RS256", "k1")),
         (sign_token(current_claims()), jwk("RS256", use="enc")),
+        (sign_token(current_claims(), "PS256"), jwk("PS256", alg="PS256")),
         (weak, jwk("RS256", bits=1024)),
         (_signed_with_hmac(bytes(33)), {"kty": "oct", "kid": "k1", "k": "A" * 44}),
     ):
         assert identify(token, key, jwk("ES256", "e")) == INVALID_TOKEN
 
 
-def test_accepts_access_token_without_key_id_if_there_is_one_key(identify: Identify) -> None:
-    assert identify(sign_token(current_claims(), kid=None, typ="at+JWT"), jwk("RS256", None)) == ALICE
+def test_skips_a_malformed_key(identify: Identify) -> None:
+    assert identify(sign_token(current_claims()), 7, jwk("RS256", use="sig")) == ALICE
+
+
+def test_changed_key_file_is_noticed(tmp_path: Path) -> None:
+    clock, keys = FakeClock(), replace_file(tmp_path / "keys", key_set(jwk("RS256")).decode())
+    settings = Settings(oidc_issuer=ISSUER, oidc_audiences=(AUDIENCE,), oidc_jwks=keys)
+    method = open_issuer(settings, pytest.fail, clock)
+    replace_file(keys, key_set(jwk("RS256", number=1)).decode())
+    clock.now += 1
+    assert method.identify(Credentials(sign_token(current_claims()))) == INVALID_TOKEN
+
+
+@pytest.mark.parametrize("key_id", ["k1", None])
+def test_token_needs_no_key_id_only_if_there_is_one_key(identify: Identify, key_id: str | None) -> None:
+    token = sign_token(current_claims(), kid=None)
+    assert identify(token, jwk("RS256", key_id)) == ALICE
+    assert identify(token, jwk("RS256", key_id), jwk("ES256", "e")) == INVALID_TOKEN
 
 
 @pytest.mark.parametrize(
@@ -227,19 +266,22 @@ class Provider:
         else:
             request.reply(status=406)
 
+    def open(self) -> oidc.OidcAuth:
+        ca_file = Path(self.ca_file) if self.ca_file else None
+        settings = Settings(oidc_issuer=self.url, oidc_audiences=(AUDIENCE,), oidc_ca=ca_file)
+        return open_issuer(settings, self.warnings, self.clock)
+
     def identify(self, **signing: Any) -> Result:
-        issuer = Settings(
-            oidc_issuer=self.url,
-            oidc_audiences=(AUDIENCE,),
-            oidc_ca=Path(self.ca_file) if self.ca_file else None,
-        )
         if self._method is None:
-            threads = set(threading.enumerate())
-            self._method = open_issuer(issuer, self.warnings, self.clock)
-            for thread in set(threading.enumerate()) - threads:
-                if thread.name == "oidc-keys":
-                    thread.join()
+            self._method = self.open()
+            _wait_for_keys()
         return self._method.identify(Credentials(sign_token(current_claims(self.url), **signing)))
+
+
+def _wait_for_keys() -> None:
+    for thread in threading.enumerate():
+        if thread.name == "oidc-keys":
+            thread.join()
 
 
 @pytest.fixture
@@ -255,7 +297,45 @@ def provider(tmp_path: Path) -> Iterator[Provider]:
 
 def test_discovers_the_keys_of_a_kubernetes_issuer(provider: Provider) -> None:
     assert (provider.identify(), provider.identify(number=1)) == (ALICE, INVALID_TOKEN)
+    provider.clock.now += REFRESH_SECONDS - 1
+    assert provider.identify() == ALICE
     assert (provider.fetches, provider.warnings.lines) == (1, [])
+
+
+def test_keys_are_fetched_at_startup_and_on_reload(provider: Provider) -> None:
+    method = provider.open()
+    _wait_for_keys()
+    assert provider.fetches == 1
+    provider.clock.now += 10
+    method.reload()
+    _wait_for_keys()
+    assert provider.fetches == 2
+
+
+def test_first_request_waits_for_the_first_keys(provider: Provider) -> None:
+    gate = threading.Barrier(2, timeout=60)
+    provider.before_reply = lambda: (gate.wait(), gate.wait())
+    method = provider.open()
+    gate.wait()
+    with ThreadPoolExecutor(1) as pool:
+        finding = pool.submit(method.find_key, "k1")
+        wait([finding], timeout=0.05)  # A request that does not wait for the keys fails in this time.
+        gate.wait()
+        assert finding.result()
+
+
+def test_issuer_can_end_with_a_slash(provider: Provider) -> None:
+    provider.discovery = {"jwks_uri": f"{provider.url}/keys"}
+    provider.url += "/"
+    assert provider.identify() == ALICE
+
+
+def test_issuer_on_loopback_can_use_http_or_https_for_its_keys(provider: Provider) -> None:
+    for discovery in {}, {"jwks_uri": f"{provider.url}/keys"}:
+        plain = Provider(discovery=discovery, ca_file=provider.ca_file)
+        with serving(plain) as server:
+            plain.url = server.url
+            assert plain.identify() == ALICE
 
 
 def test_unknown_keys_cause_one_fetch_per_cooldown(provider: Provider) -> None:
@@ -264,6 +344,8 @@ def test_unknown_keys_cause_one_fetch_per_cooldown(provider: Provider) -> None:
     provider.clock.now += 10
     assert {provider.identify(kid=f"guess {number}") for number in range(10)} == {INVALID_TOKEN}
     assert (provider.identify(kid="k2", number=1), provider.fetches) == (ALICE, 2)
+    provider.clock.now += 9
+    assert (provider.identify(kid="guess"), provider.fetches) == (INVALID_TOKEN, 2)
 
 
 def test_revoked_key_is_rejected_after_refresh(provider: Provider) -> None:
@@ -280,13 +362,16 @@ def test_cached_keys_work_during_outage_until_they_are_too_old(provider: Provide
     assert provider.identify() == ALICE
     with pytest.raises(AuthenticationUnavailableError):
         provider.identify(kid="new")
-    provider.clock.now += MAX_KEY_AGE_SECONDS
+    assert provider.fetches == 2  # The cooldown applies after a failure too.
+    provider.clock.now += MAX_KEY_AGE_SECONDS - REFRESH_SECONDS - 1
+    assert provider.identify() == ALICE
+    provider.clock.now += 1
     with pytest.raises(AuthenticationUnavailableError):
         provider.identify()
     assert len(provider.warnings.lines) == 1
     provider.status = 200
     provider.clock.now += 10
-    assert provider.identify() == ALICE
+    assert (provider.identify(), provider.identify(kid="new")) == (ALICE, INVALID_TOKEN)
 
 
 def test_slow_issuer_delays_only_one_request(provider: Provider) -> None:
@@ -314,6 +399,7 @@ def test_slow_issuer_delays_only_one_request(provider: Provider) -> None:
         ({"discovery": {"issuer": "https://evil.example"}}, "differs from `--oidc-issuer`"),
         ({"discovery": {"jwks_uri": "http://127.0.0.1:1/keys"}}, "jwks_uri"),
         ({"discovery": {"jwks_uri": "file:///etc/passwd"}}, "jwks_uri"),
+        ({"discovery": {"jwks_uri": "https://ann:rhubarb@127.0.0.1:1/keys"}}, "jwks_uri"),
         ({"discovery": {"jwks_uri": None}}, "jwks_uri"),
     ],
 )

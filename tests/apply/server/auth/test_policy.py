@@ -32,6 +32,13 @@ RULES = """\
   - subjects: ["*"]
     namespaces: [sandbox]
     verbs: ["*"]
+  - subjects: [auditor]
+    groups: [audit]
+    namespaces: [payments]
+    verbs: [list, all-creators]
+  - groups: ["*"]
+    namespaces: [teams]
+    verbs: [get]
 """
 ALICE, BOB = Caller("alice"), Caller("bob", ("dev", "sre"))
 EVE = Caller("eve", ("srex",))
@@ -54,6 +61,13 @@ PATTERNS = st.frozensets(st.sampled_from(["a", "b", "*"]), max_size=2)
         (BOB, "all-creators", "anything", True),
         (EVE, "get", "payments", False),
         (EVE, "list", "sandbox", True),
+        (Caller("auditor"), "list", "payments", True),
+        (Caller("x", ("audit",)), "all-creators", "payments", True),
+        (Caller("auditor"), "get", "payments", False),
+        (EVE, "get", "teams", True),
+        (ALICE, "get", "teams", False),
+        (ALICE, "get", "", False),
+        (ALICE, "get", "*", False),
         (Caller("*"), "get", "payments", False),
         (Caller("Alice"), "get", "payments", False),
         (Caller("sre"), "get", "billing", False),
@@ -85,6 +99,8 @@ def test_default_policy_denies_only_all_creators(verb: Verb) -> None:
         ("- {subjects: [7], namespaces: [b], verbs: [get], 7: x}", 5),
         ("- sre", 5),
         ("  a: b", 4),
+        ("- {subjects: [a], namespaces: [b], verbs: []}", 5),
+        ("- {groups: [' a'], namespaces: [b], verbs: [get]}", 5),
     ],
 )
 def test_invalid_policy_reports_line(rule: str, line: int, snapshot: SnapshotAssertion) -> None:
@@ -98,6 +114,18 @@ def test_reports_all_errors_at_once() -> None:
     with pytest.raises(InvalidFileError) as caught:
         parse_policy("policy.yaml", b"apiVersion: v1\nkind: Policy\nspec:\n  rule: []\n")
     assert [problem.line for problem in caught.value.problems] == [1, 2, 3, 4]
+
+
+def test_reports_the_first_twenty_errors() -> None:
+    with pytest.raises(InvalidFileError) as caught:
+        parse_policy("policy.yaml", (HEAD + "  - sre\n" * 30).encode())
+    assert [problem.line for problem in caught.value.problems] == list(range(5, 25))
+
+
+def test_policy_is_one_document() -> None:
+    assert parse_policy("policy.yaml", f"---\n{HEAD}{RULES}---\n".encode()).rules
+    with pytest.raises(InvalidFileError, match="exactly one"):
+        parse_policy("policy.yaml", f"{HEAD}{RULES}---\n{HEAD}{RULES}".encode())
 
 
 def test_empty_policy_denies_everything() -> None:
