@@ -27,8 +27,8 @@ def is_loopback_host(host: str) -> bool:
 
 def is_loopback_address(address: str) -> bool:
     """Return whether `HOST:PORT` has a loopback host. IPv6 addresses must be in brackets."""
-    host, colon, port = address.rpartition(":")
-    if not (colon and port.isascii() and port.isdigit()):
+    host, _, port = address.rpartition(":")
+    if not (port.isascii() and port.isdigit()):
         return False
     if host.startswith("[") and host.endswith("]"):
         return ":" in host and is_loopback_host(host[1:-1])

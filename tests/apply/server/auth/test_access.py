@@ -47,6 +47,7 @@ def test_default_lets_local_caller_manage_own_instances() -> None:
     assert caller == Caller("local", (), "local")
     assert access.authorizer.allows(caller, Verb.DELETE, "anywhere")
     assert not access.authorizer.allows(caller, Verb.ALL_CREATORS, "anywhere")
+    assert access.audit is None
 
 
 @pytest.mark.parametrize("method", ["tokens", "oidc", "certificate"])
@@ -167,5 +168,6 @@ def test_close_releases_the_audit_log(tmp_path: Path) -> None:
 )
 def test_limits_are_applied(settings: Settings, flag: str) -> None:
     limits = open_access_control(settings, WarningLog(), FakeClock()).limits
-    with limits.admit("a"), pytest.raises(LimitExceededError, match=flag), limits.admit("a"):
+    with limits.admit("a"), pytest.raises(LimitExceededError) as caught, limits.admit("a"):
         pass
+    assert flag in caught.value.message
