@@ -57,7 +57,7 @@ class Authentication:
 
 def _use_tokens(directory: Path) -> Authentication:
     """Configure static tokens. Only this server has a policy, and the users that testing it takes."""
-    rules = [
+    rules: list[dict[str, Any]] = [
         {"subjects": [OWNER, OTHER], "namespaces": ["*"], "verbs": ["*"]},
         {"subjects": [OPERATOR], "namespaces": [NAMESPACE], "verbs": ["*", "all-creators"]},
         {"subjects": [OTHER], "namespaces": ["other"], "verbs": ["all-creators"]},
