@@ -111,7 +111,7 @@ class _Agent:
         """Answer `prompt`, or resume after the user approved or denied tool calls. Return the reply."""
         async with self._busy:
             # An earlier call to this sub-agent is paused for approval. A new prompt would abandon it.
-            if self.binding and any(self.includes(call.agent) for call in progress.waiting):
+            if any(self.includes(call.agent) for call in progress.waiting):
                 raise ToolError("The agent is busy with another call. Call it again afterwards.")
             children = [self._child_tool(child, progress) for child in self._children]
             with span("invoke_agent", self.config.name):
@@ -190,7 +190,8 @@ class _Conversation:
         while True:
             progress.count_request()
             response = await self._respond()
-            reply = response.text or reply
+            if response.text and response.text.strip():
+                reply = response.text
             if not response.tool_calls:
                 self._check_last_response(response, has_worked=has_worked)
                 return reply
