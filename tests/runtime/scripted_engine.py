@@ -121,6 +121,7 @@ class Sandbox:
         self.problems: list[str] = []
         self.on_call: Callable[[], object] = lambda: None
         self.import_provider = Mock()
+        self.create_servers = Mock(return_value=self)
         read = AgentTool("tool", "read", "Reads.", SCHEMA, self._run_tool, server="ops")
         self.tools = [
             read,
@@ -129,7 +130,7 @@ class Sandbox:
         ]
         # The runtime imports these modules only when it needs them, so it finds our replacements.
         modules = {
-            "mcp": Mock(Servers=lambda: self),
+            "mcp": Mock(Servers=self.create_servers),
             "python.models": Mock(import_provider=self.import_provider),
             "python.requests": Mock(PydanticAiCaller=partial(ScriptedCaller, self, "python")),
             "sdk.claude": Mock(ClaudeSession=partial(ScriptedCaller, self, "claude")),
@@ -189,7 +190,7 @@ class Sandbox:
 
     async def list_tools(self, config: AgentConfig, progress: TurnState) -> tuple[list[AgentTool], list[str]]:
         """Answer in place of the MCP servers."""
-        return self.tools, self.problems
+        return self.tools if config.http_tools else [], self.problems
 
     async def _run_tool(self, arguments: dict[str, Any]) -> str:
         self.ran.append(task := str(arguments["task"]))

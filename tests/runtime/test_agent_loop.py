@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from unittest.mock import MagicMock, Mock
 
@@ -221,14 +222,22 @@ def test_approved_call_whose_tool_is_gone_is_recorded_as_it_was_approved(
     sandbox: Sandbox, agent: str
 ) -> None:
     task = "long " * 1000
-    delegate(sandbox, agent, [[call("delete", task), call("delete", "denied")], "Done."])
+    sandbox.tools = [replace(sandbox.tools[0], name="delete.pod", needs_approval=True)]
+    delegate(sandbox, agent, [[call("delete_pod", task), call("delete_pod", "denied")], "Done."])
     waiting = sandbox.send()
     sandbox.tools = []
     sandbox.decide(waiting, task)
     started, refused = (event for event in sandbox.events if event.kind == "tool")
-    assert (refused.name, refused.server, refused.phase) == ("delete", "ops", "refused")
+    assert (refused.name, refused.server, refused.phase) == ("delete.pod", "ops", "refused")
     assert json.loads(started.detail) == {"task": task}
     assert sandbox.read_outcomes(agent) == ["failed", "denied"]
+
+
+def test_sub_agent_cannot_call_a_tool_of_its_parent(sandbox: Sandbox) -> None:
+    sandbox.configure(sub_agents=[build_agent("helper", http_tools=[])])
+    delegate(sandbox, "helper", [[call("read")], "Done."])
+    sandbox.send()
+    assert (sandbox.ran, sandbox.turn.refused) == ([], {"unknown_tool": 1})
 
 
 def test_failed_call_is_no_refusal_and_stops_no_other(sandbox: Sandbox) -> None:
@@ -394,7 +403,8 @@ def test_each_step_is_saved_before_the_next_one(sandbox: Sandbox) -> None:
         main=[Reply(calls=[call("read")], after_text=look), Reply(["So ", "far"], after_text=look)]
     )
     sandbox.send()
-    assert saved == [["Go."], ["Go.", ""], ["Go.", "", "it", "So far"]]
+    steps = ["Go.", 'read {"task": "it"}', "it", "So far"]
+    assert saved == [steps[:1], steps[:2], steps]
 
 
 @pytest.mark.parametrize("error", [ENGINE_FAILED, asyncio.CancelledError()], ids=["failed", "canceled"])
@@ -477,7 +487,7 @@ def test_main_agents_compaction_applies_to_all_and_is_not_shown(sandbox: Sandbox
 @pytest.mark.parametrize(
     ("agent", "first", "second"), [("main", "helper", "other"), ("helper", "inner", "spare")]
 )
-def test_sub_agents_use_the_main_engine_and_share_time_only_on_python(
+def test_sub_agents_use_the_main_engine_and_run_in_parallel_only_on_python(
     sandbox: Sandbox, engine: str, agent: str, first: str, second: str
 ) -> None:
     sandbox.configure(engine=engine)
@@ -533,6 +543,10 @@ def test_startup_imports_the_validator_only_for_an_output_schema(
     sandbox.configure()
     sandbox.configure(output=OUTPUT)
     import_module.assert_called_once_with("kagent_runtime.output")
+
+
+def test_all_agents_share_their_mcp_sessions(sandbox: Sandbox) -> None:
+    sandbox.create_servers.assert_called_once()
 
 
 def test_engine_asks_for_the_skills_of_its_agents(sandbox: Sandbox) -> None:

@@ -84,6 +84,10 @@ GAINS = {
 NO_GAINS = {
     "ability that needs approval": (tool(), tool(DELETE, needs_approval=True)),
     "shell in its own sandbox": (tool(), tool(SANDBOXED_SHELL)),
+    "assumed shell in its own sandbox": (
+        tool(),
+        tool(SANDBOXED_SHELL._replace(assumptions=frozenset(["a guess"]))),
+    ),
     "another tool for the same requests": (tool(DELETE), tool(DELETE, name="remove")),
     "fewer objects": (tool(DELETE_MORE), tool(DELETE)),
     "one of all namespaces": (tool(DELETE._replace(namespace="*")), tool(DELETE)),
