@@ -15,7 +15,7 @@ import pytest
 from tests.git_repositories import commit_all, git
 from tests.render.agentplugin.platform import KEEPER
 from tests.render.agentplugin.platform import LOCK as PLATFORM_LOCK
-from tests.render.team import DEDICATED, MEMBER, edit
+from tests.render.team import DEDICATED, MEMBER, ZEROS, edit
 from tests.running import run, tree
 from tests.support import LINUX_ONLY, skip_or_fail
 
@@ -220,7 +220,16 @@ def test_path_that_was_missing_before_does_not_stop_a_removal(
 
 def test_placeholder_is_reported_beside_a_failed_agent(team: Path) -> None:
     edit(team / "lead.yaml", "name: aws", "name: gone")
-    assert ("error", "PlaceholderDigest", "harness.yaml") in findings(team, "check", "--strict")
+    edit(
+        team / "kagent-render.yaml",
+        "spec:\n",
+        f"spec:\n  images:\n    python: example.com/a@sha256:{ZEROS}\n",
+    )
+    found = findings(team, "check", "--strict")
+    assert {path for _, reason, path in found if reason == "PlaceholderDigest"} == {
+        "harness.yaml",
+        "kagent-render.yaml",
+    }
 
 
 @pytest.mark.parametrize(
