@@ -492,7 +492,7 @@ def test_sub_agents_use_the_main_engine_and_run_in_parallel_only_on_python(
 ) -> None:
     sandbox.configure(engine=engine)
     delegate(sandbox, agent, [[call(first), call(second)], "Done."])
-    replies: list[Any] = [[call("read")], "Done."]
+    replies: Script = [[call("read")], "Done."]
     sandbox.script(**{first: replies, second: replies})
     sandbox.send()
     assert {caller.engine for caller in sandbox.callers} == {engine}
