@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from kagent_review.access import evaluation
+from kagent_review.access import project_settings
 from kagent_review.access.hidden import list_hidden_runs
 from kagent_review.diff import compiled
 from kagent_review.diff.skill_files import compare_skill_files
@@ -97,7 +97,7 @@ def test_shared_skill_is_examined_once(fleet: Fleet) -> None:
     fleet.patch("prod", "Agent/.*", "/spec/template/inline/skills", [{"name": "refunds", "source": source}])
     with (
         patch.object(compiled, "compare_skill_files", wraps=compare_skill_files) as compare,
-        patch.object(evaluation, "list_hidden_runs", wraps=list_hidden_runs) as search,
+        patch.object(project_settings, "list_hidden_runs", wraps=list_hidden_runs) as search,
     ):
         assert review(fleet).count("14 days") == 1
     assert (compare.call_count, search.call_count) == (1, 1)
