@@ -159,8 +159,7 @@ def load_variables(post_build: Mapping[str, Any], find: Callable[[str, str], Doc
             (variables.optional if get_field(reference, "optional") else variables.unknown).append(label)
             variables.overridable = dict.fromkeys(variables.values, label)
             continue
-        data = {**as_mapping(source.value.get("data")), **as_mapping(source.value.get("stringData"))}
-        for key, value in data.items():
+        for key, value in read_entries(source).items():
             if kind == "Secret" or str(value).startswith("ENC["):  # SOPS can also encrypt a ConfigMap.
                 variables.define(key, _mark(f"the variable `{key}` has a secret value in {label}", key))
             else:
@@ -170,6 +169,11 @@ def load_variables(post_build: Mapping[str, Any], find: Callable[[str, str], Doc
             key, value if isinstance(value, str) else _mark(f"the variable `{key}` is not a string", key)
         )
     return variables
+
+
+def read_entries(source: Document) -> dict[str, Any]:
+    """Return the entries of a ConfigMap or Secret, including those under `stringData`."""
+    return {**as_mapping(source.value.get("data")), **as_mapping(source.value.get("stringData"))}
 
 
 def list_variables(text: str) -> set[str]:

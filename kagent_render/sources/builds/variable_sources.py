@@ -25,6 +25,7 @@ from kagent_render.manifests.paths import parent_paths
 from kagent_render.sources.builds.built import BuildError
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.output import BuildOutputReader
+from kagent_render.sources.builds.substitution import read_entries
 
 
 @dataclass
@@ -64,7 +65,7 @@ class VariableSources:
         highest = max(closeness for closeness, _ in copies)
         chosen, *rivals = [document for closeness, document in copies if closeness == highest]
         for rival in rivals:
-            differs = rival.value.get("data") != chosen.value.get("data")
+            differs = read_entries(rival) != read_entries(chosen)
             if differs and self.output.may_have_variables(self.candidate.plan):
                 raise BuildError.at(
                     self.finder.position(self.candidate),

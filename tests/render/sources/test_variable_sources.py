@@ -125,6 +125,16 @@ def test_equally_close_copies_must_agree(models: tuple[str, ...]) -> None:
     assert (sources.inputs, sources.chosen_files) == (set(files), [])
 
 
+@pytest.mark.parametrize("field", ["data", "stringData"])
+def test_equally_close_secrets_must_define_the_same_variables(field: str) -> None:
+    files = {}
+    for key in ("MODEL", "REGION"):
+        secret = build_manifest("v1", "Secret", "settings", namespace=None)
+        files[f"copies/{key}.yaml"] = secret | {field: {key: "c21hbGw="}}
+    with pytest.raises(BuildError, match="defined differently"):
+        open_sources(files).find("Secret", "settings")
+
+
 @pytest.mark.parametrize(
     "files",
     [
