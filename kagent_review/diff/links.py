@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import re
+import textwrap
 from importlib.resources import files
 from typing import Final
 
@@ -35,11 +36,30 @@ def suggest_explanation(rule: str) -> str:
     return f"To learn what a rule means, run `kagent-render diff --explain {rule}`"
 
 
-def explain_rule(rule: str) -> str:
-    """Return a rule's section of `RULES_PAGE`, of which `make golden` puts a copy into the package."""
+def explain_rule(rule: str, width: int | None = None) -> str:
+    """Return a rule's section of `RULES_PAGE`, of which `make golden` puts a copy into the package.
+
+    With a `width` in columns, its paragraphs are wrapped to fit. The examples always keep their lines.
+    """
     page = files("kagent_review.diff").joinpath("risk.txt").read_text(encoding="utf-8")
     section = page.partition(f"\n## {rule}\n")[2].partition("\n## ")[0]
     # A terminal has no use for links to other pages, or for Markdown's fences and emphasis.
     section = re.sub(r"\[([^\[\]]+)\]\(\S+?\)", r"\1", section)
     section = re.sub(r"@@ (\w+) @@", r"\1:", section)
-    return re.sub(r"```\w*\n|\*\*", "", section).strip()
+    # Between the fences, prose and examples alternate.
+    parts = re.split(r"```\w*\n", section.replace("**", ""))
+    if width:
+        parts[::2] = [_wrap_prose(prose, width) for prose in parts[::2]]
+    return "".join(parts).strip()
+
+
+def _wrap_prose(prose: str, width: int) -> str:
+    """Wrap Markdown paragraphs and list items again, for another width than that of their source."""
+    # A line continues the one before it, unless either is empty or it starts a list item.
+    joined = re.sub(r"(?<=\S)\n(?!- ) *(?=\S)", " ", prose)
+    wrapper = textwrap.TextWrapper(width, break_long_words=False, break_on_hyphens=False)
+    paragraphs = []
+    for paragraph in joined.split("\n"):
+        wrapper.subsequent_indent = "  " if paragraph.startswith("- ") else ""
+        paragraphs.append(wrapper.fill(paragraph))
+    return "\n".join(paragraphs)

@@ -214,7 +214,7 @@ def test_each_change_is_logged_once(tmp_path: Path, caplog: pytest.LogCaptureFix
     assert _take_log(caplog, commit) == [
         loaded,
         *["DEBUG serving new revision"] * 3,
-        "INFO all agents are up to date",
+        "INFO all agents are up to date with their committed locks",
     ]
     commit = upstream.commit({**edition(1), **BROKEN})
     running.refresh().refresh()

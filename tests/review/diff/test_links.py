@@ -1,5 +1,6 @@
 """A review links to its rules only if it knows where they are."""
 
+import re
 from importlib.resources import files
 from pathlib import Path
 
@@ -34,6 +35,23 @@ def test_link_needs_a_known_address(tmp_path: Path, output: str, source: str) ->
 def test_each_rule_is_explained_outside_any_repository(tmp_path: Path, rule: str) -> None:
     result = run("diff", "--explain", rule, cwd=tmp_path)
     assert (result.status, result.out.count("What to do:"), ".md" in result.out) == (0, 1, False)
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_explanation_fits_the_terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rule: str) -> None:
+    piped = run("diff", "--explain", rule, cwd=tmp_path).out
+    monkeypatch.setattr("kagent_review.cli.diff.measure_terminal", lambda _stream: 80)
+    shown = run("diff", "--explain", rule, cwd=tmp_path).out
+    assert shown.split() == piped.split()
+    assert shown.count("\n- ") == piped.count("\n- ")
+
+    # The examples keep their lines, however long those are.
+    examples = re.findall(r"^(?:Fails|Passes):\n(?:.+\n)+", piped, re.MULTILINE)
+    assert examples
+    for example in examples:
+        assert example in shown
+        shown = shown.replace(example, "")
+    assert max(map(len, shown.splitlines())) <= 80
 
 
 def test_packaged_explanations_are_those_of_the_documentation() -> None:
