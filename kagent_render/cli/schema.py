@@ -56,7 +56,7 @@ def command(kind: str | None, write: Path | None, check: Path | None) -> None:
         click.echo("\n".join(f"wrote {path}" for path in changed) or "✓ the schemas are current", err=True)
     elif kind in _COMMANDS:
         schemas = read_first_value(
-            resources.files("kagent_review.diff").joinpath("schemas.yaml").read_bytes()
+            resources.files("kagent_render.review.report").joinpath("schemas.yaml").read_bytes()
         )
         click.echo(_format_json(schemas[kind]), nl=False)
     elif check is None:

@@ -57,7 +57,7 @@ def _forbidden_modules() -> set[str]:
         "contracts"
     ]
     contract = next(item for item in contracts if item["name"].startswith("The service reads formats"))
-    return {*contract["forbidden_modules"], "kagent_local", "kagent_review"}
+    return {*contract["forbidden_modules"], "kagent_local"}
 
 
 def _script(request: ModelRequest) -> Reply:

@@ -9,14 +9,14 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
-
-from kagent_render.manifests.toolpins import Ability
 from kagent_review.access.grants import Baseline, Grant
 from kagent_review.access.powers import Power, named_extent
 from kagent_review.access.profiles import SANDBOXED_SHELL, Profile, ProjectSettings, Tool, ToolPower
 from kagent_review.access.rbac import EVERYTHING, BoundRole, Permissions, parse_permissions
 from kagent_review.access.rules.ability import grant_ability, list_grants
 from kagent_review.access.steps import Step
+
+from kagent_render.manifests.toolpins import Ability
 
 ORIGIN = Step("agent shop/helper")
 ROLE_IN_GIT = BoundRole("shop", EVERYTHING, binding=Mock())

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 import yaml
+from kagent_review.access.catalog import Entry, ToolEffect, configure, load_catalog
 from pydantic import ValidationError
 
 from kagent_render.manifests.annotations import ABILITIES_ANNOTATION
-from kagent_review.access.catalog import Entry, ToolEffect, configure, load_catalog
 from tests.review.access.abilities import abilities
 from tests.review.access.objects import (
     ADMIN,

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 import yaml
-
 from kagent_review.inventory.cluster import (
     BUILT_IN_RESOURCES,
     CUSTOM_GROUPS,
     RENDERED_GROUP,
     RENDERED_RESOURCES,
 )
+
 from tests.cluster.definitions import upstream
 from tests.control_plane import ControlPlane
 from tests.review.access.objects import (

@@ -7,13 +7,13 @@ a single version, so they also notice one that is missing beside others, or that
 from typing import Any
 
 import pytest
-
-from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_review.access.evaluation import evaluate
 from kagent_review.access.grants import Grant
 from kagent_review.access.profiles import HarnessRuntime, Profile
 from kagent_review.access.rules.credential import list_grants
 from kagent_review.inventory.view import open_view
+
+from kagent_render.pipeline.options import RunOptions, no_progress
 from tests.review.access.objects import Json, agent, calls, manifest, model, server, uses, workload
 from tests.review.access.scenarios import (
     V1,

@@ -5,8 +5,8 @@ import re
 
 import pytest
 import yaml
-
 from kagent_review.inventory.cluster import Kubectl, read_dump
+
 from tests.review.access.objects import Json, model, to_yaml
 from tests.review.inventory.repository import Repository
 from tests.running import run

@@ -4,11 +4,11 @@ import re
 from pathlib import Path
 
 import pytest
-
-from kagent_render.pipeline.options import RunOptions, no_progress
 from kagent_review.access.comparison import compare_access
 from kagent_review.access.evaluation import Access, evaluate
 from kagent_review.inventory.view import open_view
+
+from kagent_render.pipeline.options import RunOptions, no_progress
 from tests.review.access.objects import Json
 from tests.review.access.scenarios import BASE, GAINS, ROUTINE
 from tests.review.inventory.repository import Repository, application, building_everything

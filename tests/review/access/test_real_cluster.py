@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
-
 from kagent_review.access.catalog import configure, load_catalog
 from kagent_review.access.rbac import Permission, Rbac
+
 from tests.control_plane import ControlPlane
 from tests.npm import npm_install
 from tests.review.access.objects import (

@@ -3,8 +3,8 @@
 from typing import Any
 
 import pytest
-
 from kagent_review.inventory.links.routes import Route, Routes
+
 from tests.review.access.objects import Json, manifest, parse, workload
 
 TOOLHIVE = "toolhive.stacklok.dev/v1beta1"

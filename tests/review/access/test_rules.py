@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 import yaml
-
 from kagent_review.access.grants import Baseline, Grant, Wording
 from kagent_review.access.rbac import EVERYTHING, Rbac
 from kagent_review.access.rules.table import RULES
 from kagent_review.access.steps import MAY_NOT_BE_DEPLOYED, Restriction, Step
+
 from tests.render.artifacts.archive.archives import ordinary_zip
 from tests.review.access.objects import (
     ADMIN,

@@ -10,8 +10,8 @@ import sys
 from pathlib import Path
 
 import pytest
-
 from kagent_review.access.rules.table import RULES
+
 from tests.git_repositories import commit_all, git
 from tests.render.team import LOCK, edit
 from tests.review.cli.gated import add_tool, copy_example

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_review.cli.graph import FORMATS
+from kagent_render.cli.graph import FORMATS
 from tests.git_repositories import git
 from tests.render.agentplugin.platform import AGENT_FILES
 from tests.render.team import edit

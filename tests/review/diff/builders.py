@@ -7,9 +7,10 @@ from dataclasses import replace
 
 from kagent_review.access.findings import Fact
 from kagent_review.access.steps import Step
-from kagent_review.diff.changes import Change, ChangeKind, EditedItem, Patch
 from kagent_review.diff.edits import compare_values
-from kagent_review.diff.model import (
+
+from kagent_render.review.changes import Change, ChangeKind, EditedItem, Patch
+from kagent_render.review.model import (
     LockState,
     Review,
     SideRef,

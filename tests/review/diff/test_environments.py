@@ -5,11 +5,11 @@ from pathlib import Path
 from unittest.mock import patch
 
 import pytest
-
 from kagent_review.access import project_settings
 from kagent_review.access.hidden import list_hidden_runs
 from kagent_review.diff import compiled
-from kagent_review.diff.skill_files import compare_skill_files
+
+from kagent_render.review.skill_files import compare_skill_files
 from tests.review.access.objects import manifest
 from tests.review.cli.review_repository import cache_skill
 from tests.review.diff.fleet import AGENTS, ENVIRONMENTS, SKILL, V1, Fleet, agent, server, uses

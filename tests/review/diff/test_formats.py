@@ -9,10 +9,10 @@ from html.parser import HTMLParser
 import pytest
 
 from kagent_render.common.diagnostics.text import Style
-from kagent_review.diff.markdown import code_block, code_span, format_markdown, utf16_length
-from kagent_review.diff.page import format_html
-from kagent_review.diff.serialization import review_to_json
-from kagent_review.diff.text import format_text
+from kagent_render.review.report.markdown import code_block, code_span, format_markdown, utf16_length
+from kagent_render.review.report.page import format_html
+from kagent_render.review.report.serialization import review_to_json
+from kagent_render.review.report.text import format_text
 from tests.review.diff.builders import HOSTILE, edited, hostile_review, large_review, review
 
 LIMIT = 65_536

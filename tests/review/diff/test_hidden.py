@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from kagent_review.diff.edits import compare_values
 
 from kagent_render.manifests.redaction.display import HIDDEN
-from kagent_review.diff.edits import compare_values
 from tests.git_repositories import commit_all
 from tests.review.inventory.repository import AGENTS, OLD_AGENTS, Repository, config
 from tests.running import run, tree

@@ -5,9 +5,9 @@ from importlib.resources import files
 from pathlib import Path
 
 import pytest
-
 from kagent_review.access.rules.table import RULES
-from kagent_review.diff.links import RULES_PAGE
+
+from kagent_render.review.report.links import RULES_PAGE
 from tests.review.cli.gated import add_tool, copy_example
 from tests.running import run
 
@@ -40,7 +40,7 @@ def test_each_rule_is_explained_outside_any_repository(tmp_path: Path, rule: str
 @pytest.mark.parametrize("rule", RULES)
 def test_explanation_fits_the_terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rule: str) -> None:
     piped = run("diff", "--explain", rule, cwd=tmp_path).out
-    monkeypatch.setattr("kagent_review.cli.diff.measure_terminal", lambda _stream: 80)
+    monkeypatch.setattr("kagent_render.cli.diff.measure_terminal", lambda _stream: 80)
     shown = run("diff", "--explain", rule, cwd=tmp_path).out
     assert shown.split() == piped.split()
     assert shown.count("\n- ") == piped.count("\n- ")

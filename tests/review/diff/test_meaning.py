@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from kagent_review.diff.edits import compare_values
 
 from kagent_render.manifests.redaction.display import HIDDEN
-from kagent_review.diff.edits import compare_values
 from tests.git_repositories import git
 from tests.review.diff.kmcp import kmcp
 from tests.review.diff.v0_agents import READ, Files, calls, changes, clerk, pod, repo, review

@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import pytest
+from kagent_review.diff.locks import classify_lock
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_review.diff.changes import ChangeKind, Effect
-from kagent_review.diff.locks import classify_lock
-from kagent_review.diff.model import (
+from kagent_render.review.changes import ChangeKind, Effect
+from kagent_render.review.model import (
     LockState,
     Review,
     SubjectType,
     make_subject,
 )
-from kagent_review.diff.verdict import format_verdict
+from kagent_render.review.report.verdict import format_verdict
 from tests.review.diff.builders import BASE, HEAD, PAIR, edited, review, side, subject
 
 

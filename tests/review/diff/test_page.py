@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kagent_review.diff.page import format_html
+from kagent_render.review.report.page import format_html
 from tests.browser import browser, open_file, open_html
 from tests.review.cli.review_repository import edit_everything, write_base
 from tests.review.diff.builders import HOSTILE, hostile_review, review

@@ -10,9 +10,9 @@ from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from kagent_render.manifests.packages.package import Package, PackageFile
-from kagent_review.diff.changes import ChangeKind
-from kagent_review.diff.skill_files import MAX_TEXT_FILE_BYTES, compare_skill_files
-from kagent_review.diff.textdiff import unified_diff
+from kagent_render.review.changes import ChangeKind
+from kagent_render.review.skill_files import MAX_TEXT_FILE_BYTES, compare_skill_files
+from kagent_render.review.textdiff import unified_diff
 
 _RANGE = re.compile(r"@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")
 _TEXTS = st.lists(st.sampled_from(["a", "b", "", "@@ -1 +1 @@", "-x", "+y"]), max_size=30).map("\n".join)
@@ -108,7 +108,7 @@ def test_worst_case_input_limits_quadratic_work(monkeypatch: pytest.MonkeyPatch)
         assert comparisons < 100_000_000
         return SequenceMatcher(None, old, new)
 
-    monkeypatch.setattr("kagent_review.diff.textdiff.SequenceMatcher", count)
+    monkeypatch.setattr("kagent_render.review.textdiff.SequenceMatcher", count)
     unified_diff("\n".join(map(str, range(50_000))), "\n".join(map(str, range(50_000, 0, -1))))
     unified_diff("\n".join(["a", "b"] * 100_000), "\n".join(["b", "a", "c"] * 100_000))
     unified_diff("\n".join(["a"] * 999), "\n".join(["b", "a"] * 500))

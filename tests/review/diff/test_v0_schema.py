@@ -10,10 +10,10 @@ from unittest.mock import Mock
 
 import pytest
 import yaml
+from kagent_review.diff.objects import Copy, ObjectComparer
 
 from kagent_render.manifests.objects import read_objects
 from kagent_render.manifests.v0 import AGENT_SHAPE
-from kagent_review.diff.objects import Copy, ObjectComparer
 from tests.support import upstream_crd
 
 pytestmark = pytest.mark.oracle

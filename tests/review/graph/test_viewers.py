@@ -10,7 +10,7 @@ import pytest
 from playwright.sync_api import Browser, Page
 
 from kagent_render.common.diagnostics.text import printable
-from kagent_review.graph.diagram import SHAPES, Arrow, Diagram, format_dot, format_mermaid
+from kagent_render.review.graph.diagram import SHAPES, Arrow, Diagram, format_dot, format_mermaid
 from tests.browser import browser as started
 from tests.browser import open_html
 from tests.review.graph.mermaid_library import mermaid_library

@@ -10,8 +10,8 @@ from typing import Any
 from unittest.mock import patch as replace_attribute
 
 import yaml
-
 from kagent_review.inventory.reasons import BuildReason
+
 from tests.git_repositories import git
 from tests.running import Run, run, tree
 from tests.support import REPOSITORY

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from kagent_review.inventory import charts
+from kagent_review.inventory.blobs import ParsedBlob
+from kagent_review.inventory.kinds.base import describes_agents
 
 from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.packages.oci_errors import OciError
 from kagent_render.sources.builds import programs
 from kagent_render.sources.builds.releases import RemoteChart
-from kagent_review.inventory import charts
-from kagent_review.inventory.blobs import ParsedBlob
-from kagent_review.inventory.kinds.base import describes_agents
 from tests.review.inventory.charts import application, resource, with_flux
 from tests.review.inventory.covered import CLERK, PROMPT, RELEASE_TF, client, edit
 from tests.review.inventory.repository import Repository, flux

@@ -1,7 +1,6 @@
 """Test the allowlist that proves Helm templates to be independent of the cluster."""
 
 import pytest
-
 from kagent_review.inventory.helm_templates import is_cluster_independent
 
 HELPERS = b'{{ define "name" }}{{ .Release.Name }}{{ end }}{{ define "dump" }}{{ toYaml . }}{{ end }}'

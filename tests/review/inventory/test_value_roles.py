@@ -6,8 +6,8 @@ from pathlib import Path
 from unittest.mock import patch
 
 import pytest
-
 from kagent_review.inventory.value_roles import find_value_roles
+
 from tests.review.access.objects import (
     Json,
     agent,

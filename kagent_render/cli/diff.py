@@ -1,0 +1,214 @@
+"""The `diff` command, which prints the review of a change and turns it into an exit code.
+
+The options choose one of three comparisons: two revisions (`diff/diff.py`), the staged files in a Git hook
+(`hook.py`), or Git with a cluster (`diff/cluster.py`). Each returns a `Review`. That goes to standard output
+and diagnostics go to standard error, so CI can post the output as a comment without filtering it.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import sys
+from pathlib import Path
+
+import click
+
+from kagent_render.cli.options import (
+    CliOptions,
+    charts_option,
+    cluster_options,
+    offline_option,
+    shared_options,
+    staged_option,
+)
+from kagent_render.cli.progress import show_progress
+from kagent_render.cli.report import format_json, print_diagnostics
+from kagent_render.common.console import Command, ExitCode, path_option, print_message, use_color
+from kagent_render.common.diagnostics.model import serialize_diagnostic
+from kagent_render.common.diagnostics.text import Style, escape_log_commands, measure_terminal, printable
+from kagent_render.common.errors import RenderError
+from kagent_render.common.values import group_by
+from kagent_render.pipeline.ignored import check_filtered_files
+from kagent_render.pipeline.results import ProjectReport, exit_code_for
+from kagent_render.review.cluster import diff_cluster
+from kagent_render.review.diff import diff_revisions
+from kagent_render.review.hook import diff_staged
+from kagent_render.review.locks.rules import RULES
+from kagent_render.review.model import Review
+from kagent_render.review.report.annotations import format_annotations
+from kagent_render.review.report.links import explain_rule
+from kagent_render.review.report.markdown import format_markdown
+from kagent_render.review.report.messages import drop_repeated
+from kagent_render.review.report.serialization import review_to_json
+from kagent_render.review.report.text import format_text
+from kagent_render.sources.git.repository import RepositoryError, find_work_tree_root, resolve_commit_id
+
+FORMATS = ("text", "json", "markdown", "html", "github")
+
+
+def _parse_gate(_context: click.Context, _option: click.Parameter, text: str | None) -> set[str]:
+    """Return the names in `--fail-on`. `risk` includes every rule."""
+    names = set() if text is None else {name.strip() for name in text.split(",")}
+    gates = names & {"risk"}
+    if unknown := names.difference(gates, RULES):
+        raise click.BadParameter(
+            f"{min(unknown)!r} is not a rule. Use risk, or a list of: {', '.join(RULES)}"
+        )
+    return names.union(RULES) if gates else names
+
+
+def _explain(context: click.Context, _option: click.Parameter, rule: str | None) -> None:
+    if rule and not context.resilient_parsing:
+        click.echo(explain_rule(rule, measure_terminal(sys.stdout)))
+        context.exit()
+
+
+@click.command(cls=Command)
+@click.argument("base", required=False, metavar="[BASE]")
+@click.argument("head", required=False, metavar="[HEAD]")
+@click.option(
+    "--exit-code", is_flag=True, help="Exit with 1 if anything changed, even if the change is harmless."
+)
+@click.option(
+    "--fail-on",
+    metavar="RULES",
+    callback=_parse_gate,
+    help="Which changes make the command exit with 1. `risk` fails if any risk rule finds something,"
+    " and is the best choice to start with. A list such as `ability,exposure` fails only for those"
+    " rules.",
+)
+@click.option(
+    "--explain",
+    metavar="RULE",
+    type=click.Choice(list(RULES)),
+    callback=_explain,
+    expose_value=False,
+    help="Explain a rule that a review names in brackets, such as `ability`, and exit.",
+)
+@shared_options(path_option, staged_option, cluster_options, offline_option, charts_option, formats=FORMATS)
+def command(
+    options: CliOptions,
+    base: str | None,
+    head: str | None,
+    exit_code: bool,
+    fail_on: set[str],
+) -> None:
+    """Review what a change does to agents.
+
+    The command compares two versions of the repository, BASE and HEAD. It prints a block for each edited
+    object, with its edited fields, the agents that it affects, and the consequences. A line that begins with
+    `!` is a risk: the change allows something new, such as reading Secrets without approval.
+
+    \b
+    To compare:
+      diff               the last commit with the working tree
+      diff --staged      the last commit with the staged files
+      diff main          the commit where you left main with the working tree
+      diff main...       the commit where you left main with the last commit
+      diff main topic    main with topic
+      diff --cluster     Git with a cluster, to find revisions and access that are not in Git
+
+    If the last argument is a directory and not a Git revision, it is treated as `--path`. With `--fail-on` or
+    `--exit-code`, write it as `./DIRECTORY`.
+
+    A risk does not affect the exit code unless you pass `--exit-code` or `--fail-on`, as in `kagent-render
+    diff main --fail-on risk`. The command also fails if it reports an error in HEAD, such as an invalid
+    manifest.
+    """
+    # If CI failed to fetch `main`, a pull request must not pass by adding a directory of that name.
+    is_gate = bool(fail_on or exit_code)
+    if options.path == Path() and (directory := _parse_directory(head or base, must_be_explicit=is_gate)):
+        options = dataclasses.replace(options, path=directory)
+        base, head = (base if head else None), None
+    review = _compare(options, base, head)
+    review = dataclasses.replace(review, is_verbose=options.verbose)
+    _print_review(review, options, fail_on)
+    failed = _fails_gate(review, fail_on) or (exit_code and review.differs)
+    sys.exit(max(exit_code_for(review.head_errors), ExitCode.FINDINGS if failed else ExitCode.CLEAN))
+
+
+def _compare(
+    options: CliOptions,
+    base: str | None,
+    head: str | None,
+) -> Review:
+    if options.reads_cluster and head:
+        raise click.UsageError("`--cluster` cannot be used with HEAD")
+    if head is None and not options.staged and (repository := find_work_tree_root(options.path)):
+        for warning in check_filtered_files(repository):
+            print_message("warning", escape_log_commands(warning.message), warning.hint)
+    with show_progress(options) as progress:
+        if options.reads_cluster:
+            return diff_cluster(base, options.context, options, progress)
+        if options.staged and base is None:
+            return diff_staged(options, progress)
+        return diff_revisions(base, head, options, progress)
+
+
+def _fails_gate(review: Review, fail_on: set[str]) -> bool:
+    """Return whether `--fail-on` fails, and name the broken rules that it leaves out."""
+    broken = {finding.rule for finding in review.findings}
+    if fail_on and broken - fail_on:
+        ignored = ", ".join(sorted(broken - fail_on))
+        click.echo(f"note: these rules found risks, but are not in `--fail-on`: {ignored}", err=True)
+    return bool(broken & fail_on)
+
+
+def _parse_directory(argument: str | None, *, must_be_explicit: bool) -> Path | None:
+    """Return the directory that an argument names, or None if it is a Git revision."""
+    if not argument or not _names_directory(argument):
+        return None
+    if must_be_explicit and not (argument == "." or argument.startswith(("./", "../", "/"))):
+        name = printable(argument)
+        raise RenderError(f"`{name}` is not a Git revision", f"to select the directory, write `./{name}`")
+    return Path(argument)
+
+
+def _names_directory(argument: str) -> bool:
+    """Return whether an argument is a directory and not also a Git revision."""
+    if not Path(argument).is_dir():
+        return False
+    try:
+        resolve_commit_id(Path.cwd(), argument)
+    except RepositoryError:
+        return True
+    return False
+
+
+def _print_json(review: Review) -> None:
+    diagnostics = [
+        {"side": group.side.name, "root": group.project.repo_path or ".", **serialize_diagnostic(error)}
+        for group in review.errors
+        for error in group.errors
+    ]
+    click.echo(format_json({**review_to_json(review), "diagnostics": diagnostics}))
+
+
+def _print_errors(review: Review, options: CliOptions) -> None:
+    for side, groups in group_by(review.errors, lambda group: group.side).items():
+        reports = [
+            ProjectReport(group.project, group.errors, compilation=group.compilation) for group in groups
+        ]
+        for report in drop_repeated(reports):
+            click.echo(f"in {printable(str(side))}:", err=True)
+            print_diagnostics(report, options)
+
+
+def _print_review(review: Review, options: CliOptions, fail_on: set[str]) -> None:
+    if options.format == "json":
+        _print_json(review)
+        return
+    _print_errors(review, options)
+    if options.format == "text":
+        color = use_color(options.color_mode, sys.stdout)
+        click.echo("\n".join(format_text(review, Style(color))), color=color)
+    elif options.format == "github":
+        click.echo(
+            "".join(f"{command}\n" for command in format_annotations(review, fail_on or RULES)), nl=False
+        )
+    elif options.format == "markdown":
+        click.echo(format_markdown(review, options.max_size), nl=False)
+    else:
+        from kagent_render.review.report.page import format_html  # jinja2 is slow to import
+
+        click.echo(format_html(review), nl=False)

@@ -1,0 +1,75 @@
+"""Choose what `diff --staged` compares when it runs as a Git hook.
+
+pre-commit runs the same command at every stage, and names a range of commits in the environment.
+See https://pre-commit.com/#pre-push.
+
+Merges need care. A developer who merges `main` into a branch stages every risk that was accepted on `main` in
+the meantime, and the hook must not fail on those. So we also compare the result with each merged commit, and
+keep only the risks that none of the parents had.
+"""
+
+from __future__ import annotations
+
+import os
+from dataclasses import replace
+from pathlib import Path
+
+import click
+
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.projects import EMPTY_TREE
+from kagent_render.review.diff import diff_revisions
+from kagent_render.review.model import Review
+from kagent_render.sources.git.command import GitRunner
+from kagent_render.sources.git.repository import find_work_tree_root, read_commit_ids
+
+
+def diff_staged(options: RunOptions, progress: Progress) -> Review:
+    """Review the range that pre-commit names, or else the index, without the findings that a merge brings.
+
+    Raises:
+        RenderError: A revision does not exist.
+    """
+    git = GitRunner(find_work_tree_root(options.path) or Path())
+    base, head = os.environ.get("PRE_COMMIT_FROM_REF"), os.environ.get("PRE_COMMIT_TO_REF")
+    merged: list[str] = []
+    if pushed := os.environ.get("PRE_COMMIT_LOCAL_BRANCH"):
+        # A push replaces the remote's commit, even if it is forced. The first push has no range.
+        merged = _list_published_parents(git, base, head) if base and head else []
+        base, head = base or EMPTY_TREE, head or pushed
+    elif base and head:
+        # As pre-commit does, start from the merge base unless a shallow clone lacks it.
+        base = git.run("merge-base", "--end-of-options", base, head, accept=None).text or base
+    else:
+        # During `pre-merge-commit`, Git has not written MERGE_HEAD yet, but sets GITHEAD_<commit>.
+        merged = [name.removeprefix("GITHEAD_") for name in os.environ if name.startswith("GITHEAD_")]
+        merged += read_commit_ids(git.repository, "MERGE_HEAD")
+    options = replace(options, staged=head is None)
+    review = diff_revisions(base, head, options, progress, use_fork_point=False)
+    for parent in merged:
+        if review.is_risky:
+            click.echo(f"note: risks that {parent[:12]} already had are left out", err=True)
+            other = diff_revisions(parent, head, options, progress, use_fork_point=False)
+            review = _keep_common_findings(review, other) if other.is_risky else other
+    return review
+
+
+def _list_published_parents(git: GitRunner, base: str, head: str) -> list[str]:
+    """List the remote's commits that a push brings in, as after merging `main` or rebasing onto it."""
+    remote = f"--remotes={os.environ.get('PRE_COMMIT_REMOTE_NAME')}"
+    pushed = set(git.run("rev-list", f"{base}..{head}", "--").text.split())
+    unpublished = set(git.run("rev-list", head, "--not", base, remote, "--").text.split())
+    is_forced = bool(git.run("rev-list", "--max-count=1", f"{head}..{base}", "--").text)
+    brought = set()
+    for line in git.run("rev-list", "--parents", f"{base}..{head}", "--").text.splitlines():
+        commit, *parents = line.split()
+        if commit in unpublished:
+            # A rebase has the other branch as its first parent.
+            brought.update(parents if is_forced else parents[1:])
+    return sorted(brought & (pushed - unpublished))
+
+
+def _keep_common_findings(review: Review, other: Review) -> Review:
+    """Keep the findings that grant something which neither parent of a merge had."""
+    new_to_other = {finding.id for finding in other.findings}
+    return replace(review, findings=[found for found in review.findings if found.id in new_to_other])

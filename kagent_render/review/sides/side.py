@@ -1,0 +1,26 @@
+"""Hold one of the two versions that a review compares."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from kagent_render.pipeline.options import RunOptions
+from kagent_render.review.locks.agent import LockedAgent
+from kagent_render.review.model import SideRef
+from kagent_render.review.sides.deployed import DeployedFiles
+from kagent_render.review.sides.snapshot import ProjectSnapshot
+
+
+@dataclass(eq=False)
+class Side:
+    """One version of a repository, with its compiled projects by their paths."""
+
+    ref: SideRef
+    options: RunOptions
+    files: DeployedFiles
+    projects: dict[str, ProjectSnapshot] = field(default_factory=dict)
+
+    @property
+    def agents(self) -> list[LockedAgent]:
+        """The agents of all projects."""
+        return [agent for project in self.projects.values() for agent in project.agents]

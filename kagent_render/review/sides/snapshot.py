@@ -1,0 +1,131 @@
+"""Compile one version of a project in memory, and check whether its committed output is up to date.
+
+A review compares manifests, but a cluster runs the rendered output. If an author edits a prompt and forgets
+to run `kagent-render render`, the two disagree, and the reviewer must be told. So `load_snapshot` does the
+work of `kagent-render check`, and keeps its errors.
+
+Errors in a project become part of its snapshot instead of being raised, so that the rest can be reviewed.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+
+from kagent_render.common.diagnostics.model import (
+    AgentNames,
+    Diagnostic,
+    PairRef,
+    deduplicate,
+)
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.prepare import PairOutcome
+from kagent_render.manifests.config import config_path
+from kagent_render.manifests.hub import ArtifactSource
+from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.packages.package import LockedContent
+from kagent_render.pipeline.check import assume_rendered, plan_and_compare
+from kagent_render.pipeline.compile import compile_project
+from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.preparation import Preparation
+from kagent_render.pipeline.projects import OpenedProject, open_output, translate_output_errors
+from kagent_render.pipeline.results import Compilation
+from kagent_render.review.locks.agent import LockedAgent, ObjectKey
+
+
+@dataclass(frozen=True, eq=False)
+class ProjectSnapshot:
+    """A compiled project in the old or the new version.
+
+    Attributes:
+        committed: Its agents, if they were read from the output and not compiled.
+        compilation: The compiler's result, or None if the configuration is invalid.
+        sources_only: Whether the output is stored elsewhere, and so was assumed to be up to date.
+        failed_downloads: Why each changed artifact could not be downloaded.
+    """
+
+    opened: OpenedProject
+    diagnostics: Sequence[Diagnostic] = ()
+    compilation: Compilation | None = None
+    committed: Sequence[LockedAgent] = ()
+    sources_only: bool = False
+    failed_downloads: Mapping[ArtifactSource, ArtifactError] = field(default_factory=dict)
+
+    @property
+    def documents(self) -> Sequence[Document]:
+        """The objects that the project compiles."""
+        return self.preparation.documents if self.preparation else ()
+
+    @property
+    def outcomes(self) -> Sequence[PairOutcome]:
+        """The compiler's result for each agent."""
+        return self.preparation.pairs if self.preparation else ()
+
+    @cached_property
+    def locked_packages(self) -> dict[ArtifactSource, LockedContent]:
+        """The skills and plugins that were not downloaded, so that we know them only from the output."""
+        packages = self.preparation.packages if self.preparation else {}
+        return {source: content for source, content in packages.items() if isinstance(content, LockedContent)}
+
+    @cached_property
+    def agents(self) -> list[LockedAgent]:
+        """The agents that have a lock."""
+        if self.compilation is None:
+            return list(self.committed)
+        path, checkout = self.opened.repo_path, self.opened.checkout
+        positions: dict[str | None, dict[ObjectKey, tuple[str, int]]] = {}
+        for document in self.documents:
+            at, key = document.position(("kind",)), (document.ref.kind, document.ref.name or "")
+            known = positions.setdefault(
+                document.ref.namespace, {("RenderConfig", ""): (config_path(path), 1)}
+            )
+            known[key] = checkout.to_repository(at.path), at.line
+        used = [
+            skill for each in self.outcomes if each.attempted for _, skill in each.attempted.list_skills()
+        ]
+        skills = {skill.digest: skill.content.skill for skill in used if skill.content}
+        results = self.compilation.agents
+        names = AgentNames(each.ref for each in results if isinstance(each.ref, PairRef))
+        return [
+            LockedAgent(path, ref, names.format(ref), lock, positions.get(ref.namespace, {}), skills, files)
+            for ref, lock, files in ((each.ref, each.lock, each.files) for each in results)
+            if lock
+        ]
+
+    @property
+    def preparation(self) -> Preparation | None:
+        """The compiled manifests, or None if the configuration is invalid."""
+        return self.compilation.preparation if self.compilation is not None else None
+
+
+def load_snapshot(
+    project: OpenedProject, options: RunOptions, progress: Progress, *, sources_only: bool = False
+) -> ProjectSnapshot:
+    """Compile one version of a project for the review, and check that its committed output is current.
+
+    The network is used only if an artifact is not available offline.
+
+    Set `sources_only` if the output is stored elsewhere, such as on another branch. The output is then
+    assumed to be up to date.
+    """
+    if project.config is None:
+        return ProjectSnapshot(project, project.diagnostics)
+    # No lock of this version has the digests of a new skill, so we report that skill as unreviewed instead.
+    options = dataclasses.replace(
+        options, allows_missing_artifacts=options.allows_missing_artifacts and sources_only
+    )
+    with translate_output_errors(project), open_output(project, project.config.output) as output:
+        offline = dataclasses.replace(options, offline=True)
+        preparation, agents = compile_project(project, project.config, offline, progress)
+        reasons = (diagnostic.reason for diagnostic in preparation.all_diagnostics)
+        if not options.offline and Reason.ARTIFACT_UNAVAILABLE_OFFLINE in reasons:
+            preparation, agents = compile_project(project, project.config, options, progress)
+        if sources_only:
+            compilation = assume_rendered(project, options, preparation, agents)
+        else:
+            compilation = plan_and_compare(project, options, preparation, agents, output)
+    diagnostics = deduplicate([*project.diagnostics, *compilation.diagnostics, *compilation.drift.findings])
+    return ProjectSnapshot(project, diagnostics, compilation, sources_only=sources_only)
