@@ -1,167 +1,332 @@
-"""The rule `source`, which fails if an edit changes what syncs or serves a project's output.
+"""Report each edit of what deploys the output, the locked objects or kagent-apply.
 
-We read the manifests as they are written, and build nothing. Every field counts unless it is listed as
-harmless. A deployer that a chart generates is not seen, and needs a code owner.
+Whoever points an Argo CD Application at another branch replaces every agent, and changes no lock. So we watch:
+
+- kagent-apply's workload, its ConfigMaps and its access policy;
+- each deployer that applies the output, a locked manifest, kagent-apply or another such deployer;
+- such a deployer's Flux source and its Argo CD override files;
+- the entries of kustomizations that include or modify any of these.
+
+We do not judge what an edit means. Each object is compared as it is written, and any difference counts unless
+it is listed as harmless below. A deployer that a chart generates is not seen, and needs a code owner.
 """
 
 from __future__ import annotations
 
+import json
 import posixpath
 import re
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
-from typing import Final
+from typing import Any, Final, NamedTuple
 
-from kagent_render.common.diagnostics.model import FieldPath
-from kagent_render.common.formats.document import Document
-from kagent_render.common.values import fingerprint
-from kagent_render.manifests.config import output_path
-from kagent_render.manifests.objects import get_field, walk_fields, walk_strings
-from kagent_render.manifests.paths import parent_paths
+from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.formats.yaml_writer import dump_yaml
+from kagent_render.common.values import group_by
+from kagent_render.manifests.objects import (
+    get_field,
+    image_repository,
+    walk_fields,
+    walk_keys_and_strings,
+    walk_strings,
+)
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.review.changes import ChangeKind, Patch
-from kagent_render.review.model import Finding
+from kagent_render.review.model import Finding, Rule
+from kagent_render.review.outside.includes import Includes, is_deployer
+from kagent_render.review.outside.repository import RepositoryChange, list_applied_manifests, list_outputs
 from kagent_render.review.sides.side import Side
 from kagent_render.review.textdiff import unified_diff
-from kagent_render.sources.files.checkout import Checkout, is_kustomization, is_within, resolve_path
+from kagent_render.sources.builds.overlays import INCLUDE_FIELDS, Kustomizations
+from kagent_render.sources.files.checkout import is_kustomization, resolve_path
 
-_HARMLESS: Final = (
+_HARMLESS_FIELDS: Final = (
     # Flux: when it syncs, and what it waits for.
-    ("interval",),
-    ("retryInterval",),
-    ("timeout",),
-    ("dependsOn",),
-    ("wait",),
-    ("healthChecks",),
-    ("healthCheckExprs",),
+    *("interval", "retryInterval", "timeout", "dependsOn", "wait", "healthChecks", "healthCheckExprs"),
     # Argo CD: how it retries, and what it displays.
-    ("syncPolicy", "retry"),
-    ("revisionHistoryLimit",),
-    ("info",),
-    ("replicas",),  # of kagent-apply
-    # These are harmless only when they are turned on, so `list_safeguards` watches them.
-    ("prune",),
-    ("syncPolicy", "automated"),
+    *("syncPolicy.retry", "revisionHistoryLimit", "info"),
+    # kagent-apply: how large it is.
+    *("replicas", "containers.resources"),
+    # These are harmless only when they are turned on, so `_list_safeguards` watches them.
+    *("prune", "syncPolicy.automated"),
 )
-_TEMPLATE: Final = ("template", "spec")
-"""Where an ApplicationSet has the `spec` of its Applications."""
+"""Fields of a `spec`, or of `spec.template.spec` in an ApplicationSet or a workload."""
+
+_TOOL_KEY: Final = re.compile(r"(argocd[\w-]*\.argoproj\.io|[\w.]*fluxcd\.io)/")
+"""Matches the annotations and labels that instruct a tool, such as `argocd.argoproj.io/skip-reconcile`."""
+
+_SERVER_NAME: Final = re.compile(r"kagent-apply|KAGENT_APPLY_|apply\.kagent\.dev")
+_SERVER_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "Rollout", "Pod")
+_REMOTE_BASE: Final = re.compile(r"\w+://|git@|git::|github\.com[/:]")
 
 
-_DEPLOYER: Final = re.compile(rb"argoproj\.io|fluxcd\.io")
-_SERVER: Final = re.compile(rb"(name|image)\W*: *\S*kagent-apply|KAGENT_APPLY_|apply\.kagent\.dev")
+class _Key(NamedTuple):
+    """Identifies an object across versions. `title` is empty for a file that has no named object."""
+
+    file: str
+    title: str = ""
 
 
-def compare_deployers(base: Side, head: Side) -> Iterator[Finding]:
-    """Yield a finding for each deployer or server that is new, edited or gone."""
-    old, new = dict(_list_watched(base)), dict(_list_watched(head))
-    weakened = {
-        key for key in old.keys() & new.keys() if list_safeguards(old[key]) - list_safeguards(new[key])
-    }
-    for key in sorted(old.keys() ^ new.keys() | weakened):
-        path = (new.get(key) or old[key]).path
-        before, after = ((side.files.read(path) or b"").decode(errors="replace") for side in (base, head))
-        patch = Patch("", ChangeKind.CHANGED, unified_diff(before, after, is_prose=False))
-        yield Finding(
-            "source", "this changes what syncs or serves the agents", path, 1, key, patches=(patch,)
-        )
+class _Watched(NamedTuple):
+    """An object as we compare it. `safeguards` may be gained but not lost, and `content` must stay equal."""
+
+    content: Any
+    safeguards: frozenset[str] = frozenset()
+    line: int = 1
+
+    def is_kept_by(self, new: _Watched) -> bool:
+        return bool(self.content == new.content) and self.safeguards <= new.safeguards
 
 
-def _list_watched(side: Side) -> Iterator[tuple[str, Document]]:
-    """Yield the servers, the deployers that reach them or an output, and then the deployers of those."""
-    checkout = Checkout(side.files.reader)
-    configs = {
-        path: project.opened.config for path, project in side.projects.items() if project.opened.config
-    }
-    targets = [output_path(path, config.output) for path, config in configs.items()]
-    outputs, candidates = tuple(f"{path}/" for path in targets), []
-    for project in side.projects.values():
-        if not project.opened.is_rendered:  # kagent's controller reads the manifests.
-            targets += {project.opened.checkout.to_repository(found.path) for found in project.documents}
-    overlays, first_file = [], len(targets)
-    for path in side.files.entries(""):
-        if path.endswith((".yaml", ".yml", ".json")) and not path.startswith(outputs):
-            text = checkout.peek(path)
-            overlays += checkout.documents(path) if is_kustomization(path) else ()
-            if _SERVER.search(text):
-                targets.append(path)
-                yield from (
-                    (_identify(found) if "spec" in found.value else fingerprint(found.value), found)
-                    for found in checkout.documents(path)
-                )
-            elif _DEPLOYER.search(text):
-                candidates += checkout.documents(path)
-    ends = {document: list(_follow(document, checkout)) for document in candidates}
-    for target in targets:  # The list grows as we find deployers.
-        for deployer in [found for found in ends if any(_reaches(end, target) for end in ends[found])]:
-            targets.append(deployer.path)
-            yield (
-                _identify(deployer) + fingerprint([end for end in ends.pop(deployer) if ":" in end]),
-                deployer,
-            )
-            source = tuple(get_field(deployer.value, "spec", "sourceRef", key) for key in ("kind", "name"))
-            yield from (
-                (_identify(each), each) for each in candidates if (each.ref.kind, each.ref.name) == source
-            )
-    # An overlay can rewrite a deployer or a server that it includes.
-    for overlay in overlays:
-        edits = {
-            key: value
-            for key, value in overlay.value.items()
-            if key not in ("apiVersion", "kind", "resources")
-        }
-        if edits and not set(_follow(overlay, checkout)).isdisjoint(targets[first_file:]):
-            files = (resolve_path(posixpath.dirname(overlay.path), name) for name in walk_strings(edits))
-            patches = [checkout.peek(file) for file in files if file and "\n" not in file]
-            yield fingerprint([edits, patches]), overlay
+def compare_deployers(change: RepositoryChange) -> Iterator[Finding]:
+    """Yield a finding for each watched object that is added, edited or removed."""
+    if not change.delivery_files:
+        return
+    outputs, manifests = set(), set[str]()
+    for side in (change.base, change.head):
+        for path, output in list_outputs(side).items():
+            outputs.add(output)
+            manifests.update(file for file, _ in list_applied_manifests(side.projects[path]))
+    base = _Delivery(change, change.base, outputs, manifests)
+    head = _Delivery(change, change.head, outputs, manifests)
+
+    # What either version watches is read from both, since an edit can point a deployer away from the agents.
+    keys = sorted(base.list_watched() | head.list_watched())
+    versions = {key: (base.read(key), head.read(key)) for key in keys}
+    added = {key: new for key, (old, new) in versions.items() if new and not old}
+    for key, (old, new) in versions.items():
+        if old and new:
+            if not old.is_kept_by(new):
+                yield _report(key, old, new)
+        elif old:
+            # An object may get another name or file. An override file or a patch works only where it is.
+            twins = [other for other in added if key.title and old.is_kept_by(added[other])]
+            if twins:
+                del added[twins[0]]
+            else:
+                yield _report(key, old, None)
+    for key, new in added.items():
+        yield _report(key, None, new)
 
 
-def _follow(deployer: Document, checkout: Checkout) -> Iterator[str]:
-    """Yield the paths, patterns and URLs at which the kustomizations of a deployer end."""
-    paths = [text for at, text in walk_fields(deployer.value.get("spec")) if at[-1:] == ("path",)]
-    paths += [posixpath.dirname(deployer.path)] * is_kustomization(deployer.path)
-    paths = paths or ["."] * (deployer.ref.group == "kustomize.toolkit.fluxcd.io")
-    seen = [posixpath.normpath("/" + re.sub(r"{{.*?}}|\$\{.*?}", "*", path)).lstrip("/") for path in paths]
-    for path in seen:
-        if ":" in path or not (file := checkout.find_kustomization(path)):
-            yield path
-            continue
-        yield file
-        for found in checkout.documents(file):
-            for entry in walk_strings([found.value.get(key) for key in ("resources", "bases", "components")]):
-                seen += {entry if ":" in entry else resolve_path(path, entry) or entry}.difference(seen)
+def _report(key: _Key, old: _Watched | None, new: _Watched | None) -> Finding:
+    before, after = _format(old), _format(new)
+    kind = ChangeKind.between(old, new) if key.title else ChangeKind.CHANGED
+    message = f"{key.title or 'this file'} is {kind}, and it decides how the agents are deployed or served"
+    patch = Patch("", kind, unified_diff(before, after, is_prose=False))
+    return Finding(Rule.SOURCE, message, key.file, new.line if new else 1, (key.title, after), patches=(patch,))
 
 
-def _reaches(end: str, target: str) -> bool:
-    matches = end != "*" and any(fnmatchcase(path, end) for path in (target, *parent_paths(target)))
-    return matches or is_within(end, target) or is_within(target, end)
+def _format(watched: _Watched | None) -> str:
+    if watched is None:
+        return ""
+    parts = json.loads(json.dumps(watched.content, sort_keys=True))
+    text = "---\n".join(part if isinstance(part, str) else dump_yaml(part) for part in parts)
+    return text + "".join(f"{name}: true\n" for name in sorted(watched.safeguards))
 
 
-def _identify(deployer: Document) -> str:
-    fields = []
-    for at, value in _walk_values(deployer.value.get("spec"), ()):
-        field = at[2:] if at[:2] == _TEMPLATE else at
-        if not any(field[: len(harmless)] == harmless for harmless in _HARMLESS):
-            fields.append(fingerprint((at, value)))
-    return fingerprint(sorted(fields))
+class _Delivery:
+    """The objects that deploy or serve the `outputs` and the `manifests` in one version of a repository."""
+
+    def __init__(self, change: RepositoryChange, side: Side, outputs: set[str], manifests: set[str]) -> None:
+        self._files, self._checkout = side.files, side.files.checkout
+        self._outputs = outputs
+        self._includes = Includes(side.files, outputs)
+        self._kustomizations = Kustomizations(side.files.reader, change.delivery_files)
+        self._documents: list[Document] = []
+        for path in change.delivery_files:
+            if not is_kustomization(path):
+                self._documents += self._checkout.documents(path)
+
+        servers = list(filter(_configures_server, self._documents))
+        self._config_maps = _list_config_map_names(servers)
+        if self._config_maps:
+            servers += self._find_config_maps(change.paths)
+        self._targets = outputs | manifests | {server.path for server in servers}
+        # A kustomization may take kagent-apply from a remote base, so that no file here has its workload.
+        for path in self._kustomizations.paths:
+            if any(_mentions_server(document.value) for document in self._checkout.documents(path)):
+                self._targets.add(path)
+        self._objects = group_by([*servers, *self._find_deployers()], lambda document: document.path)
+        overlays = self._kustomizations.list_overlays(self._objects) if self._objects else ()
+        self._modifying_fields = {(overlay.path, overlay.field) for overlay in overlays}
+
+    def list_watched(self) -> set[_Key]:
+        """Return the objects and the files to compare."""
+        keys, files = set[_Key](), set[str | None]()
+        for documents in self._objects.values():
+            keys.update(map(_make_key, documents))
+            for deployer in filter(is_deployer, documents):
+                files.update(self._list_overrides(deployer))
+        for path in self._kustomizations.paths:
+            for field, entries in self._select_entries(path).items():
+                keys.add(_Key(path))
+                # A patch or a generator names files. A generator may write `KEY=FILE`.
+                if field not in INCLUDE_FIELDS:
+                    for text in walk_strings(entries):
+                        files.add(resolve_path(posixpath.dirname(path), text.rpartition("=")[2]))
+        for path in self._files.paths.intersection(files):
+            keys.update([_make_key(document) for document in self._checkout.documents(path)] or [_Key(path)])
+        return keys
+
+    def read(self, key: _Key) -> _Watched | None:
+        """Return the parts of an object or a file that count, or None if this version has none."""
+        if key.file not in self._files.paths:
+            return None
+        if is_kustomization(key.file):
+            entries = self._select_entries(key.file)
+            return _Watched([entries]) if entries else None
+        in_file = self._checkout.documents(key.file)
+        if not in_file and not key.title:  # It is a JSON patch, or a file of variables.
+            return _Watched([self._checkout.peek(key.file).decode(errors="backslashreplace")])
+        # If a file defines an object twice, either copy may be the one that is applied.
+        copies = [document for document in in_file if _make_key(document) == key]
+        if not copies:
+            return None
+        safeguards = frozenset.intersection(*map(_list_safeguards, copies))
+        return _Watched(list(map(self._read_object, copies)), safeguards, copies[0].position(("kind",)).line)
+
+    def _find_config_maps(self, changed: list[str]) -> Iterator[Document]:
+        """Yield the ConfigMaps in the changed files that kagent-apply reads. They may have any name."""
+        for path in changed:
+            if path.endswith(MANIFEST_SUFFIXES):
+                for document in self._checkout.documents(path):
+                    if document.ref.kind == "ConfigMap" and document.ref.name in self._config_maps:
+                        yield document
+
+    def _find_deployers(self) -> Iterator[Document]:
+        """Yield the deployers of the targets with their sources, and then theirs, as in an "app of apps"."""
+        deployers = filter(is_deployer, self._documents)
+        remaining = {deployer: self._includes.follow_deployer(deployer) for deployer in deployers}
+        targets = set(self._targets)
+        while found := [deployer for deployer, applied in remaining.items() if applied & targets]:
+            for deployer in found:
+                del remaining[deployer]
+                for document in (deployer, *self._find_sources(deployer)):
+                    targets.add(document.path)
+                    yield document
+
+    def _find_sources(self, deployer: Document) -> Iterator[Document]:
+        """Yield the Flux sources that a deployer may mean. An overlay can change their namespaces."""
+        spec = get_field(deployer.value, "spec", "chart", "spec") or deployer.value.get("spec")
+        reference = as_mapping(get_field(spec, "sourceRef"))
+        for document in self._documents:
+            if (document.ref.kind, document.ref.name) == (reference.get("kind"), reference.get("name")):
+                yield document
+
+    def _list_overrides(self, deployer: Document) -> list[str]:
+        """Return the files, such as `.argocd-source-APP.yaml`, that Argo CD may merge into a source."""
+        if deployer.ref.group != "argoproj.io":
+            return []
+        directories = self._includes.list_directories(deployer)
+        prefixes = tuple(posixpath.join(directory, ".argocd-source") for directory in directories)
+        return [path for path in self._files.paths if path.startswith(prefixes)]
+
+    def _read_object(self, document: Document) -> dict[str, Any]:
+        content = {key: value for key, value in document.value.items() if key not in ("apiVersion", "metadata")}
+        if "spec" in content:
+            content["spec"] = _drop_harmless(content["spec"], "")
+        metadata = {"namespace": document.ref.namespace}
+        # Other objects are referred to by name. A deployer's name only selects its override file.
+        if not is_deployer(document) or self._list_overrides(document):
+            metadata["name"] = document.ref.name
+        for block in ("annotations", "labels"):
+            for key, value in as_mapping(get_field(document.value, "metadata", block)).items():
+                if _TOOL_KEY.match(key):
+                    metadata[f"{block}[{key}]"] = value
+        content["metadata"] = {key: value for key, value in metadata.items() if value is not None}
+        # An overlay in between can swap production's output for staging's.
+        if is_deployer(document) and (outputs := self._includes.follow_deployer(document) & self._outputs):
+            content["(output that it applies)"] = sorted(outputs)
+        return content
+
+    def _select_entries(self, path: str) -> dict[str, list[Any]]:
+        """Return the entries of a kustomization that concern a watched object, by field."""
+        selected: dict[str, list[Any]] = {}
+        for document in self._checkout.documents(path):
+            for field, value in document.value.items():
+                entries = value if isinstance(value, list) else [value]
+                for entry in entries:
+                    if self._is_watched_entry(path, field, entry):
+                        selected.setdefault(field, []).append(_drop_version(entry) if field == "images" else entry)
+        return selected
+
+    def _is_watched_entry(self, path: str, field: str, entry: object) -> bool:
+        if field in INCLUDE_FIELDS:
+            # Another repository can add anything to what is deployed with the agents.
+            if _REMOTE_BASE.match(str(entry)):
+                return not self._includes.follow([path]).isdisjoint(self._targets)
+            included = resolve_path(posixpath.dirname(path), str(entry))
+            return included is not None and not self._includes.follow([included]).isdisjoint(self._objects)
+        if field == "replicas" or (field == "images" and not get_field(entry, "newName")):
+            return False
+        if field == "configMapGenerator" and str(get_field(entry, "name")) in self._config_maps:
+            return True
+        return (path, field) in self._modifying_fields or _mentions_server(entry)
 
 
-def list_safeguards(deployer: Document) -> set[str]:
-    """Return the switches that are on and keep a cluster equal to Git, such as `prune`."""
-    spec = get_field(deployer.value, "spec", *_TEMPLATE) or deployer.value.get("spec")
+def _make_key(document: Document) -> _Key:
+    name = "/".join(filter(None, [document.ref.namespace, document.ref.name]))
+    return _Key(document.path, f"{document.ref.kind} `{name}`" if name else "")
+
+
+def _mentions_server(value: object) -> bool:
+    return any(map(_SERVER_NAME.search, walk_keys_and_strings(value)))
+
+
+def _configures_server(document: Document) -> bool:
+    """Recognize kagent-apply, whose image users build and name themselves, by any of its usual signs."""
+    if document.ref.kind == "ConfigMap":
+        # A prompt or a dashboard may mention the server, so the text of a value is not enough.
+        data = as_mapping(document.value.get("data"))
+        has_policy = any("apply.kagent.dev/" in text for text in walk_strings(data))
+        return has_policy or _mentions_server([document.ref.name, *data])
+    if document.ref.kind in _SERVER_KINDS:
+        # A client has the server's address in a value, which is no sign.
+        signs = [text for field, text in walk_fields(document.value) if {"name", "image", "command"} & {*field}]
+        return _mentions_server(signs)
+    return document.ref.group == "apply.kagent.dev"
+
+
+def _list_config_map_names(servers: list[Document]) -> set[str]:
+    names = set()
+    for server in servers:
+        for field, text in walk_fields(server.value):
+            if field[-2:] in (("configMap", "name"), ("configMapRef", "name"), ("configMapKeyRef", "name")):
+                names.add(text)
+    return names
+
+
+def _drop_harmless(value: Any, field: str) -> Any:
+    """Return the value at `field` of a `spec`, without its harmless fields and kagent-apply's version."""
+    if isinstance(value, list):
+        return [_drop_harmless(item, field) for item in value]
+    if not isinstance(value, dict):
+        is_server_image = field in ("containers.image", "initContainers.image") and _mentions_server(value)
+        return image_repository(value) if is_server_image else value
+    kept = {}
+    for key, item in value.items():
+        name = f"{field}.{key}".removeprefix(".").removeprefix("template.spec.")
+        if name not in _HARMLESS_FIELDS:
+            kept[key] = _drop_harmless(item, name)
+    # Other empty mappings stay, because `plugin: {}` has an effect.
+    if not kept.get("syncPolicy"):
+        kept.pop("syncPolicy", None)
+    return kept
+
+
+def _drop_version(image: object) -> dict[str, Any]:
+    """Return an entry of a kustomization's `images` without its tag and digest."""
+    return {key: value for key, value in as_mapping(image).items() if key not in ("newTag", "digest")}
+
+
+def _list_safeguards(deployer: Document) -> frozenset[str]:
+    """Return the switches that are on and keep a cluster equal to Git. Without them, a removed agent runs on."""
+    spec = get_field(deployer.value, "spec", "template", "spec") or deployer.value.get("spec")
     safeguards = {"prune"} if get_field(spec, "prune") is True else set()
     automated = get_field(spec, "syncPolicy", "automated")
     if isinstance(automated, dict) and automated.get("enabled") is not False:
-        safeguards.add("automated")
-        safeguards.update(name for name in ("prune", "selfHeal", "allowEmpty") if automated.get(name) is True)
-    return safeguards
-
-
-def _walk_values(value: object, at: FieldPath) -> Iterator[tuple[FieldPath, object]]:
-    """Yield every scalar with its path. An empty mapping counts too, because `plugin: {}` has an effect."""
-    if isinstance(value, dict) and value:
-        for key, item in value.items():
-            yield from _walk_values(item, (*at, key))
-    elif isinstance(value, list):
-        for index, item in enumerate(value):
-            yield from _walk_values(item, (*at, index))
-    elif value is not None:
-        yield at, value
+        safeguards.add("syncPolicy.automated")
+        for name in ("prune", "selfHeal", "allowEmpty"):
+            if automated.get(name) is True:
+                safeguards.add(f"syncPolicy.automated.{name}")
+    return frozenset(safeguards)

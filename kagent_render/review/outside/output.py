@@ -1,82 +1,156 @@
-"""Report whatever makes the locks an untrue account of what is deployed, under the rule `unreviewed`.
+"""Report rendered output that is not what the reviewed manifests compile to.
 
-The caller subtracts the findings of the base, so that an old problem does not block unrelated work.
+The head's locks are compiled in memory, but a cluster gets the files in Git. The two differ if an author
+forgets to render, edits the output by hand, leaves a copy of it somewhere else, or patches it in an overlay.
 """
 
 from __future__ import annotations
 
-import posixpath
 import re
 from collections.abc import Iterator
+from typing import Final
 
-from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.common.values import fingerprint, group_by
 from kagent_render.manifests.config import config_path, output_path
-from kagent_render.manifests.objects import get_field
 from kagent_render.manifests.paths import BRANCH_CONFIG
 from kagent_render.manifests.redaction.display import format_sentence
-from kagent_render.review.model import Finding
-from kagent_render.review.sides.deployed import list_overlays, list_unexplained
+from kagent_render.pipeline.guards import index_objects
+from kagent_render.pipeline.results import Compilation
+from kagent_render.review.model import Finding, Rule
+from kagent_render.review.outside.repository import RepositoryChange, list_outputs, read_text
 from kagent_render.review.sides.side import Side
 from kagent_render.review.sides.snapshot import ProjectSnapshot
+from kagent_render.sources.builds.deployers import read_as_kustomizations
+from kagent_render.sources.builds.overlays import Kustomizations, Overlay
+from kagent_render.sources.builds.usage import FileUsage
+from kagent_render.sources.files.checkout import is_within
 
-_RENDERED = re.compile(rb"kind\W*:\W*Prepared(Revision|ActorTemplate|Skill|PlatformAgent)")
-
-
-def list_doubts(side: Side, head: Side) -> Iterator[Finding]:
-    """Yield each way in which one version may deploy something that its locks do not show."""
-    files = side.files
-    kustomizations = files.kustomizations(project.opened for project in side.projects.values())
-    for path, project in side.projects.items():
-        compiled = head.projects.get(path, project)
-        for message, identity in _list_problems(side, project, compiled):
-            yield Finding("unreviewed", format_sentence(message), config_path(path), 1, identity)
-        for overlay in list_overlays(kustomizations, compiled.compilation) if compiled.compilation else ():
-            yield Finding("unreviewed", "it modifies rendered output", overlay.path, 1, overlay)
-    for path in files.branch_projects():
-        content = list(map(files.identify, files.entries(path)))
-        yield Finding("unreviewed", "output has no manifests", output_path(path, BRANCH_CONFIG), 1, content)
+_RENDERED_KIND: Final = re.compile(rb"Prepared(Revision|ActorTemplate|Skill|Harness|PlatformAgent)")
 
 
-def list_abandoned_output(base: Side, head: Side) -> Iterator[Finding]:
-    """Report the rendered objects that are outside every project's output, and were not so before."""
-    for path in sorted(base.projects.keys() - head.projects.keys()):
-        if head.files.entries(path):  # Its manifests or its output may still be deployed.
-            yield Finding("unreviewed", "this directory is no longer reviewed", config_path(path), 1, path)
-    before = dict(_list_stray_locks(base))
-    for path, content in _list_stray_locks(head):
-        if before.get(path) != content:
-            yield Finding("unreviewed", "no project renders to this directory", path, 1, content)
+def check_output(change: RepositoryChange) -> Iterator[Finding]:
+    """Yield a finding for each project that is invalid or stale, and for stray or patched output."""
+    for project in change.head.projects.values():
+        if errors := _list_compile_errors(project):
+            yield _report_errors(change, project, errors[0])
+        elif project.compilation and not project.sources_only:
+            yield from _check_staleness(change.head, project.compilation)
+    yield from _list_stray_output(change)
+    yield from _list_patched_output(change)
 
 
-def _list_stray_locks(side: Side) -> Iterator[tuple[str, object]]:
-    paths = side.files.entries("")
-    configs = {path: project.opened.config for path, project in side.projects.items()}
-    owned = [output_path(path, config.output) if config else path for path, config in configs.items()]
-    # With `--path`, the other projects have reviews of their own.
-    projects = [posixpath.dirname(path) for path in paths if posixpath.basename(path) == config_path("")]
-    prefixes = tuple(posixpath.join(path, "") for path in (*owned, *(set(projects) - configs.keys())))
-    for path in paths:
-        is_manifest = path.endswith((".yaml", ".yml", ".json")) and not path.startswith(prefixes)
-        if is_manifest and _RENDERED.search(side.files.read(path) or b""):
-            yield path, side.files.identify(path)
+def _list_compile_errors(project: ProjectSnapshot) -> list[Diagnostic]:
+    """Return the errors that running `render` would not fix, with the likeliest cause first."""
+    diagnostics = list(project.opened.diagnostics)
+    if project.compilation:
+        diagnostics += project.compilation.diagnostics
+        for blocking in project.compilation.drift.blocked.values():
+            diagnostics += blocking
+    errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
+    # An error about an agent usually follows from an error in one of its objects.
+    return sorted(errors, key=lambda error: error.pair is not None)
 
 
-def _list_problems(
-    side: Side, project: ProjectSnapshot, compiled: ProjectSnapshot
-) -> Iterator[tuple[str, object]]:
-    if project is compiled and any(diagnostic.is_error for diagnostic in project.diagnostics):
-        yield "`kagent-render check` fails, so this review is incomplete", side.ref.name
-    # A hook compares no output, and `check` cannot see a submodule that is not checked out.
-    for path in list_unexplained(side.files, compiled.compilation) if compiled.compilation else ():
-        yield "the output has files that the manifests do not produce", side.files.identify(path)
-    skipped = {found.object for found in compiled.diagnostics if found.reason is Reason.AGENT_NOT_COMPILED}
-    for document in compiled.documents:
-        if document.ref in skipped:
-            path = compiled.opened.checkout.to_repository(document.path)
-            yield f"{document.ref.name} is not compiled", side.files.identify(path)
-    for name in ("artifacts", "outputBranch"):  # No lock has these settings.
-        if project.opened.config and (value := get_field(project.opened.config.document.value, "spec", name)):
-            yield f"`spec.{name}` changes where files come from or go", value
-    for pattern in project.opened.config.sources if project.opened.config else ():
-        if pattern.startswith("!"):
-            yield f"{pattern[1:]} is excluded", pattern
+def _report_errors(change: RepositoryChange, project: ProjectSnapshot, first: Diagnostic) -> Finding:
+    path, files = project.opened.repo_path, change.head.files
+    file, line = config_path(path), 1
+    if first.source:
+        file, line = project.opened.checkout.to_repository(first.source.path), first.source.line
+    subject = f"the project `{path}`" if path else "the project"
+    message = f"{subject} does not compile, so its review is incomplete: {format_sentence(first.message)}"
+    # Nobody can tell what an edit grants until the project compiles, so any further edit needs a new approval.
+    edits = [files.identify(changed) for changed in files.list_changes(change.base.files)]
+    return Finding(Rule.UNREVIEWED, message, file, line, (path, edits))
+
+
+def _check_staleness(head: Side, compilation: Compilation) -> Iterator[Finding]:
+    """Yield one finding if a project's output directory is not exactly what `render` would write."""
+    project, comparison = compilation.project.repo_path, compilation.drift.comparison
+    directory = output_path(project, compilation.config.output)
+    # We start from all entries, because a deployer also follows a submodule that is not checked out here.
+    differing = set(head.files.entries(directory))
+    differing.update(f"{directory}/{path}" for path in comparison.missing)
+    differing.difference_update(f"{directory}/{path}" for path in comparison.unchanged)
+    if not differing:
+        return
+    message = f"the output in `{directory}` is stale; run `kagent-render render` and commit the result"
+    if foreign := differing - {f"{directory}/{path}" for path in comparison.stale}:
+        message += f", and delete `{min(foreign)}`, which the manifests do not produce"
+    content = [head.files.identify(path) for path in sorted(differing)]
+    yield Finding(Rule.STALE, message, config_path(project), 1, content)
+
+
+def _list_stray_output(change: RepositoryChange) -> Iterator[Finding]:
+    """Report output that no project renders, if it is new or edited. A deployer may apply it all the same."""
+    head, outputs = change.head, list_outputs(change.head)
+    stray: dict[str, list[str]] = {}
+
+    # A project has moved or has another `spec.output`, and no later review will look at its old directory.
+    for project, directory in list_outputs(change.base).items():
+        is_invalid = project in head.projects and project not in outputs
+        if directory not in outputs.values() and not is_invalid:
+            stray[directory] = head.files.entries(directory)
+
+    # kagent-apply serves a directory that has the settings which `commit` writes to an output branch.
+    for path in head.files.paths:
+        if f"/{path}".endswith(f"/{BRANCH_CONFIG}"):
+            directory = path.removesuffix(BRANCH_CONFIG).rstrip("/")
+            if config_path(directory) not in head.files.paths:
+                stray[path] = [changed for changed in change.paths if is_within(changed, directory)]
+
+    reported = set().union(*stray.values())
+    for path in change.paths:
+        if path not in reported and not change.is_in_other_project(path) and _has_rendered_object(head, path):
+            stray[path] = [path]
+
+    for place, paths in sorted(stray.items()):
+        if paths:
+            message = "no project renders this output, but it may still be deployed; delete it"
+            yield Finding(Rule.UNREVIEWED, message, place, 1, [head.files.identify(path) for path in paths])
+
+
+def _has_rendered_object(side: Side, path: str) -> bool:
+    # The file's name decides nothing, because a kustomization can list a file of any name.
+    if not _RENDERED_KIND.search(read_text(side, path)):
+        return False
+    checkout = side.files.checkout
+    if checkout.find_chart(path) is not None:  # A template cannot be parsed.
+        return True
+    return any(_RENDERED_KIND.match(document.ref.kind.encode()) for document in checkout.documents(path))
+
+
+def _list_patched_output(change: RepositoryChange) -> Iterator[Finding]:
+    """Report the kustomizations and deployers that modify rendered objects in a way that they did not before."""
+    after = _read_kustomizations(change, change.head)
+    if not after.has_transformations:
+        return
+    before = _read_kustomizations(change, change.base)
+    overlays: set[Overlay] = set()
+    for path, project in change.head.projects.items():
+        if project.compilation is None:
+            continue
+        config = project.compilation.config
+        index = index_objects(config, project.compilation.preparation)
+        objects = {output_path(path, place): documents for place, documents in index.items()}
+        found = after.list_overlays(objects)
+        if not found:
+            continue
+        unedited = found & before.list_overlays(objects)
+        overlays |= found - unedited
+        # An old overlay can start to match, because an agent is added. If nothing deploys that overlay, it is
+        # another team's leftover, and must not stop this change.
+        old_agents = change.base.projects[path].agents if path in change.base.projects else []
+        if {agent.ref for agent in project.agents} - {agent.ref for agent in old_agents}:
+            usage = FileUsage(project.opened.checkout, config)
+            overlays.update(overlay for overlay in unedited if usage.is_used(overlay.path))
+    for file, group in sorted(group_by(overlays, lambda overlay: overlay.path).items()):
+        field = min(overlay.field for overlay in group)
+        message = f"`{field}` modifies rendered output, so the cluster does not get what the locks say"
+        yield Finding(Rule.UNREVIEWED, message, file, 1, sorted(map(fingerprint, group)))
+
+
+def _read_kustomizations(change: RepositoryChange, side: Side) -> Kustomizations:
+    """Read the kustomizations of the whole repository, including those that `check` does not look at."""
+    deployers = read_as_kustomizations(side.files.checkout, change.delivery_files)
+    return Kustomizations(side.files.reader, change.delivery_files, deployers)

@@ -1,13 +1,13 @@
 """Read and compile the versions of a repository that a review compares.
 
 The base and the head are loaded together, step by step, because what we need from one depends on the other.
-Both must agree on where a project's output is,
-and a skill is downloaded only if the other version lacks it.
+Both must agree on where a project's output is, and a skill is downloaded only if the other version lacks it.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import posixpath
 from collections.abc import Sequence
 
 from kagent_render.common.fs import MemoryFiles, Reader
@@ -35,7 +35,30 @@ def load_sides(
     """Load and compile the base and the head, with the projects that `options.path` selects in either."""
     base, head = _make_side(base_ref, options), _make_side(head_ref, options)
     _load_projects(base, head, progress)
+    # An agent is compared with its namesake in the same project, so it has to follow a project that moves.
+    for old_path, new_path in find_moved_projects(base, head).items():
+        for agent in base.projects[old_path].agents:
+            agent.project = new_path
     return base, head
+
+
+def find_moved_projects(base: Side, head: Side) -> dict[str, str]:
+    """Return the new path of each project that has moved, by its old path.
+
+    A project has moved if it is gone, and a new project has all of its agents.
+    """
+    added = sorted(head.projects.keys() - base.projects.keys())
+    moved = {}
+    for old_path in sorted(base.projects.keys() - head.projects.keys()):
+        agents = {agent.ref for agent in base.projects[old_path].agents}
+        matches = [path for path in added if agents <= {agent.ref for agent in head.projects[path].agents}]
+        # Staging and production may have the same agents, and one must not inherit the other's grants.
+        if len(matches) > 1:
+            matches = [path for path in matches if posixpath.basename(path) == posixpath.basename(old_path)]
+        if len(matches) == 1:
+            moved[old_path] = matches[0]
+            added.remove(matches[0])
+    return moved
 
 
 def load_version(revision: str | None, options: RunOptions, progress: Progress) -> Side:

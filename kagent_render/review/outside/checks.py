@@ -1,0 +1,36 @@
+"""Run every check of what lies outside the locks.
+
+A comparison of locks says something about a cluster only if those locks are what the cluster runs. Each
+module here rules out one way in which they might not be:
+
+- `output.py`: the output is stale, belongs to no project, or is patched on its way to the cluster.
+- `unseen.py`: a project or a manifest is no longer compiled, although it may still be deployed.
+- `settings.py`: `kagent-render.yaml` changes what is read, or where it comes from.
+- `deployers.py`: Flux, Argo CD or kagent-apply is told to run something else.
+- `sides/skills.py`: a lock pins a skill that nobody could read.
+
+We judge nothing else in a repository. `uncovered.py` only names the other files that may concern agents.
+"""
+
+from __future__ import annotations
+
+from kagent_render.review.model import Finding
+from kagent_render.review.outside.deployers import compare_deployers
+from kagent_render.review.outside.output import check_output
+from kagent_render.review.outside.repository import RepositoryChange
+from kagent_render.review.outside.settings import compare_settings
+from kagent_render.review.outside.unseen import list_unseen
+from kagent_render.review.sides.side import Side
+from kagent_render.review.sides.skills import list_unreviewed_skills
+
+
+def check_outside_locks(base: Side, head: Side) -> list[Finding]:
+    """Return the findings that fail the gate whatever the comparison of the locks says."""
+    change = RepositoryChange(base, head)
+    return [
+        *check_output(change),
+        *list_unseen(change),
+        *compare_settings(change),
+        *compare_deployers(change),
+        *list_unreviewed_skills(base.agents, list(head.projects.values())),
+    ]

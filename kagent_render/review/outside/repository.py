@@ -1,0 +1,117 @@
+"""Say which files of a repository changed, and which of them the projects read, lock or write.
+
+All paths here are relative to the top of the repository.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.config import output_path, projects_among
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
+from kagent_render.review.sides.side import Side
+from kagent_render.review.sides.snapshot import ProjectSnapshot
+from kagent_render.sources.files.checkout import is_kustomization
+from kagent_render.sources.files.parsing import visible_text
+
+_DELIVERY_WORDS: Final = re.compile(rb"argoproj\.io|fluxcd\.io|kagent-apply|KAGENT_APPLY_|apply\.kagent\.dev")
+
+
+@dataclass(eq=False)
+class RepositoryChange:
+    """The two versions of a repository that a review compares."""
+
+    base: Side
+    head: Side
+
+    @cached_property
+    def paths(self) -> list[str]:
+        """The files that were added, edited or removed, apart from the output of the head's projects."""
+        changed = self.head.files.list_changes(self.base.files)
+        return [path for path in changed if not path.startswith(self._output_prefixes)]
+
+    @cached_property
+    def delivery_files(self) -> list[str]:
+        """The kustomizations, and the files that may define a deployer or kagent-apply, in either version."""
+        found, changed = [], set(self.paths)
+        for path in sorted(self.head.files.paths | changed):
+            if path.startswith(self._output_prefixes):
+                continue
+            if is_kustomization(path):
+                found.append(path)
+            elif path.endswith(MANIFEST_SUFFIXES):
+                # A file that did not change needs to be searched only once.
+                sides = (self.base, self.head) if path in changed else (self.head,)
+                if any(_DELIVERY_WORDS.search(read_text(side, path)) for side in sides):
+                    found.append(path)
+        return found
+
+    def is_in_other_project(self, path: str) -> bool:
+        """Return whether a file belongs to a project that `--path` leaves to another review."""
+        for directory in parent_paths(path):
+            if directory in self.head.projects or directory in self.base.projects:
+                return False
+            if directory in self._all_projects:
+                return True
+        return False
+
+    @cached_property
+    def _all_projects(self) -> set[str]:
+        # No command looks for projects in a hidden directory, so one that is there has no review.
+        return {path for path in projects_among(self.head.files.paths) if "/." not in f"/{path}"}
+
+    @cached_property
+    def _output_prefixes(self) -> tuple[str, ...]:
+        return tuple(f"{directory}/" for directory in list_outputs(self.head).values())
+
+
+def read_text(side: Side, path: str) -> bytes:
+    """Return a file's content for a text search, in which no YAML escape hides a word. Empty if unreadable."""
+    return visible_text(side.files.checkout.peek(path))
+
+
+def list_outputs(side: Side) -> dict[str, str]:
+    """Return the output directory of each project whose configuration is valid, by the project's path."""
+    outputs = {}
+    for path, project in side.projects.items():
+        if project.opened.config:
+            outputs[path] = output_path(path, project.opened.config.output)
+    return outputs
+
+
+def list_read_files(side: Side) -> set[str]:
+    """Return the manifests of the compiled projects, and all other inputs of their builds."""
+    paths: set[str] = set()
+    for project in side.projects.values():
+        to_repository = project.opened.checkout.to_repository
+        paths.update(to_repository(document.path) for document in project.documents)
+        if project.preparation:
+            for entrypoint in project.preparation.entrypoints:
+                paths.update(map(to_repository, entrypoint.inputs))
+    return paths
+
+
+def list_locked_names(project: ProjectSnapshot) -> set[tuple[str, str]]:
+    """Return the kind and the name, without a namespace, of each object in a project's locks."""
+    names = set()
+    for agent in project.agents:
+        names.update((kind, name.rpartition("/")[2]) for kind, name in agent.objects)
+    return names
+
+
+def list_applied_manifests(project: ProjectSnapshot) -> Iterator[tuple[str, Document]]:
+    """Yield each locked object that a cluster gets from its manifest, with its file.
+
+    kagent's controller reads manifests. A rendered project has none of these, as only its output is applied.
+    """
+    if project.opened.is_rendered:
+        return
+    locked, checkout = list_locked_names(project), project.opened.checkout
+    for document in project.documents:
+        if (document.ref.kind, document.ref.name) in locked:
+            yield checkout.to_repository(document.path), document

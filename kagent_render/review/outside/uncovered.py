@@ -1,0 +1,125 @@
+"""List the changed files that may concern agents, but that no lock covers.
+
+A tool server's role, a route or the values of kagent's chart can give an agent far more than any line of its
+lock. We do not judge those, but a review that stayed silent would seem to vouch for them. So we name each such
+file that mentions kagent, a locked server or a locked Secret. This is a text search, and fails nothing.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Iterator
+from functools import cached_property
+from typing import Final
+
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.config import config_path
+from kagent_render.manifests.objects import get_field, get_list, walk_fields, walk_strings
+from kagent_render.manifests.toolpins import PIN_DIRECTORY
+from kagent_render.review.outside.repository import (
+    RepositoryChange,
+    list_locked_names,
+    list_outputs,
+    list_read_files,
+    read_text,
+)
+from kagent_render.review.sides.side import Side
+from kagent_render.sources.files.checkout import is_kustomization, is_within
+
+_MARKDOWN: Final = (".md", ".mdx", ".markdown")
+_NAMED_KINDS: Final = ("RemoteMCPServer", "MCPServer", "Service", "Secret")
+_SECRET_LINE: Final = re.compile(r"(?i)(secret(s|name|refs?|keyref)?(\.name)?|valueFrom\.name)$")
+"""Matches the lines of a lock that name a Secret, such as `apiKeySecret` or `env.A.secretKeyRef.name`."""
+
+
+def list_uncovered_files(base: Side, head: Side) -> list[str]:
+    """Return the paths of those files, relative to the repository and in order."""
+    change = RepositoryChange(base, head)
+    coverage = _Coverage(change)
+    uncovered = []
+    for path in change.paths:
+        if not path.lower().endswith(_MARKDOWN) and not coverage.covers(path):
+            # The path counts too, since `apps/kagent/values.yaml` need not say what it is for.
+            text = b"\n".join([path.encode(), read_text(base, path), read_text(head, path)])
+            if coverage.words.search(text.decode(errors="replace")):
+                uncovered.append(path)
+    return uncovered
+
+
+class _Coverage:
+    """What the locks of both versions cover."""
+
+    def __init__(self, change: RepositoryChange) -> None:
+        self._change = change
+        self._sides = change.base, change.head
+        self._projects = [*change.base.projects.values(), *change.head.projects.values()]
+        self._read_files = list_read_files(change.base) | list_read_files(change.head)
+        self._locked = set[tuple[str, str]]().union(*map(list_locked_names, self._projects))
+        self._reviewed_paths = set(self._list_reviewed_paths())
+
+    @cached_property
+    def words(self) -> re.Pattern[str]:
+        """Matches kagent, and the name of any locked server or Secret, as a whole word."""
+        names = {"kagent", "kubeagents", *(name for kind, name in self._locked if kind in _NAMED_KINDS)}
+        for agent in (*self._change.base.agents, *self._change.head.agents):
+            for field, text in walk_fields(agent.lock.spec):
+                if text and _SECRET_LINE.search(".".join(step for step in field if isinstance(step, str))):
+                    names.add(text.partition("/")[0])  # A sandbox has `NAME/KEY`.
+        return re.compile(rf"(?i)(?<![a-z0-9])({'|'.join(map(re.escape, names))})(?![a-z0-9])")
+
+    def covers(self, path: str) -> bool:
+        """Return whether the rest of the review, or another project's, shows all that changed in a file."""
+        if any(is_within(path, reviewed) for reviewed in self._reviewed_paths):
+            return True
+        if path not in self._read_files:
+            if self._change.is_in_other_project(path):
+                return True
+            # The base is usually not compiled, so a deleted file is judged by its objects alone.
+            if path in self._change.head.files.paths:
+                return False
+        old, new = (side.files.checkout.documents(path) for side in self._sides)
+        if not old and not new:  # A build reads it as a prompt, a JSON patch or a template.
+            text = read_text(self._change.head, path).decode(errors="replace")
+            return path in self._read_files and self._has_only_locked_kinds(text)
+        # One file can hold a locked server and, beside it, that server's role.
+        return list(self._list_unlocked_parts(old)) == list(self._list_unlocked_parts(new))
+
+    def _list_reviewed_paths(self) -> Iterator[str]:
+        """Yield the settings, the output, the tool pins and the skills that are in this repository."""
+        yield from list_outputs(self._change.base).values()
+        for project in self._projects:
+            yield config_path(project.opened.repo_path)
+            yield posixpath.join(project.opened.repo_path, PIN_DIRECTORY)
+            for agent in project.agents:
+                for artifact in agent.artifacts:
+                    if artifact.source.keys() == {"path"}:
+                        yield project.opened.checkout.to_repository(artifact.source["path"])
+
+    def _list_unlocked_parts(self, documents: list[Document]) -> Iterator[object]:
+        for document in documents:
+            if is_kustomization(document.path):
+                yield from self._list_unlocked_entries(document)
+            elif not self._is_locked(document):
+                yield document.value
+
+    def _is_locked(self, document: Document) -> bool:
+        # A lock has only the names of a Secret's keys, and not their values.
+        if document.ref.kind == "Secret" or not document.ref.name:
+            return False
+        # An overlay may have added a prefix or a suffix, as in `prod-NAME`.
+        written = f"-{document.ref.name}-"
+        return any(kind == document.ref.kind and written in f"-{name}-" for kind, name in self._locked)
+
+    def _list_unlocked_entries(self, kustomization: Document) -> Iterator[object]:
+        """Yield the entries of a kustomization that change objects which no lock has."""
+        for field in ("images", "helmCharts", "secretGenerator"):
+            yield from get_list(kustomization.value, field)
+        for field in ("patches", "patchesJson6902", "patchesStrategicMerge"):
+            for patch in get_list(kustomization.value, field):
+                target = f"kind: {get_field(patch, 'target', 'kind') or ''}"
+                if not self._has_only_locked_kinds("\n".join([target, *walk_strings(patch)])):
+                    yield patch
+
+    def _has_only_locked_kinds(self, text: str) -> bool:
+        return set(re.findall(r"(?m)^kind: *(\w+)", text)) <= {kind for kind, _ in self._locked}

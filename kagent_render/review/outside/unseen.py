@@ -1,0 +1,144 @@
+"""Report the projects and manifests that no lock describes, although they may be deployed.
+
+Removing an agent passes the gate. But kagent's controller runs whatever manifests are applied, so on its
+targets an agent can lose its lock and keep running: its file only has to move to where no project reads it.
+Every later edit of that file would then pass unseen.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from kagent_render.common.diagnostics.model import Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.manifests.config import config_path
+from kagent_render.manifests.objects import is_input, is_primary
+from kagent_render.review.model import Finding, Rule
+from kagent_render.review.outside.includes import Includes, is_deployer
+from kagent_render.review.outside.repository import (
+    RepositoryChange,
+    list_applied_manifests,
+    list_locked_names,
+    list_outputs,
+    list_read_files,
+    read_text,
+)
+from kagent_render.review.sides.loading import find_moved_projects
+from kagent_render.review.sides.side import Side
+from kagent_render.review.sides.snapshot import ProjectSnapshot
+from kagent_render.sources.files.checkout import is_kustomization
+from kagent_render.sources.files.parsing import mentions_primary_group
+
+
+def list_unseen(change: RepositoryChange) -> Iterator[Finding]:
+    """Yield a finding for each project or manifest that leaves the review's sight, or changes outside it."""
+    base, head = change.base, change.head
+    moved = find_moved_projects(base, head)
+    for path, before in base.projects.items():
+        after = head.projects.get(moved.get(path, path))
+        if after is None:
+            message = "the project is deleted, so nothing reviews its agents if they are still deployed"
+            remains = [head.files.identify(file) for file in change.paths]
+            yield Finding(Rule.UNREVIEWED, message, config_path(path), 1, remains)
+        elif after.compilation and not after.compilation.failed:
+            yield from _list_abandoned_manifests(change, before, has_moved=path in moved)
+            yield from _list_relocated_objects(change, before, after)
+
+    # What the base skipped in just the same way must not stop unrelated work.
+    known = {finding.id for finding in _list_skipped(base)}
+    yield from (finding for finding in _list_skipped(head) if finding.id not in known)
+
+
+def _list_abandoned_manifests(
+    change: RepositoryChange, before: ProjectSnapshot, *, has_moved: bool
+) -> Iterator[Finding]:
+    """Report the files of locked objects that stay where they are, but that no project reads any more."""
+    head = change.head
+    files = {file for file, _ in list_applied_manifests(before)} - list_read_files(head)
+    files = {file for file in files if _may_define_objects(head, file)}
+    # Taking a file off a kustomization's list does remove its objects, unless something else applies it.
+    if files and not has_moved:
+        files -= _list_included(change, change.base) - _list_included(change, head)
+    for file in sorted(files):
+        message = "no project reads this manifest any more, but it may still be deployed"
+        yield Finding(Rule.UNREVIEWED, message, file, 1, head.files.identify(file))
+
+
+def _may_define_objects(side: Side, file: str) -> bool:
+    if side.files.read(file) is None:  # It is deleted, unless a link or a submodule has taken its place.
+        return bool(side.files.entries(file))
+    if documents := side.files.checkout.documents(file):
+        return any(map(is_input, documents))
+    # A template cannot be parsed. A manifest that is commented out is gone.
+    return mentions_primary_group(re.sub(rb"(?m)^[ \t]*#.*", b"", read_text(side, file)))
+
+
+def _list_included(change: RepositoryChange, side: Side) -> set[str]:
+    """Return the files that any deployer applies, or that the projects' entry points include."""
+    includes = Includes(side.files, list_outputs(side).values())
+    files = includes.follow(filter(is_kustomization, list_read_files(side)))
+    for path in change.delivery_files:
+        for deployer in filter(is_deployer, side.files.checkout.documents(path)):
+            files |= includes.follow_deployer(deployer)
+    return files
+
+
+def _list_relocated_objects(
+    change: RepositoryChange, before: ProjectSnapshot, after: ProjectSnapshot
+) -> Iterator[Finding]:
+    """Report the objects that leave a project, and turn up in a changed file that no project reads."""
+    manifests = list(list_applied_manifests(before))
+    remaining = {document.ref for document in after.documents}
+    gone = {document.ref.kind for _, document in manifests if document.ref not in remaining}
+    if not gone:
+        return
+    known = list_read_files(change.head) | {file for file, _ in manifests}
+    for path in change.paths:
+        if path in known or path.endswith(".md") or change.is_in_other_project(path):
+            continue
+        # The file may be a chart's template or Terraform, where even the name can be a variable.
+        text = read_text(change.head, path)
+        kinds = gone.intersection(re.findall(r"kind\W+(\w+)", text.decode(errors="replace")))
+        if kinds and mentions_primary_group(text):
+            message = f"a removed {min(kinds)} may still be deployed from this file, which no project reads"
+            yield Finding(Rule.UNREVIEWED, message, path, 1, change.head.files.identify(path))
+
+
+def _list_skipped(side: Side) -> Iterator[Finding]:
+    """Report what the renderer skipped with a warning, where kagent's controller gets it all the same."""
+    for project in side.projects.values():
+        if project.opened.is_rendered:
+            continue
+        documents = {document.ref: document for document in project.documents}
+        for warning in project.diagnostics:
+            if warning.source is None or warning.is_error:
+                continue
+            file = project.opened.checkout.to_repository(warning.source.path)
+            if warning.reason is Reason.AGENT_NOT_COMPILED and warning.object in documents:
+                document = documents[warning.object]
+                message = f"{document.ref.kind} `{document.ref.name}` has no lock, so it is not reviewed"
+                yield Finding(Rule.UNREVIEWED, message, file, warning.source.line, document.value)
+            elif warning.reason is Reason.SOURCE_UNREADABLE and warning.severity is Severity.WARNING:
+                message = "this path cannot be read, and may hold agents"
+                yield Finding(Rule.UNREVIEWED, message, file, 1, side.files.identify(file))
+            elif warning.reason is Reason.SOURCE_SKIPPED and is_kustomization(file):
+                yield from _list_unbuilt_objects(side, project, file)
+
+
+def _list_unbuilt_objects(side: Side, project: ProjectSnapshot, kustomization: str) -> Iterator[Finding]:
+    """Report the agents' objects that an entry point deploys through a kustomization that we cannot build."""
+    includes = Includes(side.files, list_outputs(side).values())
+    if kustomization not in includes.follow(filter(is_kustomization, list_read_files(side))):
+        return  # It is an unused overlay.
+    locked, checkout = list_locked_names(project), project.opened.checkout
+    compiled = {checkout.to_repository(document.path) for document in project.documents}
+    for file in sorted((includes.follow([kustomization]) & side.files.paths) - compiled):
+        for document in side.files.checkout.documents(file):
+            # If a lock has an object of this name, it took a copy from elsewhere, which may say anything.
+            is_locked = (document.ref.kind, document.ref.name) in locked
+            if is_locked or (is_input(document) and is_primary(document)):
+                subject = f"{document.ref.kind} `{document.ref.name}`"
+                message = f"{subject} is deployed by `{kustomization}`, which cannot be built, so no lock shows it"
+                identity = document.value, is_locked, side.files.identify(kustomization)
+                yield Finding(Rule.UNREVIEWED, message, file, document.position(("kind",)).line, identity)
