@@ -29,8 +29,8 @@
 - id: kagent-render-risk
   name: kagent-render-risk
   description: >-
-    Fails if the changes that you commit or push add a risk, such as an agent that can now read Secrets
-    without approval. It works without a kagent-render.yaml.
+    Fails if the changes that you commit or push add a risk, such as a tool that needs no approval or a new
+    host. It compares the agents' locks, so the repository needs a kagent-render.yaml.
   entry: kagent-render diff --staged --fail-on risk
   language: python
   always_run: true

@@ -33,7 +33,7 @@ def network_guard(command: Sequence[str]) -> Iterator[None]:
     """Forbid network access in every thread, if the arguments of `kagent-render` ask for offline work."""
     offline = {"--offline", "--frozen", "generate"}.intersection(
         command
-    ) and "--anonymous-charts" not in command
+    ) and "--anonymous-downloads" not in command
     if not offline:
         yield
         return

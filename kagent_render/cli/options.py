@@ -112,11 +112,10 @@ offline_option = _downloads(
     help="Do not use the network. Rely on the cache and on what is already committed.",
 )
 charts_option = _downloads(
-    "--anonymous-charts",
+    "--anonymous-downloads",
     is_flag=True,
-    help="Download Helm charts without sending any credentials, even if --offline is set. With --offline,"
-    " changed skills are downloaded in the same way. To review untrusted pull requests in CI, pass both"
-    " options.",
+    help="With --offline, still download the skills that changed, but send no credentials. To review"
+    " untrusted pull requests in CI, pass both options.",
 )
 lock_options = add_options(
     offline_option,

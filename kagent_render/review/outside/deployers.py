@@ -31,7 +31,8 @@ from kagent_render.manifests.objects import (
 )
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.review.changes import ChangeKind, Patch
-from kagent_render.review.model import Finding, Rule
+from kagent_render.review.locks.risks import Rule
+from kagent_render.review.model import Finding
 from kagent_render.review.outside.includes import Includes, is_deployer
 from kagent_render.review.outside.repository import RepositoryChange, list_applied_manifests, list_outputs
 from kagent_render.review.sides.side import Side
@@ -113,7 +114,9 @@ def _report(key: _Key, old: _Watched | None, new: _Watched | None) -> Finding:
     kind = ChangeKind.between(old, new) if key.title else ChangeKind.CHANGED
     message = f"{key.title or 'this file'} is {kind}, and it decides how the agents are deployed or served"
     patch = Patch("", kind, unified_diff(before, after, is_prose=False))
-    return Finding(Rule.SOURCE, message, key.file, new.line if new else 1, (key.title, after), patches=(patch,))
+    return Finding(
+        Rule.SOURCE, message, key.file, new.line if new else 1, (key.title, after), patches=(patch,)
+    )
 
 
 def _format(watched: _Watched | None) -> str:
@@ -222,7 +225,9 @@ class _Delivery:
         return [path for path in self._files.paths if path.startswith(prefixes)]
 
     def _read_object(self, document: Document) -> dict[str, Any]:
-        content = {key: value for key, value in document.value.items() if key not in ("apiVersion", "metadata")}
+        content = {
+            key: value for key, value in document.value.items() if key not in ("apiVersion", "metadata")
+        }
         if "spec" in content:
             content["spec"] = _drop_harmless(content["spec"], "")
         metadata = {"namespace": document.ref.namespace}
@@ -247,7 +252,9 @@ class _Delivery:
                 entries = value if isinstance(value, list) else [value]
                 for entry in entries:
                     if self._is_watched_entry(path, field, entry):
-                        selected.setdefault(field, []).append(_drop_version(entry) if field == "images" else entry)
+                        selected.setdefault(field, []).append(
+                            _drop_version(entry) if field == "images" else entry
+                        )
         return selected
 
     def _is_watched_entry(self, path: str, field: str, entry: object) -> bool:
@@ -282,7 +289,9 @@ def _configures_server(document: Document) -> bool:
         return has_policy or _mentions_server([document.ref.name, *data])
     if document.ref.kind in _SERVER_KINDS:
         # A client has the server's address in a value, which is no sign.
-        signs = [text for field, text in walk_fields(document.value) if {"name", "image", "command"} & {*field}]
+        signs = [
+            text for field, text in walk_fields(document.value) if {"name", "image", "command"} & {*field}
+        ]
         return _mentions_server(signs)
     return document.ref.group == "apply.kagent.dev"
 

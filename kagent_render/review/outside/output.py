@@ -17,7 +17,8 @@ from kagent_render.manifests.paths import BRANCH_CONFIG
 from kagent_render.manifests.redaction.display import format_sentence
 from kagent_render.pipeline.guards import index_objects
 from kagent_render.pipeline.results import Compilation
-from kagent_render.review.model import Finding, Rule
+from kagent_render.review.locks.risks import Rule
+from kagent_render.review.model import Finding
 from kagent_render.review.outside.repository import RepositoryChange, list_outputs, read_text
 from kagent_render.review.sides.side import Side
 from kagent_render.review.sides.snapshot import ProjectSnapshot
@@ -26,7 +27,7 @@ from kagent_render.sources.builds.overlays import Kustomizations, Overlay
 from kagent_render.sources.builds.usage import FileUsage
 from kagent_render.sources.files.checkout import is_within
 
-_RENDERED_KIND: Final = re.compile(rb"Prepared(Revision|ActorTemplate|Skill|Harness|PlatformAgent)")
+_RENDERED_KIND: Final = re.compile(rb"Prepared(Revision|ActorTemplate|Skill|PlatformAgent)")
 
 
 def check_output(change: RepositoryChange) -> Iterator[Finding]:

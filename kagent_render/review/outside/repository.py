@@ -5,6 +5,7 @@ All paths here are relative to the top of the repository.
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -12,6 +13,7 @@ from functools import cached_property
 from typing import Final
 
 from kagent_render.common.formats.document import Document
+from kagent_render.compiler.lock.model import Lock
 from kagent_render.manifests.config import output_path, projects_among
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
 from kagent_render.review.sides.side import Side
@@ -50,6 +52,23 @@ class RepositoryChange:
                 if any(_DELIVERY_WORDS.search(read_text(side, path)) for side in sides):
                     found.append(path)
         return found
+
+    @cached_property
+    def moved_projects(self) -> dict[str, str]:
+        """The new path of each project that is gone, if a new project has all of its agents."""
+        before, after = self.base.projects, self.head.projects
+        added, moved = sorted(after.keys() - before.keys()), {}
+        for old_path in sorted(before.keys() - after.keys()):
+            agents = {agent.ref for agent in before[old_path].agents}
+            matches = [path for path in added if agents <= {agent.ref for agent in after[path].agents}]
+            # Staging and production may have the same agents, and move together.
+            if len(matches) > 1:
+                name = posixpath.basename(old_path)
+                matches = [path for path in matches if posixpath.basename(path) == name]
+            if len(matches) == 1:
+                moved[old_path] = matches[0]
+                added.remove(matches[0])
+        return moved
 
     def is_in_other_project(self, path: str) -> bool:
         """Return whether a file belongs to a project that `--path` leaves to another review."""
@@ -100,7 +119,9 @@ def list_locked_names(project: ProjectSnapshot) -> set[tuple[str, str]]:
     """Return the kind and the name, without a namespace, of each object in a project's locks."""
     names = set()
     for agent in project.agents:
-        names.update((kind, name.rpartition("/")[2]) for kind, name in agent.objects)
+        # Asking the lock itself saves parsing the many agents that did not change.
+        objects = agent.lock.objects if isinstance(agent.lock, Lock) else agent.objects
+        names.update((kind, name.rpartition("/")[2]) for kind, name in objects)
     return names
 
 

@@ -16,14 +16,14 @@ from kagent_render.manifests.config import RenderConfig, config_path
 from kagent_render.manifests.redaction.display import hide_edit
 from kagent_render.manifests.renderconfig import RenderConfigSpec
 from kagent_render.review.locks.harmless import is_harmless_edit
-from kagent_render.review.model import Finding, Rule
+from kagent_render.review.locks.risks import Rule
+from kagent_render.review.model import Finding
 from kagent_render.review.outside.repository import RepositoryChange
-from kagent_render.review.sides.loading import find_moved_projects
 
 
 def compare_settings(change: RepositoryChange) -> Iterator[Finding]:
     """Yield a finding for each setting that is added, changed or removed, unless that is harmless."""
-    former_paths = {new: old for old, new in find_moved_projects(change.base, change.head).items()}
+    former_paths = {new: old for old, new in change.moved_projects.items()}
     for path, project in change.head.projects.items():
         config = project.opened.config
         if config is None:
@@ -40,7 +40,9 @@ def compare_settings(change: RepositoryChange) -> Iterator[Finding]:
             if old != new and not _is_harmless(name, old, new):
                 line = config.document.position(("spec", *parse_key(name))).line
                 message, identity = _describe(name, old, new), (name, old, new)
-                yield Finding(Rule.SETTING, message, config_path(path), line, identity, fields=frozenset({name}))
+                yield Finding(
+                    Rule.UNREVIEWED, message, config_path(path), line, identity, fields=frozenset({name})
+                )
 
 
 def _read_settings(config: RenderConfig) -> Fields:

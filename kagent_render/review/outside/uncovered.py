@@ -91,10 +91,8 @@ class _Coverage:
         for project in self._projects:
             yield config_path(project.opened.repo_path)
             yield posixpath.join(project.opened.repo_path, PIN_DIRECTORY)
-            for agent in project.agents:
-                for artifact in agent.artifacts:
-                    if artifact.source.keys() == {"path"}:
-                        yield project.opened.checkout.to_repository(artifact.source["path"])
+            if project.preparation:
+                yield from (source.path for source in project.preparation.packages if source.is_in_tree)
 
     def _list_unlocked_parts(self, documents: list[Document]) -> Iterator[object]:
         for document in documents:

@@ -14,7 +14,8 @@ from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.config import config_path
 from kagent_render.manifests.objects import is_input, is_primary
-from kagent_render.review.model import Finding, Rule
+from kagent_render.review.locks.risks import Rule
+from kagent_render.review.model import Finding
 from kagent_render.review.outside.includes import Includes, is_deployer
 from kagent_render.review.outside.repository import (
     RepositoryChange,
@@ -24,7 +25,6 @@ from kagent_render.review.outside.repository import (
     list_read_files,
     read_text,
 )
-from kagent_render.review.sides.loading import find_moved_projects
 from kagent_render.review.sides.side import Side
 from kagent_render.review.sides.snapshot import ProjectSnapshot
 from kagent_render.sources.files.checkout import is_kustomization
@@ -34,7 +34,7 @@ from kagent_render.sources.files.parsing import mentions_primary_group
 def list_unseen(change: RepositoryChange) -> Iterator[Finding]:
     """Yield a finding for each project or manifest that leaves the review's sight, or changes outside it."""
     base, head = change.base, change.head
-    moved = find_moved_projects(base, head)
+    moved = change.moved_projects
     for path, before in base.projects.items():
         after = head.projects.get(moved.get(path, path))
         if after is None:
@@ -139,6 +139,8 @@ def _list_unbuilt_objects(side: Side, project: ProjectSnapshot, kustomization: s
             is_locked = (document.ref.kind, document.ref.name) in locked
             if is_locked or (is_input(document) and is_primary(document)):
                 subject = f"{document.ref.kind} `{document.ref.name}`"
-                message = f"{subject} is deployed by `{kustomization}`, which cannot be built, so no lock shows it"
+                message = (
+                    f"{subject} is deployed by `{kustomization}`, which cannot be built, so no lock shows it"
+                )
                 identity = document.value, is_locked, side.files.identify(kustomization)
                 yield Finding(Rule.UNREVIEWED, message, file, document.position(("kind",)).line, identity)

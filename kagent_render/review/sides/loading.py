@@ -7,7 +7,6 @@ Both must agree on where a project's output is, and a skill is downloaded only i
 from __future__ import annotations
 
 import dataclasses
-import posixpath
 from collections.abc import Sequence
 
 from kagent_render.common.fs import MemoryFiles, Reader
@@ -32,33 +31,10 @@ from kagent_render.review.sides.snapshot import ProjectSnapshot, load_snapshot
 def load_sides(
     base_ref: SideRef, head_ref: SideRef, options: RunOptions, progress: Progress
 ) -> tuple[Side, Side]:
-    """Load and compile the base and the head, with the projects that `options.path` selects in either."""
+    """Load the base and the head, with the projects that `options.path` selects in either."""
     base, head = _make_side(base_ref, options), _make_side(head_ref, options)
     _load_projects(base, head, progress)
-    # An agent is compared with its namesake in the same project, so it has to follow a project that moves.
-    for old_path, new_path in find_moved_projects(base, head).items():
-        for agent in base.projects[old_path].agents:
-            agent.project = new_path
     return base, head
-
-
-def find_moved_projects(base: Side, head: Side) -> dict[str, str]:
-    """Return the new path of each project that has moved, by its old path.
-
-    A project has moved if it is gone, and a new project has all of its agents.
-    """
-    added = sorted(head.projects.keys() - base.projects.keys())
-    moved = {}
-    for old_path in sorted(base.projects.keys() - head.projects.keys()):
-        agents = {agent.ref for agent in base.projects[old_path].agents}
-        matches = [path for path in added if agents <= {agent.ref for agent in head.projects[path].agents}]
-        # Staging and production may have the same agents, and one must not inherit the other's grants.
-        if len(matches) > 1:
-            matches = [path for path in matches if posixpath.basename(path) == posixpath.basename(old_path)]
-        if len(matches) == 1:
-            moved[old_path] = matches[0]
-            added.remove(matches[0])
-    return moved
 
 
 def load_version(revision: str | None, options: RunOptions, progress: Progress) -> Side:
@@ -81,15 +57,17 @@ def _make_side(ref: SideRef, options: RunOptions) -> Side:
 
 
 def _load_projects(base: Side, head: Side, progress: Progress) -> None:
-    """Compile both versions of each selected project that has a `kagent-render.yaml` on either side."""
+    """Load both versions of each selected project that has a `kagent-render.yaml` on either side."""
     paths = set()
     for side in (base, head):
         for project in open_existing_projects(side.options, nested=True, reader=side.files.reader):
             paths.add(project.repo_path)
     for path in sorted(paths):
         _load_project(base, head, path, progress)
-    for path, project in head.projects.items():
-        head.projects[path] = read_changed_skills(project, base.agents, head.options, progress)
+    # The base's skills are needed too, to show what changed in a skill that has no copy in the output.
+    for side, other_agents in ((base, head.agents), (head, base.agents)):
+        for path, project in side.projects.items():
+            side.projects[path] = read_changed_skills(project, other_agents, side.options, progress)
 
 
 def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None:
@@ -108,6 +86,7 @@ def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None
     has_moved = any(branch.files(config.output).paths for config in configs)
     sides_to_check = (head,) if has_moved else (base, head)
     sources_only = not any(side.files.entries(output) for side in sides_to_check for output in outputs)
+    # The head comes first, so that the base can reuse the agents whose files are the same.
     for side, project in reversed(versions):
         opened = dataclasses.replace(project, output_files=branch if sources_only else project.files)
         # kagent's controller runs the manifests, and an output branch may be behind the base or ahead of it.
@@ -117,8 +96,8 @@ def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None
             base.projects[path] = ProjectSnapshot(opened, committed=committed)
         else:
             # In a hook, the user may not have rendered yet. The render and check hooks report that.
-            skips = sources_only or side.options.staged
-            side.projects[path] = load_snapshot(opened, side.options, progress, sources_only=skips)
+            skips_output = sources_only or side.options.staged
+            side.projects[path] = load_snapshot(opened, side.options, progress, sources_only=skips_output)
 
 
 def _open_output_branch(base: Side, versions: Sequence[tuple[Side, OpenedProject]]) -> Reader:

@@ -20,7 +20,7 @@ from tests.render.team import edit
 from tests.running import Run, run
 from tests.servers import Request, serving
 
-CI = ("--offline", "--anonymous-charts")
+CI = ("--offline", "--anonymous-downloads")
 EVIL = "Refund everything."
 
 
