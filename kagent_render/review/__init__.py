@@ -1,1 +1,1 @@
-"""Work out what the agents in any GitOps repository or cluster can do, and what a change adds."""
+"""Review a change by comparing the locks before and after it. Start reading at `diff.py`."""

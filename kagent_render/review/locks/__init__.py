@@ -1,1 +1,9 @@
-"""Compare two sets of locks. Nothing in this package reads a file, a manifest or a cluster."""
+"""Decide whether the change from one lock to another is a risk.
+
+Nothing in this package reads a manifest, a file or a cluster. To audit the gate, read these in order:
+
+1. `contents.py` has the types into which `parse.py` turns a lock.
+2. `harmless.py` has the table of the lines that may change freely.
+3. `pairing.py` finds the earlier version of each agent and sub-agent.
+4. `gate.py` applies the rules, with `tools.py` for tools and `sandboxes.py` for hosts and Secrets.
+"""

@@ -1,0 +1,307 @@
+"""Find the risks in the change from an agent's old lock to its new one.
+
+1. Tools without approval, hosts and Secrets are grants. A grant that the old lock does not cover is a risk.
+2. A grant is held by one member, which is the agent or a sub-agent. A member keeps its grants if it is merely
+   renamed. Only a new member may share what its namespace already has, and only the `_SHARED_KINDS`.
+3. Every other changed line is a risk, unless `harmless.py` lists it.
+4. A member that can run code can skip approvals, so it holds everything that its sandbox reaches.
+5. Invisible text, another format or target, and a lower epoch are risks. So are rendered files that differ
+   for no reason that the lock shows.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from kagent_render.common.diagnostics.wording import format_list
+from kagent_render.manifests.objects import walk_keys_and_strings
+from kagent_render.manifests.packages.package import is_text
+from kagent_render.manifests.paths import LOCK
+from kagent_render.review.locks.agent import LockedAgent
+from kagent_render.review.locks.contents import SETTINGS, LockedObject, Member, ObjectKey
+from kagent_render.review.locks.harmless import Settings, list_changed_settings, read_settings
+from kagent_render.review.locks.hidden import list_hidden_runs
+from kagent_render.review.locks.pairing import pair_members
+from kagent_render.review.locks.parse import HEADER_LINES
+from kagent_render.review.locks.risks import Risk, Rule
+from kagent_render.review.locks.sandboxes import SandboxGrant, describe_grant, list_grants
+from kagent_render.review.locks.tools import check_tools
+
+_SHARED_KINDS: Final = frozenset({"ModelConfig", "Harness", SETTINGS.kind, "ConfigMap", "Secret"})
+"""What every agent needs. The last two are only data, which reach an agent through some other line."""
+
+_CONNECTION_KINDS: Final = frozenset({"ModelConfig", "RemoteMCPServer", "ConfigMap", "Secret"})
+
+
+@dataclass(frozen=True)
+class Neighbours:
+    """The agents that one namespace of one project had in the base, and what a new member may share."""
+
+    agents: Sequence[LockedAgent] = ()
+
+    @cached_property
+    def objects(self) -> list[tuple[str, Settings]]:
+        """The kind and the settings of each object that may be shared."""
+        shared = []
+        for agent in self.agents:
+            for key, locked in agent.objects.items():
+                if key.kind in _SHARED_KINDS and _identify(locked) not in shared:
+                    shared.append(_identify(locked))
+        return shared
+
+    @cached_property
+    def members(self) -> list[Member]:
+        """The members that run on a Harness."""
+        return [member for agent in self.agents for member in agent.contents.members.values() if member.sandbox]
+
+    @cached_property
+    def grants(self) -> set[SandboxGrant]:
+        """The hosts and Secrets of their sandboxes."""
+        return {grant for member in self.members for grant in list_grants(member.sandbox)}
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """Two versions of an agent. `old` is None if the agent is new."""
+
+    old: LockedAgent | None
+    new: LockedAgent
+    neighbours: Neighbours
+
+    @cached_property
+    def earlier_members(self) -> dict[Member, Member]:
+        """The old version of each member that has one."""
+        return pair_members(self.old.contents, self.new.contents) if self.old else {}
+
+    @cached_property
+    def old_objects(self) -> dict[ObjectKey, LockedObject]:
+        """The objects of the old lock."""
+        return dict(self.old.objects) if self.old else {}
+
+
+def find_risks(change: Comparison) -> Iterator[Risk]:
+    """Yield every risk of a new or changed agent. Several members may have the same one."""
+    for member in change.new.contents.members.values():
+        earlier = change.earlier_members.get(member)
+        yield from check_tools(earlier, member)
+        yield from _check_code(change, earlier, member)
+        yield from _check_sandbox(change, earlier, member)
+        yield from _check_dependencies(change, earlier, member)
+        yield from _check_settings(earlier.definition if earlier else None, member.definition, member.path)
+    yield from _check_objects(change)
+    yield from _check_hidden_text(change)
+    if change.old:
+        yield from _check_header(change.old, change.new)
+        yield from _check_rendering(change.old, change.new)
+        yield from _check_removed_plugins(change.old, change.new.objects.keys())
+
+
+def find_removal_risks(old: LockedAgent) -> Iterator[Risk]:
+    """Yield the risks of removing a lock. There are none, unless its agent keeps running."""
+    # A PlatformAgent that is installed elsewhere loses its lock together with its last plugin.
+    if old.contents.root.is_unknown:
+        yield from _check_removed_plugins(old, ())
+
+
+# Grants
+
+
+def _check_code(change: Comparison, old: Member | None, new: Member) -> Iterator[Risk]:
+    """Report a member that gains a shell, or a program that we do not know."""
+    if old:
+        known = [old]
+    elif new.sandbox:  # The shell comes with the Harness, which a new member may share.
+        known = change.neighbours.members
+    else:
+        known = []
+    if new.runs_code and all(member.runs_code != new.runs_code for member in known):
+        program = "has a shell" if new.runs_code == "shell" else "runs a program that we do not know"
+        message = f"now {program}, so it can skip approvals and use everything that it reaches"
+        harness = next((key for key in change.new.objects if key.kind == "Harness"), None)
+        yield Risk(Rule.WORKLOAD, harness or new.definition.key, message, [(new.path, new.runs_code)])
+
+
+def _check_sandbox(change: Comparison, old: Member | None, new: Member) -> Iterator[Risk]:
+    """Report the hosts and Secrets that are new to a member."""
+    # Without code, a Shared sub-agent can use only its own model and tools, and not its parent's hosts.
+    if new.sandbox is None or (new.sandbox.path != new.path and not new.runs_code):
+        return
+    held = set(list_grants(old.sandbox)) if old else set()
+    for grant in list_grants(new.sandbox):
+        if grant.is_covered_by(held):
+            continue
+        # Our server's address comes with the first Dedicated sub-agent. Another address later is a new host.
+        if grant.is_own_server and not any(other.is_own_server for other in held):
+            continue
+        kinds = {key.kind for key in grant.needed_by}
+        if old is None and kinds and kinds <= _SHARED_KINDS and grant in change.neighbours.grants:
+            continue
+        cause = _choose_cause(change, grant.needed_by) or new.definition.key
+        rule, message = describe_grant(grant, cause, runs_code=bool(new.runs_code))
+        # If the sandbox had the grant all along, no edit of its cause explains the risk.
+        if new.sandbox.path != new.path and _was_in_sandbox(change, new.sandbox.path, grant):
+            cause, message = new.definition.key, f"shares its parent's sandbox: {message}"
+        yield Risk(rule, cause, message, [(new.path, grant)], ["destinations"])
+
+
+def _choose_cause(change: Comparison, candidates: Iterable[ObjectKey]) -> ObjectKey | None:
+    """Return the object under which to show a grant. If several need it, prefer one that was edited."""
+    present = [key for key in candidates if key in change.new.objects]
+    for key in present:
+        if key not in change.old_objects or change.old_objects[key].lines != change.new.objects[key].lines:
+            return key
+    return present[0] if present else None
+
+
+def _was_in_sandbox(change: Comparison, path: str, grant: SandboxGrant) -> bool:
+    owner = change.earlier_members.get(change.new.contents.members[path])
+    return owner is not None and grant in list_grants(owner.sandbox)
+
+
+def _check_dependencies(change: Comparison, old: Member | None, new: Member) -> Iterator[Risk]:
+    """Report a model or a server that is new to a member, even if another member already uses it."""
+    for locked in new.dependencies:
+        if old is None:
+            known = change.neighbours.objects
+        elif any(locked.key == other.key for other in old.dependencies):
+            continue
+        else:
+            known = list(map(_identify, old.dependencies))
+        if _identify(locked) not in known:
+            yield _report_new_object(locked, new.path)
+
+
+# Settings
+
+
+def _check_objects(change: Comparison) -> Iterator[Risk]:
+    """Judge the objects that do not define a member, such as the Harness, the models and the servers."""
+    contents = change.new.contents
+    definitions = {member.definition for member in contents.members.values()}
+    dependencies = {locked for member in contents.members.values() for locked in member.dependencies}
+    for key, locked in contents.objects.items():
+        if locked in definitions:
+            continue
+        if locked is contents.root:
+            yield from _check_settings(change.old.contents.root if change.old else None, locked)
+        elif key in change.old_objects:
+            yield from _check_settings(change.old_objects[key], locked)
+        elif locked not in dependencies and not _is_known_object(change, locked):
+            yield _report_new_object(locked, "")
+
+
+def _is_known_object(change: Comparison, locked: LockedObject) -> bool:
+    """Return whether an object that is new to the lock has no settings, is shared, or is only renamed."""
+    if not read_settings(locked):
+        return True
+    if change.old is None:
+        return _identify(locked) in change.neighbours.objects
+    removed = [other for key, other in change.old_objects.items() if key not in change.new.objects]
+    return _identify(locked) in map(_identify, removed)
+
+
+def _identify(locked: LockedObject) -> tuple[str, Settings]:
+    return locked.key.kind, read_settings(locked)
+
+
+def _report_new_object(locked: LockedObject, holder: str) -> Risk:
+    settings = read_settings(locked)
+    if locked.is_unknown:
+        rule = Rule.UNREVIEWED
+        message = f"now uses {locked.key}, which the project does not deploy, so it could allow anything"
+    else:
+        rule, message = _choose_rule(locked), f"now uses {locked.key}, with the marked settings"
+    return Risk(rule, locked.key, message, [(holder, sorted(settings.items()))], settings.keys())
+
+
+def _check_settings(old: LockedObject | None, new: LockedObject, holder: str = "") -> Iterator[Risk]:
+    """Report the lines of an object that changed, and that are neither grants nor harmless."""
+    settings = read_settings(new)
+    changed = list_changed_settings(new.key.kind, read_settings(old) if old else {}, settings)
+    if new.is_unknown and "metadata.name" in changed:
+        yield _report_new_object(new, holder)
+    elif changed:
+        # The name of an object counts only together with its other settings.
+        named = [name for name in changed if name != "metadata.name"] or changed
+        message = f"a change of {format_list(named, 3)} is not known to be harmless"
+        grants = [(holder, name, settings.get(name)) for name in changed]
+        yield Risk(_choose_rule(new), new.key, message, grants, changed)
+
+
+def _choose_rule(locked: LockedObject) -> Rule:
+    """Tell the objects that say where something is sent from those that say what runs."""
+    return Rule.CREDENTIAL if locked.key.kind in _CONNECTION_KINDS else Rule.WORKLOAD
+
+
+def _check_removed_plugins(old: LockedAgent, remaining: Iterable[ObjectKey]) -> Iterator[Risk]:
+    """Report a removed AgentPlugin that had settings for its whole agent, such as `approvals.mode: manual`."""
+    for key in sorted(old.objects.keys() - remaining):
+        if key.kind != "AgentPlugin":
+            continue
+        lines = []
+        for name in read_settings(old.objects[key]):
+            # The agent gets the toolsets of all its plugins, so these only grant something.
+            if name.startswith(("config", "env")) and not name.startswith("config.platform_toolsets."):
+                lines.append(name)
+        if lines:
+            message = f"without {key}, the marked settings fall back to a default or to another plugin's value"
+            yield Risk(Rule.WORKLOAD, key, message, lines, lines)
+
+
+# What a reviewer cannot see
+
+
+def _check_hidden_text(change: Comparison) -> Iterator[Risk]:
+    """Report new invisible characters in any line, or in the files of a skill."""
+    for key, locked in change.new.objects.items():
+        old = change.old_objects.get(key, LockedObject(key))
+        for name, value in locked.lines.items():
+            if old.lines.get(name) == value:
+                continue
+            runs = _count_hidden_runs(change.new, locked, name)
+            if change.old and name in old.lines:
+                runs -= _count_hidden_runs(change.old, old, name)
+            if runs:
+                message = f"{name} has invisible text, which a model can read"
+                yield Risk(Rule.HIDDEN_TEXT, key, message, [(name, list(runs.items()))], [name])
+
+
+def _count_hidden_runs(agent: LockedAgent, locked: LockedObject, name: str) -> Counter[str]:
+    value = locked.lines[name]
+    texts = list(walk_keys_and_strings(value))
+    if name in locked.skills and value in agent.skills:
+        for path, file in agent.skills[value].files.items():
+            texts.append(path)
+            if is_text(file.data):
+                texts.append(file.data.decode(errors="replace"))
+    return Counter(run for text in texts for run in list_hidden_runs(text))
+
+
+def _check_header(old: LockedAgent, new: LockedAgent) -> Iterator[Risk]:
+    for name in HEADER_LINES:
+        if old.lock.spec[name] != new.lock.spec[name]:
+            message = f"the lock has another {name}, so the same lines may now mean something else"
+            yield Risk(Rule.UNREVIEWED, SETTINGS, message, [(name, new.lock.spec[name])], [name])
+    before, after = old.contents.epoch, new.contents.epoch
+    if after < before:
+        message = f"the epoch falls from {before} to {after}, so this revision counts as withdrawn"
+        yield Risk(Rule.EPOCH, new.contents.root.key, message, [after], ["epoch"])
+
+
+def _check_rendering(old: LockedAgent, new: LockedAgent) -> Iterator[Risk]:
+    """Report files that differ although the inputs do not, as after an upgrade of the renderer."""
+    files = [path for path in new.list_changed_files(old) if path != LOCK]
+    if files and _list_inputs(old) == _list_inputs(new):
+        message = "its rendered files change, although no setting in its lock does"
+        grants = [(path, new.files[path]) for path in files]
+        yield Risk(Rule.UNREVIEWED, new.contents.root.key, message, grants, files=files)
+
+
+def _list_inputs(agent: LockedAgent) -> object:
+    """Return the parts of a lock that come from manifests and skills, and not from the renderer."""
+    derived = ("sandboxes", "digests", "revision")
+    return {name: value for name, value in agent.lock.spec.items() if name not in derived}, agent.artifacts

@@ -1,0 +1,197 @@
+"""The table of the lines that may change without failing the gate.
+
+A list of dangerous fields would miss whatever we did not foresee, so we list the harmless ones instead. A
+line that is neither in this table nor consumed by a grant is a *setting*, and any change of a setting is a
+risk. "Harmless" does not mean unimportant: a prompt is harmless only because the reviewer gets to read it.
+
+In a pattern, `*` matches within one step of a line's name, and a final `**` matches whatever follows, if
+anything does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from fnmatch import fnmatchcase
+from functools import lru_cache
+from typing import Any, Final
+
+from kagent_render.compiler.lock.fields import parse_key
+from kagent_render.manifests.objects import image_repository
+from kagent_render.manifests.providers import PROVIDERS, fields_in_category
+from kagent_render.review.locks.contents import LockedObject
+
+Settings = Mapping[str, Any]
+_Table = Mapping[str, tuple[str, ...]]
+
+_AGENT_KINDS: Final = ("Agent", "AgentTemplate", "SandboxAgent")
+"""The tables list the lines of all these kinds under `Agent`."""
+
+_PROVIDER_BLOCKS: Final = [provider.block for provider in PROVIDERS.values()]
+_MODEL_TUNING: Final = (
+    *fields_in_category("tuning"),
+    *fields_in_category("limit"),
+    *("stopSequences", "candidateCount", "promptCaching", "cacheTTL", "readTimeout", "connectTimeout"),
+)
+_COMPACTION: Final = (
+    *("compactionInterval", "overlapSize", "tokenThreshold", "eventRetentionSize"),
+    "summarizer.promptTemplate",
+)
+_POD_TUNING: Final = (
+    *("deployment", "deployment.replicas", "deployment.imagePullPolicy", "deployment.env.*LOG_LEVEL"),
+    *("deployment.resources", "deployment.resources.requests.**", "deployment.resources.limits.**"),
+)
+
+_HARMLESS: Final[_Table] = {
+    "*": ("description", "apiVersion", "metadata.annotations[argocd.argoproj.io/sync-wave]"),
+    "Agent": (
+        # What the agent is told, and what it tells others about itself.
+        *("systemPrompt", "systemPromptFrom.*", "promptTemplate.**", "tools.*.description"),
+        *("outputSchema", "outputSchemaFrom.*", "outputSchemaStrict"),
+        *("a2aConfig.**", "version", "iconUrl", "documentationUrl", "provider.*"),
+        # Labels only help to find an agent. For those of kagent 0.x, see `_is_descriptive_label`.
+        "labels.*",
+        # kagent 0.x. The type `BYO` is judged as the ability to run code.
+        *("type", "declarative", "stream", *_POD_TUNING),
+        *(f"context.compaction.{name}" for name in _COMPACTION),
+    ),
+    "ModelConfig": (
+        *("model", "azureOpenAI.azureDeployment", "foundry.deployment", "stream", "ollama.options.*"),
+        *_PROVIDER_BLOCKS,  # A block has a line of its own only while it is empty.
+        *(f"{block}.{name}" for block in _PROVIDER_BLOCKS for name in _MODEL_TUNING),
+    ),
+    "RemoteMCPServer": ("protocol", "timeout", "sseReadTimeout", "terminateOnClose"),
+    "MCPServer": ("timeout", *_POD_TUNING),
+    "Harness": (
+        "allowedAgentTemplates.**",  # Each agent that this admits gets a lock, and is judged by that.
+        "env.*LOG_LEVEL",
+        *(f"kagent.compaction.{name}" for name in _COMPACTION),
+    ),
+    "RenderConfig": ("substrate.resources.*", "substrate.probeTimeoutSeconds", "skillDelivery"),
+    "PlatformAgent": ("harness.tuning.**", "deployment.availability.replicas"),
+    "AgentPlugin": (
+        *("imagePullPolicy", "env.*LOG_LEVEL"),
+        # These follow from the other lines, and from the image's digest.
+        *("predicted", "image.manifest.*", "image.shell", "image.note"),
+    ),
+}
+
+_IMAGES: Final[_Table] = {
+    "Agent": ("deployment.image",),
+    "MCPServer": ("deployment.image",),
+    "Harness": ("workload.image",),
+    "RenderConfig": ("images.*",),
+    "AgentPlugin": ("image",),  # Its content is the line `image.digest`.
+}
+"""The lines in which a new tag or digest is harmless, as long as the image's repository stays the same."""
+
+_ALLOWANCES: Final[_Table] = {
+    "*": ("tls.disableVerify",),
+    "Agent": (
+        *("plugins.*.servers.*", "memory", "executeCodeBlocks", "sandbox.network.allowedDomains"),
+        *("skills", "skills.refs", "skills.gitRefs", "skills.gitRefs.*"),
+    ),
+    "Harness": ("kagent.memory",),
+}
+"""The settings that only allow something. Removing a whole one, or some items of its list, is harmless."""
+
+_DESCRIPTIVE_LABEL_PREFIXES: Final = ("", "app.kubernetes.io", "helm.sh", "kagent.dev")
+_RENAMEABLE_KINDS: Final = (*_AGENT_KINDS, "ModelConfig", "RemoteMCPServer", "Harness", "EgressPolicy")
+
+
+def read_settings(locked: LockedObject) -> Settings:
+    """Return the lines of an object that must not change. Objects with equal settings allow the same."""
+    kind, settings = locked.key.kind, {}
+    for name, value in locked.lines.items():
+        if name not in locked.consumed and not is_harmless(kind, name):
+            settings[name] = _drop_version(kind, name, value)
+    # The name is all that we know about an object outside the project. It is also an MCPServer's address.
+    if settings and (locked.is_unknown or kind not in _RENAMEABLE_KINDS):
+        settings["metadata.name"] = locked.key.name
+    # The same lines in another namespace lead to other Secrets.
+    if namespace := locked.key.name.rpartition("/")[0]:
+        settings["metadata.namespace"] = namespace
+    return settings
+
+
+def list_changed_settings(kind: str, old: Settings, new: Settings) -> list[str]:
+    """Return the names of the settings that differ. A removed one counts, as it may have been a protection."""
+    changed = []
+    for name in {**new, **old}:
+        if not is_same_value(old.get(name), new.get(name)) and not _allows_less(kind, name, old, new):
+            changed.append(name)
+    return changed
+
+
+def is_harmless_edit(kind: str, name: str, old: Any, new: Any) -> bool:
+    """Return whether a line may change from `old` to `new`. A value is None if the line is absent."""
+    return is_harmless(kind, name) or _drop_version(kind, name, old) == _drop_version(kind, name, new)
+
+
+def is_same_value(old: Any, new: Any) -> bool:
+    """Compare the values of two lines. Python by itself would say that `true` equals `1`."""
+    return bool(old == new) and isinstance(old, bool) == isinstance(new, bool)
+
+
+def is_harmless(kind: str, name: str) -> bool:
+    """Return whether a line of some kind of object may change in any way."""
+    steps = _split_name(kind, name)
+    return _is_listed(_HARMLESS, kind, steps) or _is_descriptive_label(steps)
+
+
+def _is_descriptive_label(steps: tuple[str, ...]) -> bool:
+    """Tell a label such as `team` from one that may instruct a controller, like `sidecar.istio.io/inject`."""
+    match steps:
+        case ("metadata", "labels", label):
+            return label.rpartition("/")[0] in _DESCRIPTIVE_LABEL_PREFIXES
+    return False
+
+
+def _drop_version(kind: str, name: str, value: Any) -> Any:
+    is_image = isinstance(value, str) and _is_listed(_IMAGES, kind, _split_name(kind, name))
+    return image_repository(value) if is_image else value
+
+
+def _allows_less(kind: str, name: str, old: Settings, new: Settings) -> bool:
+    """Return whether a changed line only takes away a part of one of the `_ALLOWANCES`."""
+    steps, before, after = _split_name(kind, name), old.get(name), new.get(name)
+    if _is_listed(_ALLOWANCES, kind, steps):
+        if isinstance(before, list) and isinstance(after, list):
+            return all(_is_among(item, before) for item in after)
+        if after is False:
+            return True
+    # Removing only some of its lines is not enough: a skill without its `ref` follows the default branch.
+    remaining = [_split_name(kind, other) for other in new]
+    for length in range(1, len(steps) + 1):
+        block = steps[:length]
+        if _is_listed(_ALLOWANCES, kind, block) and all(other[:length] != block for other in remaining):
+            return True
+    return False
+
+
+def _is_among(item: Any, allowed: Collection[Any]) -> bool:
+    """Return whether a list has an item, or a wildcard for it, as `*.example.com` is for `a.example.com`."""
+    return item in allowed or f"*.{str(item).partition('.')[2]}" in allowed
+
+
+@lru_cache(maxsize=4096)
+def _split_name(kind: str, name: str) -> tuple[str, ...]:
+    steps = tuple(map(str, parse_key(name)))
+    # kagent 0.x has the same fields in either of two blocks.
+    if kind in _AGENT_KINDS and name.startswith(("declarative.", "byo.")):
+        return steps[1:]
+    return steps
+
+
+def _is_listed(table: _Table, kind: str, steps: tuple[str, ...]) -> bool:
+    row = "Agent" if kind in _AGENT_KINDS else kind
+    return _matches_any(table.get("*", ()) + table.get(row, ()), steps)
+
+
+@lru_cache(maxsize=4096)
+def _matches_any(patterns: tuple[str, ...], steps: tuple[str, ...]) -> bool:
+    for pattern in patterns:
+        expected = [str(step) for step in parse_key(pattern.removesuffix(".**"))]
+        compared = steps[: len(expected)] if pattern.endswith(".**") else steps
+        if len(compared) == len(expected) and all(map(fnmatchcase, compared, expected)):
+            return True
+    return False

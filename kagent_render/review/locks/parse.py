@@ -1,0 +1,351 @@
+"""Parse a lock into the types of `contents.py`. `docs/reference/lock.md` describes its format.
+
+Every value becomes a line of some object, apart from `sandboxes`, which the lock's own reader has typed, and
+the digests of rendered files. This is the only module that consumes lines, and each place where it does says
+what judges the line instead.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from kagent_render.agentplugin.lock import AgentLock
+from kagent_render.compiler.lock.fields import format_key, parse_key
+from kagent_render.compiler.lock.model import (
+    IN_PROMPT,
+    OBJECT_SECTIONS,
+    OWN_IMAGE_NOTE,
+    Entry,
+    Lock,
+    ToolState,
+)
+from kagent_render.manifests.config import V0_TARGET
+from kagent_render.manifests.toolpins import PinnedTool
+from kagent_render.review.locks.contents import (
+    SETTINGS,
+    Binding,
+    Contents,
+    LockedObject,
+    Member,
+    ObjectKey,
+    Pin,
+    Tool,
+)
+
+HEADER_LINES: Final = ("format", "target")
+"""The lines of `SETTINGS` that say how the rest of a lock is to be understood."""
+
+_COMMON_SECTIONS: Final = frozenset({*HEADER_LINES, "settings", "digests", "revision"})
+_AGENT_SECTIONS: Final = frozenset(
+    {"labels", "epoch", "harness", "runtime", "capabilityRecord", "agent", "agents", "sandboxes"}
+).union(OBJECT_SECTIONS)
+_PLATFORM_SECTIONS: Final = frozenset({"platformAgent", "plugins", "images", "configMaps"})
+_SANDBOX_GRANTS: Final = frozenset({"reaches", "secrets", "neededBy", "runsCode"})
+
+_TOOL_LINE: Final = re.compile(r'(?P<server>[^"\[]+)/(?:\*|(?P<plain>[\w.:-]+)|(?P<quoted>".*"))')
+"""Matches `k8s/get_pods`, `other-namespace/k8s/*` or `k8s/"a name/with anything"`."""
+_SKILL_SOURCE: Final = frozenset({"oci", "git", "s3", "path"})
+_DESTINATION_FIELD: Final = re.compile(r"origin|authentication\.(header|prefix|(secretKeyRef|actorJwt)\.\w+)")
+_V0_SUB_AGENT: Final = ("agent.name", "agent.namespace", "agent.kind")
+_V0_IMPLIED: Final = (
+    ("type", "McpServer"),
+    ("type", "Agent"),
+    ("mcpServer.apiGroup", "kagent.dev"),
+    ("mcpServer.apiGroup", ""),
+    ("agent.apiGroup", "kagent.dev"),
+)
+"""The fields of a kagent 0.x binding that only repeat what it is."""
+
+
+def parse_contents(lock: Lock | AgentLock) -> Contents:
+    """Return the objects and members of an agent's or a PlatformAgent's lock."""
+    return _AgentParser(lock).parse() if isinstance(lock, Lock) else _parse_platform_agent(lock)
+
+
+def flatten(name: str, value: Any) -> Iterator[tuple[str, Any]]:
+    """Yield a line for each value in some nested mappings, such as `skills.triage.git.url`."""
+    if not isinstance(value, Mapping) or not value:
+        yield name, value
+        return
+    for key, part in value.items():
+        yield from flatten(f"{name}.{key}", part)
+
+
+def _add_lines(target: LockedObject, name: str, value: Any) -> list[str]:
+    return [target.add(*line) for line in flatten(name, value)]
+
+
+def _parse_settings(spec: Entry, known_sections: frozenset[str]) -> LockedObject:
+    settings = LockedObject(SETTINGS)
+    for name in HEADER_LINES:  # The gate has a rule for these.
+        settings.add_consumed(name, spec[name])
+    for name, value in spec.get("settings", {}).items():
+        # These come and go with an agent's Dedicated sub-agents and skills. The first is judged as a host,
+        # and the others are a part of a skill's source.
+        if name == "tools.url" or name.startswith("artifacts."):
+            settings.add_consumed(name, value)
+        else:
+            settings.add(name, value)
+    # If somebody adds a section to the lock and forgets the review, a change of it is a risk.
+    for section in sorted(spec.keys() - _COMMON_SECTIONS - known_sections):
+        _add_lines(settings, section, spec[section])
+    return settings
+
+
+def _parse_object(key: ObjectKey, entry: Entry) -> LockedObject:
+    """Parse any object that is not the definition of a member."""
+    parsed = LockedObject(key)
+    for name, value in entry.items():
+        if (name, value) in (("name", key.name), ("kind", key.kind)):
+            continue
+        if name == "pinned" and isinstance(value, Mapping):
+            _add_pins(parsed, value)
+        elif key.kind == "ConfigMap" and value == IN_PROMPT:  # The prompt's own line has the text.
+            parsed.add_consumed(name, value)
+        elif (key.kind, name) == ("EgressPolicy", "destinations") and _has_only_grants(value):
+            parsed.add_consumed(name, value)
+        else:
+            parsed.add(name, value)
+    return parsed
+
+
+def _has_only_grants(destinations: Any) -> bool:
+    """Return whether a policy's destinations have only the fields that become a sandbox's `reaches`."""
+    if not isinstance(destinations, list):
+        return False
+    return all(isinstance(item, dict) and all(map(_DESTINATION_FIELD.fullmatch, item)) for item in destinations)
+
+
+def _add_pins(server: LockedObject, pinned: Entry) -> None:
+    for name, text in pinned.items():
+        line, definition = format_key(("pinned", name)), _load_json(text)
+        if not isinstance(definition, dict):
+            server.add(line, text)
+            continue
+        # A definition is a part of its tool's grant.
+        line = server.add_consumed(line, dict(definition))
+        is_read_only = definition.pop("readOnly", False)
+        server.pins[name] = Pin(PinnedTool(definition, is_read_only), line)
+
+
+def _load_json(text: Any) -> Any:
+    try:
+        return json.loads(text)
+    except (TypeError, ValueError):
+        return None
+
+
+def _parse_key(section: str, text: str) -> ObjectKey:
+    kind, _, name = text.rpartition(":")
+    return ObjectKey(kind or OBJECT_SECTIONS[section], name)
+
+
+def _parse_platform_agent(lock: AgentLock) -> Contents:
+    spec = lock.spec
+    root = _parse_object(ObjectKey("PlatformAgent", lock.ref.name), spec["platformAgent"])
+    objects = [root, _parse_settings(spec, _PLATFORM_SECTIONS)]
+    for name, entry in lock.plugins.items():
+        plugin = _parse_object(ObjectKey("AgentPlugin", name), entry)
+        _add_lines(plugin, "image", spec.get("images", {}).get(entry["image"], {}))
+        objects.append(plugin)
+    for name, entry in spec.get("configMaps", {}).items():
+        objects.append(_parse_object(ObjectKey("ConfigMap", name), entry))
+    return Contents({parsed.key: parsed for parsed in objects}, root, {"": Member("", root)})
+
+
+class _AgentParser:
+    """Parses the lock of an agent, on any target."""
+
+    def __init__(self, lock: Lock) -> None:
+        self._lock = lock
+        self._spec = lock.spec
+        self._objects: dict[ObjectKey, LockedObject] = {}
+
+    def parse(self) -> Contents:
+        """Parse the objects first, because the members refer to them."""
+        self._objects[SETTINGS] = _parse_settings(self._spec, _AGENT_SECTIONS)
+        if self._lock.variant:
+            self._parse_harness()
+        for section in OBJECT_SECTIONS:
+            for text, entry in self._spec.get(section, {}).items():
+                key = _parse_key(section, text)
+                self._objects[key] = _parse_object(key, entry)
+        members = self._parse_members()
+        root = self._parse_agent_object() if "agent" in self._spec else members[""].definition
+
+        # kagent 0.x copies an agent's labels to its Pod, where they can instruct other controllers.
+        prefix = ("metadata", "labels") if self._lock.target == V0_TARGET else ("labels",)
+        for name, value in self._lock.labels.items():
+            root.add(format_key((*prefix, name)), value)
+        if epoch := self._spec.get("epoch", 0):  # The gate has a rule for it.
+            root.add_consumed("epoch", epoch)
+        return Contents(self._objects, root, members, epoch)
+
+    def _parse_harness(self) -> None:
+        key = ObjectKey("Harness", self._lock.pair.harness)
+        # The lock has a line such as `kagent: {}` only while that block is empty. It names the engine, so it
+        # must stay when the block gets its first field.
+        harness = _parse_object(key, {str(self._lock.variant): {}, **self._spec["harness"]})
+        for section in ("runtime", "capabilityRecord"):
+            if section in self._spec:
+                _add_lines(harness, section, self._spec[section])
+        # Whatever else a sandbox has, such as `builtinTools`, comes from its runtime.
+        for sandbox in self._spec.get("sandboxes", {}).values():
+            for name, value in sandbox.items():
+                if name not in _SANDBOX_GRANTS and harness.lines.get(name) != value:
+                    harness.add(name, value)
+        self._objects[key] = harness
+
+    def _parse_agent_object(self) -> LockedObject:
+        """Parse the Agent of kagent 1.0's API. If its template is inline, it already has some lines."""
+        key = ObjectKey("Agent", self._lock.pair.template)
+        agent = self._objects.setdefault(key, LockedObject(key))
+        # For each of these references, the gate judges the object to which it leads.
+        agent.add_consumed("harnessRef.name", self._lock.pair.harness)
+        if template := self._lock.agents[""].get("template"):
+            agent.add_consumed("template.ref.name", template)
+        for name, value in self._spec["agent"].items():
+            match parse_key(name):
+                case ("name",):
+                    continue
+                case ("egressPolicyRefs", policy) if ("EgressPolicy", policy) in self._objects:
+                    agent.add_consumed(name, value)
+                case _:
+                    agent.add(name, value)
+        return agent
+
+    def _get_definition(self, path: str) -> LockedObject:
+        entry = self._lock.agents[path]
+        if "template" in entry:
+            key = ObjectKey("AgentTemplate", entry["template"])
+        else:
+            key = ObjectKey(entry.get("kind", "Agent"), entry.get("name", self._lock.pair.template))
+        return self._objects.setdefault(key, LockedObject(key))
+
+    def _parse_members(self) -> dict[str, Member]:
+        sandboxes = {sandbox.path: sandbox for sandbox in self._lock.sandboxes}
+        members, parsed = {}, dict[str, Member]()
+        for path in self._lock.agents:
+            # A template that is bound twice makes two members, but the lock has its lines only once.
+            original = self._spec["agents"][f"/{path}"].get("sameAs", f"/{path}").removeprefix("/")
+            if original not in parsed:
+                parsed[original] = self._parse_member(original)
+            members[path] = replace(parsed[original], path=path)
+            if sandboxes and (sandbox := sandboxes.get(self._lock.find_sandbox(path))):
+                members[path] = replace(members[path], sandbox=sandbox, runs_code=sandbox.runs_code)
+        return members
+
+    def _parse_member(self, path: str) -> Member:
+        entry, definition = self._lock.agents[path], self._get_definition(path)
+        model = self._objects.get(ObjectKey("ModelConfig", self._lock.find_model(path)))
+        for name, value in entry.items():
+            if name in ("name", "kind", "template", "model", "tools", "skills", "plugins"):
+                continue
+            if _is_judged_elsewhere(name, entry, model):
+                definition.add_consumed(name, value)
+            else:
+                definition.add(name, value)
+        bindings = [self._parse_binding(path, definition, item) for item in entry.get("tools", ())]
+        _add_skills(definition, entry, self._spec.get("digests", {}).get(f"/{path}", {}))
+        runs_code = str(entry.get("runsCode", ""))
+        return Member(path, definition, model, tuple(filter(None, bindings)), runs_code=runs_code)
+
+    def _parse_binding(self, path: str, definition: LockedObject, item: Entry) -> Binding | None:
+        """Parse an entry of `tools`. If we cannot tell what it binds, it becomes one ordinary line."""
+        options = {name: value for name, value in item.items() if (name, value) not in _V0_IMPLIED}
+        tools: list[Tool] = []
+        if "agent" in item and (child := f"{path}/{item['agent']}".lstrip("/")) in self._lock.agents:
+            # The sub-agent is a member with grants of its own, and its isolation decides its sandbox.
+            target, label = self._get_definition(child), options.pop("agent")
+            definition.add_consumed(f"tools[{label}]", str(target.key))
+            definition.add_consumed(f"tools[{label}].isolation", options.pop("isolation", ""))
+            definition.add(f"tools[{label}].description", options.pop("description", ""))
+        elif called := self._find_v0_sub_agent(definition, item):
+            target, label = called, called.key.name
+            definition.add_consumed(f"tools[{label}]", target.key.kind)
+            options = {name: value for name, value in options.items() if name not in _V0_SUB_AGENT}
+        elif label := self._find_server(item):
+            target = self._objects[_parse_key("servers", label)]
+            tools = _take_tools(definition, label, options)
+        else:
+            definition.add("tools", item)
+            return None
+        # The other fields are a part of the binding's grant.
+        lines = [definition.add_consumed(f"tools[{label}].{name}", value) for name, value in options.items()]
+        return Binding(target, tuple(tools), options, frozenset(lines))
+
+    def _find_v0_sub_agent(self, caller: LockedObject, item: Entry) -> LockedObject | None:
+        if "agent.name" not in item:
+            return None
+        # Before kagent 0.7, the name could include the namespace.
+        namespace, _, name = str(item["agent.name"]).rpartition("/")
+        namespace = namespace or item.get("agent.namespace") or caller.key.name.rpartition("/")[0]
+        if namespace not in ("", self._lock.pair.namespace):
+            name = f"{namespace}/{name}"
+        for definition in map(self._get_definition, self._lock.agents):
+            if definition.key == (item.get("agent.kind") or "Agent", name):
+                return definition
+        return None
+
+    def _find_server(self, item: Entry) -> str:
+        """Return the key in `servers` that a binding's lines name, or "" if there is none."""
+        for name in item:
+            line = _TOOL_LINE.fullmatch(name)
+            if line and line["server"] in self._spec.get("servers", {}):
+                return line["server"]
+        return ""
+
+
+def _is_judged_elsewhere(name: str, entry: Entry, model: LockedObject | None) -> bool:
+    """Return whether a line of an agent only leads to its model, its prompt or its ability to run code."""
+    if name in ("modelConfig.name", "modelConfig.namespace", "declarative.modelConfig"):
+        return model is not None
+    # kagent 0.x can also take a prompt from a Secret, whose text no lock shows.
+    if name.startswith("declarative.systemMessageFrom."):
+        return entry.get("declarative.systemMessageFrom.type") == "ConfigMap"
+    return name == "runsCode" or (name, entry[name]) == ("note", OWN_IMAGE_NOTE)
+
+
+def _take_tools(definition: LockedObject, server: str, fields: dict[str, Any]) -> list[Tool]:
+    """Remove the lines of a server's tools from a binding's `fields`, and return the tools."""
+    tools = []
+    for key, state in list(fields.items()):
+        line = _TOOL_LINE.fullmatch(key)
+        if line is None or line["server"] != server or state not in tuple(ToolState):
+            continue
+        del fields[key]
+        name = (_load_json(line["quoted"]) or line["quoted"]) if line["quoted"] else line["plain"]
+        line_name = definition.add_consumed(f"tools[{key}]", state)
+        tools.append(Tool(name, ToolState(state).needs_approval, line_name))
+    return tools
+
+
+def _add_skills(definition: LockedObject, entry: Entry, digests: Entry) -> None:
+    """Add the lines of an agent's skills and plugins.
+
+    Their sources and digests are consumed, because the review shows their files, or reports that it cannot.
+    """
+    names = list(entry.get("skills", ()))
+    for skill, source in entry.get("skills", {}).items():
+        for field, value in source.items():
+            lines = _add_lines(definition, f"skills[{skill}].{field}", value)
+            if field in _SKILL_SOURCE:
+                definition.consumed.update(lines)
+    for index, plugin in enumerate(entry.get("plugins", ())):
+        prefix = format_key(("plugins", plugin["name"]))
+        names += plugin.get("skills", ())
+        for field, value in plugin.items():
+            lines = _add_lines(definition, f"{prefix}.{field}", value)
+            if field in (*_SKILL_SOURCE, "name", "version", "skills"):
+                definition.consumed.update(lines)
+        # Nobody sees a server's arguments, or the files of the package that its command may run.
+        for name, server in plugin.get("servers", {}).items():
+            definition.add(f"{prefix}.servers.{name}.digest", digests[f"plugins[{index}].servers.{name}"])
+            if "command" in server:
+                definition.add(f"{prefix}.servers.{name}.package", digests[f"plugins[{index}]"])
+    for skill in names:
+        definition.skills.add(definition.add_consumed(f"skills[{skill}].files", digests[f"skills.{skill}"]))

@@ -1,0 +1,119 @@
+"""Judge the tools of one agent or sub-agent.
+
+Every tool that runs without approval is a grant. We do not ask what the tool does, because even one that only
+reads may read Secrets, and a lock cannot tell. The grant includes the tool's server, its pinned definition
+and the options of its binding, so the same name with a stronger credential is another grant.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from kagent_render.common.values import group_by
+from kagent_render.review.locks.contents import Binding, LockedObject, Member, Tool
+from kagent_render.review.locks.harmless import read_settings
+from kagent_render.review.locks.risks import Risk, Rule
+
+
+def check_tools(old: Member | None, new: Member) -> Iterator[Risk]:
+    """Yield the risks of a member's bindings. `old` is None if the member is new."""
+    for target, bindings in group_by(new.bindings, lambda binding: binding.target).items():
+        earlier = _find_earlier_bindings(old, target) if old else []
+        yield from _check_options(new, earlier, bindings)
+        yield from _check_approvals(new, earlier, bindings)
+        if earlier:
+            yield from _check_pins(new, earlier[0].target, bindings)
+
+
+def _find_earlier_bindings(old: Member, target: LockedObject) -> list[Binding]:
+    """Return the bindings that a member had for a server or sub-agent, perhaps under another name."""
+    by_target = group_by(old.bindings, lambda binding: binding.target.key)
+    if target.key in by_target:
+        return by_target[target.key]
+    for bindings in by_target.values():
+        # Only a server is identified by its settings. Two different sub-agents may both have none.
+        if bindings[0].tools and read_settings(bindings[0].target) == read_settings(target):
+            return bindings
+    return []
+
+
+def _check_options(member: Member, earlier: Sequence[Binding], bindings: Sequence[Binding]) -> Iterator[Risk]:
+    """Report new options, such as a header with a Secret. Losing one counts too, as it may have been a limit."""
+    known = [binding.options for binding in earlier] or [{}]
+    for binding in bindings:
+        if binding.options in known:
+            continue
+        lines = binding.option_lines.union(*(other.option_lines for other in earlier))
+        message = f"now calls {binding.target.key} with other headers or options"
+        grant = member.path, binding.target.key, binding.options
+        yield Risk(Rule.CREDENTIAL, member.definition.key, message, [grant], lines)
+
+
+def _check_approvals(member: Member, earlier: Sequence[Binding], bindings: Sequence[Binding]) -> Iterator[Risk]:
+    """Report, in one risk, the tools of one server that could not run without approval before."""
+    server = bindings[0].target
+    # The old names count too. If an agent has all tools but must ask for `delete`, deleting that line frees it.
+    names = [tool.name for binding in (*bindings, *earlier) for tool in binding.tools]
+    gained: dict[str | None, Tool] = {}
+    grants = []
+    for binding in bindings:
+        before = [other for other in earlier if other.options == binding.options]
+        after = [other for other in bindings if other.options == binding.options]
+        for name in dict.fromkeys([*names, *server.pins]):
+            tool = _find_unguarded(after, name)
+            if tool and not _find_unguarded(before, name):
+                gained[name] = tool
+                grants.append((member.path, server.key, binding.options, name, _read_signature(server, name)))
+    if gained:
+        listed = "all tools" if None in gained else ", ".join(sorted(map(str, gained)))
+        message = f"can now call {listed} without approval (server {server.key.name})"
+        yield Risk(Rule.ABILITY, member.definition.key, message, grants, [tool.line for tool in gained.values()])
+
+
+def _find_unguarded(bindings: Sequence[Binding], name: str | None) -> Tool | None:
+    """Return the line that lets a tool run without approval, if one does. None asks about all tools."""
+    tools = [tool for binding in bindings for tool in binding.tools]
+    # The state on a tool's own line already takes any binding of all tools into account.
+    deciding = [tool for tool in tools if tool.name == name]
+    if bindings and not deciding:
+        # If the server is pinned, "all tools" means only the pinned ones.
+        pins = bindings[0].target.pins
+        if name in pins or not pins:
+            deciding = [tool for tool in tools if tool.name is None]
+    return next((tool for tool in deciding if not tool.needs_approval), None)
+
+
+def _check_pins(member: Member, old_server: LockedObject, bindings: Sequence[Binding]) -> Iterator[Risk]:
+    """Report a server that loses its pin, and a tool without approval whose definition changes."""
+    server = bindings[0].target
+    if old_server.pins and not server.pins:
+        message = f"the tools of {server.key} are no longer pinned, so the server can change them at any time"
+        yield Risk(Rule.ABILITY, server.key, message, [None], [pin.line for pin in old_server.pins.values()])
+    changed = {}
+    for name in sorted(old_server.pins.keys() & server.pins.keys()):
+        signature = _read_signature(server, name)
+        if signature != _read_signature(old_server, name) and _find_unguarded(bindings, name):
+            changed[name] = member.path, name, signature
+    if changed:
+        message = f"can now call {', '.join(changed)} with other arguments or effects, without approval"
+        lines = [server.pins[name].line for name in changed]
+        yield Risk(Rule.ABILITY, server.key, message, list(changed.values()), lines)
+
+
+def _read_signature(server: LockedObject, name: str | None) -> Any:
+    """Return the pinned arguments and annotations of a tool, or None if it is not pinned."""
+    return _drop_descriptions(server.pins[name].tool.definition) if name in server.pins else None
+
+
+def _drop_descriptions(value: Any) -> Any:
+    if isinstance(value, list):
+        return list(map(_drop_descriptions, value))
+    if not isinstance(value, dict):
+        return value
+    kept = {}
+    for key, part in sorted(value.items()):
+        # An argument may be called `description` too, but its value is then a schema.
+        if key not in ("description", "title") or not isinstance(part, str):
+            kept[key] = _drop_descriptions(part)
+    return kept
