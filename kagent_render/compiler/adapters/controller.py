@@ -27,6 +27,8 @@ from kagent_render.manifests.providers import PROVIDERS
 _DEFAULT_MCP_TIMEOUT: Final = 30
 _AWS_VARIABLES: Final = "AWS_(REGION|BEARER_TOKEN_BEDROCK|ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN)"
 _OTHER_HARNESS: Final = "use a `kagent` Harness"
+_OTHER_TOOLS: Final = "(other-defaults)"
+"""Stands in a lock for the other default tools of Claude Code or Codex, which depend on their release."""
 
 
 @dataclass
@@ -100,7 +102,7 @@ ADAPTERS: Final[Mapping[Variant, ControllerAdapter]] = {
     Variant.CLAUDE: ControllerAdapter(
         "claude",
         "KAGENT_CLAUDE_MCP_CREDENTIAL",
-        builtin_tools=("Bash", "Read", "Write", "Edit", "the other default tools of Claude Code"),
+        builtin_tools=("Bash", "Read", "Write", "Edit", _OTHER_TOOLS),
         reserved_env=f"{_AWS_VARIABLES}|ANTHROPIC_(API_KEY|BASE_URL|VERTEX_PROJECT_ID)|CLAUDE_CONFIG_DIR"
         "|CLAUDE_CODE_(USE_BEDROCK|USE_VERTEX|ENABLE_TELEMETRY|ENHANCED_TELEMETRY_BETA)|DISABLE_UPDATES"
         "|IS_SANDBOX|OTEL_(TRACES|METRICS|LOGS)_EXPORTER|OTEL_LOG_(?!LEVEL$).*|TRACEPARENT|TRACESTATE"
@@ -109,7 +111,7 @@ ADAPTERS: Final[Mapping[Variant, ControllerAdapter]] = {
     Variant.CODEX: ControllerAdapter(
         "codex",
         "KAGENT_CODEX_MCP_CREDENTIAL",
-        builtin_tools=("shell", "apply_patch (edits files)", "the other default tools of Codex"),
+        builtin_tools=("shell", "apply_patch", _OTHER_TOOLS),
         reserved_env=f"{_AWS_VARIABLES}|OPENAI_API_KEY|CODEX_HOME|KAGENT_CODEX_MCP_CREDENTIAL_.*",
     ),
 }

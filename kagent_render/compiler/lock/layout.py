@@ -106,6 +106,8 @@ class _Agent(EmbeddedObject):
     name: str = ""
     kind: str = ""
     same_as: str = ""
+    model: str = ""
+    runs_code: str = ""
     system_prompt: str = ""
     tools: list[dict[str, Any]] = []
     skills: dict[str, dict[str, Any]] = {}
@@ -137,9 +139,11 @@ class _Variable(LockSection):
 
 
 class _Sandbox(LockSection):
+    runs_code: str = ""
     reaches: dict[_Origin, dict[str, _Header]] = {}
     secrets: list[_Variable] = []
     builtin_tools: list[str] = []
+    needed_by: dict[str, str] = {}
 
 
 class _Spec(LockSection):

@@ -3,20 +3,30 @@
 A Secret reaches a sandbox in one of two ways. Substrate's egress gateway may add it as a header to the
 requests for one destination, and it is then listed under that destination in `reaches`. Otherwise the agent
 can read it from an environment variable, and it is listed under `secrets`.
+
+The review reads nothing but locks, so the section also has two facts that only the compiler knows. `runsCode`
+says whether the sandbox is bound by its tool lists and approvals, and `neededBy` says which object is the
+cause of each host and variable.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 
+from kagent_render.common.formats.document import Document
 from kagent_render.compiler.bundles.boundary import CompiledBoundary
 from kagent_render.compiler.bundles.credentials import CredentialBinding, credential_scope
 from kagent_render.compiler.lock.fields import Fields, omit_empty, sort_keys
+from kagent_render.compiler.lock.inputs import CompiledPair
+from kagent_render.compiler.lock.model import DEDICATED_SUB_AGENTS, PROJECT_SETTINGS, RunsCode
+from kagent_render.compiler.model.bundle import Bundle
 from kagent_render.compiler.model.origins import parse_destination
-from kagent_render.manifests.hub import SecretKeyRef
+from kagent_render.compiler.targets.base import RUNTIME_PROGRAM, container_command
+from kagent_render.manifests.hub import SecretKeyRef, Variant
 
 
-def describe_sandbox(boundary: CompiledBoundary) -> Fields:
+def describe_sandbox(boundary: CompiledBoundary, compiled: CompiledPair) -> Fields:
     """Describe what a sandbox can reach, and where each of its Secrets goes."""
     bundle = boundary.bundle
     variables = {found.name: found.value for found in boundary.env if isinstance(found.value, SecretKeyRef)}
@@ -33,7 +43,84 @@ def describe_sandbox(boundary: CompiledBoundary) -> Fields:
             )
     # kagent-runtime's own tools follow from its release, and the image says which that is.
     builtin_tools = list(boundary.adapter.builtin_tools) if bundle.run_by_controller else []
-    return omit_empty(reaches=reaches, secrets=secrets, builtinTools=builtin_tools)
+    runs_code = _classify_program(bundle, compiled)
+    causes = _find_host_causes(boundary)
+    for name in sorted(variables.keys() - sent):
+        causes[name] = _find_variable_causes(boundary, name, variables[name])
+    return omit_empty(
+        runsCode=runs_code.value if runs_code else None,
+        reaches=reaches,
+        secrets=secrets,
+        builtinTools=builtin_tools,
+        neededBy={need: " ".join(sorted(objects)) for need, objects in causes.items()},
+    )
+
+
+def _classify_program(bundle: Bundle, compiled: CompiledPair) -> RunsCode | None:
+    """Return how a sandbox can run code, or None if we know its program, and that program has no shell."""
+    harness = bundle.harness
+    if harness.variant is Variant.BYO:
+        return RunsCode.UNKNOWN_PROGRAM
+    # We do not know the entry point of another project's image, so even arguments may select a program.
+    has_own_command = bool(harness.command or harness.args)
+
+    if bundle.run_by_controller:
+        # kagent's controller ignores the command of a Harness for Claude Code or Codex.
+        is_replaced = has_own_command and harness.variant not in (Variant.CLAUDE, Variant.CODEX)
+        if is_replaced or _starts_plugin_server(bundle, compiled):
+            return RunsCode.UNKNOWN_PROGRAM
+        # A value of kagent's chart can turn one runtime's shell off, but the project does not control it.
+        return RunsCode.SHELL
+
+    if bundle.on_kagent_runtime:
+        # No engine of ours has a shell, and no argument makes kagent-runtime start another program.
+        program = container_command(bundle)[0]
+        return None if program == RUNTIME_PROGRAM else RunsCode.UNKNOWN_PROGRAM
+
+    if compiled.record.is_kagent_adk and not has_own_command:
+        # This runtime adds a shell so that the agent can run the scripts of its skills.
+        has_skills = any(member.skills for member in bundle.agent.members())
+        return RunsCode.SHELL if has_skills else None
+    return RunsCode.UNKNOWN_PROGRAM
+
+
+def _starts_plugin_server(bundle: Bundle, compiled: CompiledPair) -> bool:
+    """Return whether the runtime starts a command from the `mcp.json` of a plugin."""
+    for member in bundle.agent.members():
+        for _, selection in compiled.resolved[member.template.key].artifacts:
+            if any(server.command for server in selection.servers):
+                return True
+    return False
+
+
+def _find_host_causes(boundary: CompiledBoundary) -> dict[str, set[str]]:
+    """Return the objects that need each origin in `reaches`."""
+    causes: defaultdict[str, set[str]] = defaultdict(set)
+    for use in boundary.connections:
+        if use.is_for_sub_agents:
+            cause = DEDICATED_SUB_AGENTS
+        elif use.field is None:  # This is kagent's controller, which the Harness's runtime always calls.
+            cause = _format_object(boundary.bundle.harness.document)
+        else:
+            cause = _format_object(use.field.document)
+        causes[str(use.destination)].add(cause)
+    for origin, provider in boundary.bundle.public_model_origins():
+        causes[str(parse_destination(origin))].add(_format_object(provider.model.document))
+    return sort_keys(causes)
+
+
+def _find_variable_causes(boundary: CompiledBoundary, name: str, secret: SecretKeyRef) -> set[str]:
+    """Return the objects that put a Secret in a variable. Two models with one key share a variable."""
+    of_models = [model.variable for model in boundary.adapter.models]
+    causes = set()
+    for variable in (*boundary.env, *of_models, *boundary.adapter.servers):
+        if variable.name == name and variable.value == secret:
+            causes.add(_format_object(variable.origin.document) if variable.origin else PROJECT_SETTINGS)
+    return causes
+
+
+def _format_object(document: Document) -> str:
+    return f"{document.ref.kind}/{document.ref.name}"
 
 
 def describe_egress(

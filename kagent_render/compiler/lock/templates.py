@@ -13,7 +13,7 @@ from typing import Final
 from kagent_render.common.diagnostics.model import ObjectRef
 from kagent_render.compiler.lock.fields import Fields, copy_fields, copy_spec, omit_empty
 from kagent_render.compiler.lock.inputs import CompiledPair
-from kagent_render.compiler.lock.model import OWN_IMAGE_NOTE, object_key, tool_key
+from kagent_render.compiler.lock.model import OWN_IMAGE_NOTE, ToolState, object_key, tool_key
 from kagent_render.compiler.lock.objects import copy_unknown, describe_origin, find_model
 from kagent_render.compiler.model.bundle import AgentConfiguration, Bundle
 from kagent_render.compiler.resolve.approvals import (
@@ -138,15 +138,15 @@ def _describe_binding(
 
 def describe_approval(is_requested: bool, outcome: str | None) -> str:
     """Say whether a binding asks for approval of a tool, and if another one changes the `outcome`."""
-    if outcome == APPROVAL_AMBIGUOUS and is_requested:
-        return "may run without approval, because another binding allows it"
     if outcome == APPROVAL_AMBIGUOUS:
-        return "may run without approval, although another binding asks for it"
-    if is_requested:
-        return "needs approval"
-    return (
-        "needs approval, because another binding asks for it" if outcome == APPROVAL_REQUIRED else "allowed"
-    )
+        state = ToolState.APPROVAL_OVERRIDDEN if is_requested else ToolState.OVERRIDES_APPROVAL
+    elif is_requested:
+        state = ToolState.NEEDS_APPROVAL
+    elif outcome == APPROVAL_REQUIRED:
+        state = ToolState.APPROVAL_INHERITED
+    else:
+        state = ToolState.ALLOWED
+    return state.value
 
 
 def _describe_skills(template: AgentTemplate, resolved: ResolvedTemplate, digests: Fields) -> Fields:

@@ -28,10 +28,12 @@ from kagent_render.compiler.lock.fields import (
 from kagent_render.compiler.lock.io import seal_lock
 from kagent_render.compiler.lock.model import (
     IN_PROMPT,
+    INVALID_NOTE,
     MISSING_NOTE,
     OBJECT_SECTIONS,
     OWN_IMAGE_NOTE,
     Lock,
+    RunsCode,
     object_key,
     tool_key,
 )
@@ -79,19 +81,55 @@ def _describe_header(document: Document, kind: str, version: str) -> Fields:
 def _describe_member(member: CallNode, version: str) -> Fields:
     """Return the entry in `agents` for the root agent, or for an agent that it calls."""
     if member.document is None:
-        return {"name": member.name, "note": "listed under another path, missing or invalid"}
+        return _describe_call(member)
     entry = {"name": member.name, **_describe_header(member.document, "Agent", version)}
     spec, declarative = dict(as_mapping(member.get("spec"))), as_mapping(member.get(*v0.DECLARATIVE))
     if member.image or not declarative:
         entry["note"] = OWN_IMAGE_NOTE
+    if runs_code := _classify_program(member.document):
+        entry["runsCode"] = runs_code.value
+    if model := member.model:
+        entry["model"] = object_key("models", model.kind, model.name)
     if spec.pop("description", None):
         entry["description"] = member.description
     if declarative:
         spec["declarative"] = {
             key: value for key, value in declarative.items() if key not in ("systemMessage", "tools")
         }
-    entry |= copy_spec(spec)
+    for key, value in copy_spec(spec).items():
+        # Only in an agent's entry is `model` a line of ours. A ModelConfig has a field of that name.
+        entry["spec.model" if key == "model" else key] = value
     return entry | omit_empty(systemPrompt=member.prompt, tools=list(_describe_tools(member)))
+
+
+def _describe_call(member: CallNode) -> Fields:
+    """Return the entry for a called agent that is listed under another path, is invalid or is missing."""
+    entry = {"name": member.name}
+    if member.same_as is not None:
+        return entry | {"sameAs": f"/{member.same_as}"}
+    assert member.call is not None, "an invalid root agent has no lock"
+    if member.call.kind != "Agent":
+        entry["kind"] = member.call.kind
+    entry["note"] = INVALID_NOTE if member.call.definitions else MISSING_NOTE
+    return entry
+
+
+def _classify_program(agent: Document) -> RunsCode | None:
+    """Return how an agent can run code, or None if its Pod has only kagent's runtime, without a shell."""
+    spec = as_mapping(agent.value.get("spec"))
+    declarative = as_mapping(spec.get("declarative"))
+    # Other kinds, such as AgentHarness, start a program of their own.
+    if agent.ref.kind not in ("Agent", "SandboxAgent") or not declarative:
+        return RunsCode.UNKNOWN_PROGRAM
+    if spec.get("type") == "BYO" or spec.get("byo"):
+        return RunsCode.UNKNOWN_PROGRAM
+    # Another container shares the Pod's network and its ServiceAccount.
+    if get_field(declarative, "deployment", "extraContainers"):
+        return RunsCode.UNKNOWN_PROGRAM
+    # kagent adds a shell so that the agent can run the scripts of its skills.
+    if any(v0.list_skills(agent)) or declarative.get("executeCodeBlocks"):
+        return RunsCode.SHELL
+    return None
 
 
 def _describe_tools(member: CallNode) -> Iterator[Fields]:

@@ -123,11 +123,8 @@ class _Builder:
 
     def _add_model(self, root: CallNode) -> str:
         """Copy an agent's model into its namespace, and return the name of the copy."""
-        # Memory and compaction have models too. The reference to the default model is at `declarative`
-        # itself.
-        use = next(
-            use for use in root.uses if use.field in ((*v0.DECLARATIVE, "modelConfig"), v0.DECLARATIVE)
-        )
+        use = root.model
+        assert use is not None, "a declarative agent has at least the default model"
         name = _name_copy(use)
         spec = use.nearest.value.get("spec") if use.nearest else CHART_MODEL
         if isinstance(model := _decode(use, "ModelConfig", name, spec), ModelConfig):
