@@ -49,7 +49,10 @@ spec:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        http://mcp-server-git.tools.svc.cluster.local:8080: RemoteMCPServer/git
+        https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
       actorTemplate: assistant-python-runtime-3c939b9e23a3@sha256:58cc9ae0dda2f6be0140c04515b88d9fd891fe687bba9bd8496bb6f69d5d9279
-  revision: sha256:92c874efd0d33316ddb2d628e6176e669a0beeabda0201670b9ec45457475c09
+  revision: sha256:a567fb5894d6f8bd175a1f72592b382b70f42fe7f23aded8801cc35be3d40181

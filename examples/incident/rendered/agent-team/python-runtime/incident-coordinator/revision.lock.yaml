@@ -65,6 +65,9 @@ spec:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        http://kagent-apply.kagent.svc.cluster.local:8085: DedicatedSubAgents
+        https://api.openai.com:443: ModelConfig/default-model
     /reviewer:
       reaches:
         https://api.openai.com:443:
@@ -72,6 +75,8 @@ spec:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
       actorTemplate: incident-coordinator-python-runtime-65d793830fb8@sha256:3a0283068aae0992eb17d886939e896fe3b10c45be7c8b74cd896f6366cf7115
@@ -79,4 +84,4 @@ spec:
       skills.code-review: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
     /reviewer:
       actorTemplate: incident-coordinator-python-runtime-reviewer-2360fc63c7cb@sha256:ee3662b8a744d3ad87fe6247b006801911c89640c3341a8491e24842338ffe84
-  revision: sha256:34cdf7046d9a58695ba8110cffba7c9d5a3997961b75fd4f435ce94766e1407b
+  revision: sha256:5c83dcb9eee38a2935133b387637ac101570018942218400de92c2218c1d82dd

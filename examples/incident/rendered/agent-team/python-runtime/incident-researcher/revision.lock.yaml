@@ -37,7 +37,9 @@ spec:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
       actorTemplate: incident-researcher-python-runtime-cfe73d96e6af@sha256:8bcf297df46dbf93f035f527cb775c617978a32b8d624626c431d3ac5fb1ceed
-  revision: sha256:d5fc846008124b977229c244d69333e6adf0960c14049b436a523ce0b7b61fd3
+  revision: sha256:da37b484a2970bd134fac56d41040091053a58afa2f5ab1e22f3cab71683904d

@@ -37,7 +37,9 @@ spec:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
       actorTemplate: incident-reviewer-python-runtime-e12582d404e5@sha256:3e4e6906440af1b7b350f596be6c973854a29f30f770b6ae9879883671b9bb02
-  revision: sha256:6b21443b7a12fbd2ee4e0e33db3a3dba6de259e64d23dc844728f6d8e4995782
+  revision: sha256:8161fe7fa5931ffead3c6cf21855df37f0a71cfc83932c1c6860a88fc86cfc90

@@ -69,6 +69,10 @@ spec:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        http://kagent-apply.kagent.svc.cluster.local:8085: DedicatedSubAgents
+        http://kubernetes-mcp-server.tools.svc.cluster.local:8080: RemoteMCPServer/cluster
+        https://api.openai.com:443: ModelConfig/default-model
     /writer:
       reaches:
         https://api.openai.com:443:
@@ -76,10 +80,12 @@ spec:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
       actorTemplate: assistant-python-runtime-9b31a68a744d@sha256:326daea7555c27f1d7d7b58f4770839f5f87d26180ed479408b20e4a6ffb7c73
       skills.triage: sha256:b4ea64974b049b57a46e37db59af892517ce95a7ec4209dd5851185ccb668d82
     /writer:
       actorTemplate: assistant-python-runtime-writer-fc27aa47dd2c@sha256:7c0304c4e647d11b57a8b45f4d5d55364f8623b60337a5f605be8eeb633899f7
-  revision: sha256:bcd06ca1e8af572755ecbdc4cd0804cef24d5d2d1085230c87c73ff77aafc314
+  revision: sha256:9c7e751cff388e6c4f9c50825543c530dea558ce3ac4422eb68eaa20b4551d58

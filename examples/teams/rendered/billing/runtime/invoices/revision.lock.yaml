@@ -37,7 +37,9 @@ spec:
             prefix: "Bearer "
             secret: platform-models/openai # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/model
   digests:
     /:
       actorTemplate: invoices-runtime-1948d74937e2@sha256:3b7c5cde57050ab4130ae9113a354b65e4ece6079e2924c105ab9527ca16ae19
-  revision: sha256:a4e4c4084f97d53d970f16d7d79493d7a1d7fedfbd121e3b7347d8477dacb0fb
+  revision: sha256:1cd42242d17aa449fd438d63f9f5fa03a00d8f3ffcd403bbc648e5ec2c3ec007

@@ -37,7 +37,9 @@ spec:
             prefix: "Bearer "
             secret: platform-models/openai # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/model
   digests:
     /:
       actorTemplate: helpdesk-runtime-d4ef76bb93c6@sha256:277ffcd8644042bb6114bd9e727d03d1f6eb4446eb718543aa8a27a12a9800f2
-  revision: sha256:fa5d0e3d6edafdb97343828d8f497475edbd728d85a1969846e28d9a4addc1ff
+  revision: sha256:0629a847147f861bf8a55997fb04f424741d9658b5f5942ad96f2df2dd2fcaa7

@@ -38,7 +38,9 @@ spec:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
       actorTemplate: assistant-runtime-5013e0689aeb@sha256:81bb7c20910ed1e0097750a752453e8b424ce77b5e395e84f64b97f370e7245c
-  revision: sha256:db29d39234db1a544a50f3ad6cb47c7b5beb75d38ee293172c0c5c669ff86b66
+  revision: sha256:c3fd91db6f604125d72b020f1b2eb8e1a665149f1bc4ab182d839fcf08934c89

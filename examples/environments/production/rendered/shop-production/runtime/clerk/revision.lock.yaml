@@ -34,7 +34,7 @@ spec:
       apiKeySecretKey: token # pragma: allowlist secret
   configMaps:
     prompts:
-      data[prompt.md]: (in the prompt)
+      data[prompt.md]: (in-prompt)
   sandboxes:
     /:
       reaches:
@@ -43,7 +43,9 @@ spec:
             prefix: "Bearer "
             secret: openai/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/model
   digests:
     /:
       actorTemplate: clerk-runtime-902e953d383e@sha256:c41eb6b182fbbf8a20a5d835db233ae31c68668501bd27321bda3c5706a842cf
-  revision: sha256:319da282ec9cda545cea37c73167b605fd7f1a8c8357c0af87330c563f3114af
+  revision: sha256:79502c5a95d98bc0f9cc2d79e68fbf71b3d9b086a931b75e8ce45309bfdd83e0

@@ -34,7 +34,7 @@ spec:
       apiKeySecretKey: token # pragma: allowlist secret
   configMaps:
     prompts:
-      data[prompt.md]: (in the prompt)
+      data[prompt.md]: (in-prompt)
   sandboxes:
     /:
       reaches:
@@ -43,7 +43,9 @@ spec:
             prefix: "Bearer "
             secret: openai/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/model
   digests:
     /:
       actorTemplate: clerk-runtime-bac28fd1d730@sha256:fcba669b3e30821f86f6e684bc7a80e87f0f1dcd0a2bef022d7b56331c05f78d
-  revision: sha256:bcb701db7441ece59bf81eb6afcd5a88c02c83c925c983b602b19196eed5831b
+  revision: sha256:7b276894df8918b3cd826da83c4f7a92cf9a2d9220a3e6feb8fcfe3f80d11d72

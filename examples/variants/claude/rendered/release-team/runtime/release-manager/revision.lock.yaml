@@ -79,15 +79,21 @@ spec:
           authorization:
             secret: repository-tools/authorization # pragma: allowlist secret
             env: KAGENT_CREDENTIAL_74079E65FEE32ADD
+      neededBy:
+        http://kagent-apply.kagent.svc.cluster.local:8085: DedicatedSubAgents
+        https://api.anthropic.com:443: ModelConfig/default-model
+        https://repository-tools.example.com:443: RemoteMCPServer/repository
     /reviewer:
       reaches:
         https://api.anthropic.com:443:
           x-api-key:
             secret: model-credentials/token # pragma: allowlist secret
             env: ANTHROPIC_API_KEY
+      neededBy:
+        https://api.anthropic.com:443: ModelConfig/default-model
   digests:
     /:
       actorTemplate: release-manager-runtime-6a0c5969cb42@sha256:28a131888b1feefa32309ff16b4b1302e6a6aae692fcf989e103318513670607
     /reviewer:
       actorTemplate: release-manager-runtime-reviewer-3fa83368bfc9@sha256:3541e300e05227fcc0f5ee8162cef7d83a971781185afea689be53891365b3ec
-  revision: sha256:32ea0ad8cedf3611e9306881c25cb18a6728f32acacb2e6bba2b9ac2e81d86ab
+  revision: sha256:db51bbe0514e28546969533a9cd2f9e7b697e84ce4aa16028f68fb323568e9d8

@@ -81,6 +81,10 @@ spec:
           authorization:
             secret: repository-tools/authorization # pragma: allowlist secret
             env: KAGENT_CREDENTIAL_74079E65FEE32ADD
+      neededBy:
+        http://kagent-apply.kagent.svc.cluster.local:8085: DedicatedSubAgents
+        https://api.openai.com:443: ModelConfig/default-model
+        https://repository-tools.example.com:443: RemoteMCPServer/repository
     /reviewer:
       reaches:
         https://api.openai.com:443:
@@ -88,9 +92,11 @@ spec:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
       actorTemplate: release-manager-runtime-4ab052a3e1a0@sha256:923b61e257d9a54c48477b2532d4ebf37c085ad4e18b402e674645529713a4f2
     /reviewer:
       actorTemplate: release-manager-runtime-reviewer-d7c943b7e925@sha256:c25f38f33a14f44226d01715b8de6966cb5feb21c3eba21304f2bba8e8536abd
-  revision: sha256:2781eeb27697c3b748dd05aef4e79ad982cad3c353b50c4a20d1e39763452d12
+  revision: sha256:c172db7a0bc202970df2b3017a62cef161c4ec430e4cd5effe333d40394b1d78

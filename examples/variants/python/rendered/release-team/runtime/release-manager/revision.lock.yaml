@@ -80,6 +80,10 @@ spec:
           authorization:
             secret: repository-tools/authorization # pragma: allowlist secret
             env: KAGENT_CREDENTIAL_74079E65FEE32ADD
+      neededBy:
+        http://kagent-apply.kagent.svc.cluster.local:8085: DedicatedSubAgents
+        https://api.openai.com:443: ModelConfig/default-model
+        https://repository-tools.example.com:443: RemoteMCPServer/repository
     /reviewer:
       reaches:
         https://api.openai.com:443:
@@ -87,9 +91,11 @@ spec:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
             env: OPENAI_API_KEY
+      neededBy:
+        https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
       actorTemplate: release-manager-runtime-d17d2d0d9582@sha256:61017347adca64cbb56a9137fbef555de9674adb3874024d70c6518f6c185345
     /reviewer:
       actorTemplate: release-manager-runtime-reviewer-8dd66e4c5d5d@sha256:7230abc37e5d33a36022497feaf777e4276ba46c5e9165eab4ab448423bd3362
-  revision: sha256:0527d25e3111cb4d39adceb5598c44d7eed69b326a8efcbd20ce1a668c6ff551
+  revision: sha256:498a27616e409d0ac08d39aeeffb7354225a69fcf510582c64b016935eea1aea
