@@ -15,7 +15,7 @@ from kagent_render.manifests.paths import BRANCH_CONFIG
 from tests.apply.revisions.harness import IndexHarness
 from tests.apply.revisions.memory import MemoryRepository
 from tests.git_repositories import commit_all, git
-from tests.review.inventory.repository import Repository, application, config, flux, patch
+from tests.render.repository import Repository, application, config, flux, patch
 from tests.running import tree
 from tests.support import REPOSITORY
 

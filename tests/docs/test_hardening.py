@@ -13,7 +13,7 @@ import yaml
 
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.git_repositories import git
-from tests.review.inventory.repository import Repository
+from tests.render.repository import Repository
 from tests.support import REPOSITORY, find_program
 
 

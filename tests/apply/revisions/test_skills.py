@@ -16,7 +16,7 @@ from kagent_apply.revisions.status import NotServed
 from kagent_apply.revisions.verified import RevisionCache
 from kagent_render.sources.git.local import LocalRepository
 from tests.apply.revisions.harness import Substrate, Upstream, agent, directory, edition, revision
-from tests.review.inventory.repository import Repository
+from tests.render.repository import Repository
 from tests.running import tree
 
 COPY = f"{directory('coordinator')}/skills/code-review.yaml"

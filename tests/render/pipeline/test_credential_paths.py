@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from tests.render.agentplugin.platform import OPERATOR_CONFIG, plugin
-from tests.review.inventory.repository import AGENTS, OLD_AGENTS, Repository, config
+from tests.render.repository import AGENTS, OLD_AGENTS, Repository, config
 from tests.running import tree
 from tests.sample_manifests import build_manifest
 from tests.tokens import fake_token

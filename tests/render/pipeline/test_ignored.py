@@ -10,7 +10,7 @@ import pytest
 
 from tests.fleets import write_fleet_team
 from tests.git_repositories import commit_all, git
-from tests.review.inventory.repository import Repository, flux
+from tests.render.repository import Repository, flux
 from tests.running import run, tree
 from tests.support import REPOSITORY
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from tests.fleets import write_fleet_team
 from tests.git_repositories import commit_all, git
-from tests.review.inventory.repository import AGENTS, PROMPTS, Repository, config
+from tests.render.repository import AGENTS, PROMPTS, Repository, config
 from tests.running import run, tree
 from tests.support import find_program, repeats
 

@@ -11,7 +11,7 @@ from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.sources.builds.programs import run_builder
 from tests.git_repositories import git
 from tests.render.artifacts.git.helpers import script
-from tests.review.inventory.repository import AGENTS, Repository, config
+from tests.render.repository import AGENTS, Repository, config
 from tests.support import find_program
 
 SECRET = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}, "data": {"key": "tulip777"}}

@@ -13,7 +13,7 @@ from kagent_render.sources.builds.entrypoints import Finder
 from kagent_render.sources.builds.output import BuildOutputReader
 from kagent_render.sources.builds.variable_sources import VariableSources
 from kagent_render.sources.files.checkout import Checkout
-from tests.review.inventory.repository import flux, patch
+from tests.render.repository import flux, patch
 from tests.sample_manifests import build_manifest
 from tests.support import find_program
 

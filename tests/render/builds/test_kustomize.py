@@ -16,7 +16,7 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.sources.builds import programs
 from kagent_render.sources.builds.programs import cache_build
-from tests.review.inventory.repository import (
+from tests.render.repository import (
     AGENTS,
     OVERLAY,
     PROMPTS,

@@ -8,7 +8,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
-from tests.review.inventory.repository import (
+from tests.render.repository import (
     AGENTS,
     OVERLAY,
     Repository,

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kagent_render.sources.builds import programs
-from tests.review.inventory.repository import (
+from tests.render.repository import (
     AGENTS,
     Repository,
     config,

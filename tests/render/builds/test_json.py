@@ -8,7 +8,7 @@ import os
 import pytest
 import yaml
 
-from tests.review.inventory.repository import AGENTS, Repository, application, config, patch
+from tests.render.repository import AGENTS, Repository, application, config, patch
 from tests.running import run
 
 pytestmark = pytest.mark.oracle
@@ -59,9 +59,9 @@ def test_invalid_manifest_is_an_error_only_if_an_agent_is_missing(repo: Reposito
 
 
 @pytest.mark.parametrize("padding", [0, 33 * 1024**2])
-def test_manifest_that_only_kubectl_can_read_widens(repo: Repository, padding: int) -> None:
-    base = {"kagent-render.yaml": config(target="kagent/v1")}
-    assert repo.review(base, {"new.json": AS_JSON + " " * padding + AS_JSON}) == ["new.json"]
+def test_manifest_that_only_kubectl_can_read_is_reported(repo: Repository, padding: int) -> None:
+    repo.write({"new.json": AS_JSON + " " * padding + AS_JSON})
+    assert [path for _, path in (*repo.findings("warning"), *repo.findings("info"))] == ["new.json"]
 
 
 def test_cache_distinguishes_json_from_yaml_with_the_same_content(

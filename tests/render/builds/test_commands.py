@@ -9,7 +9,7 @@ import pytest
 
 from kagent_render import Project, RenderError
 from tests.git_repositories import git
-from tests.review.inventory.repository import (
+from tests.render.repository import (
     AGENTS,
     OVERLAY,
     Repository,
@@ -23,7 +23,7 @@ from tests.running import run, tree
 
 pytestmark = pytest.mark.oracle
 
-WIDEN = [patch("apiKeySecret", "admin")]
+NEW_SECRET = [patch("apiKeySecret", "admin")]
 OUTER = "cluster/kustomization.yaml"
 
 
@@ -36,14 +36,14 @@ def _rendered(repo: Repository) -> None:
     repo.commit()
 
 
-def widens(repo: Repository, files: dict[str, Any], *args: str) -> bool:
-    """Commit a change together with its output, and return the verdict of the review."""
+def is_risky(repo: Repository, files: dict[str, Any], *args: str) -> bool:
+    """Commit a change together with its output, and return whether it fails the gate."""
     repo.write(files)
     repo.render()
     repo.commit()
-    result = repo.run("diff", "HEAD~", "HEAD", *args)
+    result = repo.run("diff", "HEAD~", "HEAD", "--fail-on", "risk", *args)
     assert not result.errors
-    return bool(result.json["widens"])
+    return result.status == 1
 
 
 def test_index_and_commit_are_built_from_their_own_files(repo: Repository) -> None:
@@ -64,51 +64,51 @@ def test_argocd_plugin_finds_the_base_without_git(repo: Repository) -> None:
 
 
 def test_review_compares_the_built_objects(repo: Repository) -> None:
-    assert not widens(repo, {OVERLAY: overlay(namespace="prod", patches=[patch("model", "large")])})
-    assert widens(repo, {OVERLAY: overlay(namespace="prod", patches=WIDEN)})
+    assert not is_risky(repo, {OVERLAY: overlay(namespace="prod", patches=[patch("model", "large")])})
+    assert is_risky(repo, {OVERLAY: overlay(namespace="prod", patches=NEW_SECRET)})
 
 
 def test_decoy_cannot_hide_a_change_to_the_deployed_overlay(repo: Repository) -> None:
     decoy = flux("./prod", patches=[patch("apiKeySecret", "openai")])
     before = tree(repo.path / "prod/rendered")
-    assert widens(repo, {OVERLAY: overlay(namespace="prod", patches=WIDEN), "prod/decoy.yaml": decoy})
+    assert is_risky(repo, {OVERLAY: overlay(namespace="prod", patches=NEW_SECRET), "prod/decoy.yaml": decoy})
     assert tree(repo.path / "prod/rendered") == before
 
 
 @pytest.mark.parametrize(
-    ("path", "harmless", "widening"),
+    ("path", "harmless", "risky"),
     [
-        (OUTER, {"resources": ["../prod"]}, {"resources": ["../prod"], "patches": WIDEN}),
+        (OUTER, {"resources": ["../prod"]}, {"resources": ["../prod"], "patches": NEW_SECRET}),
         (OUTER, {"resources": ["../prod"]}, {"resources": ["../prod"], "components": ["https://a.example"]}),
-        ("a.yaml", flux("./prod"), flux("./prod", patches=WIDEN)),
-        ("a.yaml", application("prod"), application("prod", kustomize={"patches": WIDEN})),
+        ("a.yaml", flux("./prod"), flux("./prod", patches=NEW_SECRET)),
+        ("a.yaml", application("prod"), application("prod", kustomize={"patches": NEW_SECRET})),
         ("a.yaml", flux("./prod/rendered"), flux("./prod/rendered", targetNamespace="other")),
     ],
 )
-def test_uncompiled_overlay_widens_when_its_effect_changes(
-    repo: Repository, path: str, harmless: object, widening: object
+def test_uncompiled_overlay_is_risky_when_its_effect_changes(
+    repo: Repository, path: str, harmless: object, risky: object
 ) -> None:
-    widens(repo, {path: harmless})  # Another build of an existing agent may itself widen.
-    assert widens(repo, {path: widening})
-    assert not widens(repo, {"base/agents.yaml": AGENTS.replace("Help.", "Assist.")})
+    is_risky(repo, {path: harmless})  # Another build of an existing agent may itself be a risk.
+    assert is_risky(repo, {path: risky})
+    assert not is_risky(repo, {"base/agents.yaml": AGENTS.replace("Help.", "Assist.")})
 
 
 def test_overlay_of_another_project_is_left_to_that_project(repo: Repository) -> None:
-    files = {"test/kagent-render.yaml": config(), "test/kustomization.yaml": overlay(patches=WIDEN)}
-    assert not widens(repo, files, "--path", "prod")
+    files = {"test/kagent-render.yaml": config(), "test/kustomization.yaml": overlay(patches=NEW_SECRET)}
+    assert not is_risky(repo, files, "--path", "prod")
 
 
-def test_including_a_remote_kustomization_widens(repo: Repository) -> None:
-    assert not widens(repo, {OUTER: {"resources": ["https://example.com/agents.yaml"]}})
-    assert widens(repo, {OVERLAY: overlay(namespace="prod", resources=["../base", "../cluster"])})
+def test_including_a_remote_kustomization_is_risky(repo: Repository) -> None:
+    assert not is_risky(repo, {OUTER: {"resources": ["https://example.com/agents.yaml"]}})
+    assert is_risky(repo, {OVERLAY: overlay(namespace="prod", resources=["../base", "../cluster"])})
 
 
 def test_component_in_a_nested_project_cannot_hide_a_change(repo: Repository) -> None:
-    component = {"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": WIDEN}
+    component = {"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "patches": NEW_SECRET}
     repo.write({"prod/team/kagent-render.yaml": config(), "prod/team/extra/kustomization.yaml": component})
     repo.commit()
-    assert widens(repo, {OVERLAY: overlay(namespace="prod", components=["team/extra"])})
-    assert not widens(repo, {"base/agents.yaml": AGENTS.replace("Help.", "Assist.")})
+    assert is_risky(repo, {OVERLAY: overlay(namespace="prod", components=["team/extra"])})
+    assert not is_risky(repo, {"base/agents.yaml": AGENTS.replace("Help.", "Assist.")})
 
 
 def test_hint_names_the_projects_elsewhere_in_the_repository(

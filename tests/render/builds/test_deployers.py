@@ -10,7 +10,7 @@ import yaml
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.sources.builds.substitution import Variables
-from tests.review.inventory.repository import (
+from tests.render.repository import (
     AGENTS,
     Repository,
     application,

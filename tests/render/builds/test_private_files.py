@@ -3,7 +3,7 @@
 import pytest
 
 from tests.git_repositories import git
-from tests.review.inventory.repository import AGENTS, Repository, config
+from tests.render.repository import AGENTS, Repository, config
 
 pytestmark = pytest.mark.oracle
 

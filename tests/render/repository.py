@@ -111,15 +111,6 @@ def application(path: str = "base", **source: Any) -> dict[str, Any]:
     }
 
 
-@contextmanager
-def building_everything() -> Iterator[None]:
-    """Turn off the lazy search: build every source, whether or not it has a deployer."""
-    search = "kagent_review.inventory.search"
-    with (
-        replace_attribute(f"{search}.reason_to_build", return_value=BuildReason.CHANGED),
-        replace_attribute(f"{search}.concerns_agents", return_value=True),
-    ):
-        yield
 
 
 @dataclass
@@ -157,15 +148,3 @@ class Repository:
             if diagnostic["severity"] == severity
         ]
 
-    def review(self, base: dict[str, Any], edit: dict[str, Any]) -> list[str]:
-        """Commit the files in `base`, write those in `edit`, and name what widens or is not reviewed."""
-        self.write(base)
-        self.commit()
-        self.write(edit)
-        result = self.run("diff")
-        subjects = (*result.json["roots"], *result.json["agents"])
-        changes = (change for subject in subjects for change in subject["changes"])
-        widening = {change["name"] for change in changes if change["effect"] == "widens"}
-        names = sorted(widening.union(file["path"] for file in result.json["unreviewed"]))
-        assert (result.errors, result.json["widens"]) == ([], bool(names))
-        return names

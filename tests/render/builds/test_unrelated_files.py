@@ -6,7 +6,7 @@ import base64
 
 import pytest
 
-from tests.review.inventory.repository import Repository, config
+from tests.render.repository import Repository, config
 
 pytestmark = pytest.mark.oracle
 
@@ -52,27 +52,6 @@ def test_escaped_line_break_cannot_hide_an_agent(repo: Repository, line_break: s
 _ENCODED_VERSION = f"!!binary {base64.b64encode(b'api.kagent.dev/v1alpha3').decode()}"
 
 
-@pytest.mark.parametrize(
-    ("path", "version"),
-    [
-        ("other.yaml", _ENCODED_VERSION),
-        ("apps/other.txt", _ENCODED_VERSION),
-    ],
-)
-def test_edit_to_unparsable_manifest_is_widening(repo: Repository, path: str, version: str) -> None:
-    base = {
-        "kagent-render.yaml": config(target="kagent/v1"),
-        "base/agents.yaml": None,
-        "base/kustomization.yaml": None,
-        "apps/kustomization.yaml": {"resources": ["other.txt", "unchanged.yaml"]},
-        "apps/other.txt": "",
-        "apps/unchanged.yaml": "a: b: c\n",
-    }
-    text = f"apiVersion: {version}\nkind: Agent\nmetadata: {{name: a, annotations: {{a: b, a: b}}}}\n"
-    repo.write(base)
-    repo.commit()
-    repo.write({path: text})
-    assert repo.run("diff").json["widens"]
 
 
 def test_hint_shows_how_to_exclude_an_invalid_file(repo: Repository) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.review.inventory.repository import (
+from tests.render.repository import (
     AGENTS,
     OVERLAY,
     Repository,
@@ -45,7 +45,7 @@ def assert_blocked(repo: Repository, edit: dict[str, Any], path: str, root: str 
             path.removeprefix("prod/")
         ]
         assert tree(repo.path / root / "rendered") == before
-    assert repo.run("diff", "--fail-on", "widening").status == 1
+    assert repo.run("diff", "--fail-on", "risk").status == 1
     assert repo.run("render", "--keep-going", "--allow-empty").status == 1
     locks = {name for name in before if name.endswith("revision.lock.yaml")}
     assert locks

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.git_repositories import ENVIRONMENT, git
-from tests.review.inventory.repository import EXAMPLE, Repository
+from tests.render.repository import EXAMPLE, Repository
 from tests.support import find_program
 
 pytestmark = pytest.mark.oracle
