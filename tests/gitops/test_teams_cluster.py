@@ -14,10 +14,10 @@ import yaml
 
 from tests.git_repositories import commit_all
 from tests.gitops.cluster import RENDERED_KINDS, Cluster
+from tests.render.repository import Repository
 from tests.render.team import edit
 from tests.review.access.objects import grant, manifest
 from tests.review.access.real_cluster import collection, post
-from tests.render.repository import Repository
 from tests.running import Run, run
 from tests.support import REPOSITORY, find_program
 

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch as replace_attribute
 
 import yaml
-from kagent_review.inventory.reasons import BuildReason
 
 from tests.git_repositories import git
 from tests.running import Run, run, tree
@@ -111,8 +107,6 @@ def application(path: str = "base", **source: Any) -> dict[str, Any]:
     }
 
 
-
-
 @dataclass
 class Repository:
     path: Path
@@ -147,4 +141,3 @@ class Repository:
             for diagnostic in found
             if diagnostic["severity"] == severity
         ]
-

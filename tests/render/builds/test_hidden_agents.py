@@ -15,8 +15,6 @@ pytestmark = pytest.mark.oracle
 AGENT = AGENTS.split("---\n")[2].replace("clerk", "hidden")
 
 
-
-
 def test_build_has_no_annotations_that_the_deployer_lacks(repo: Repository) -> None:
     undo = patch("apiKeySecret", "openai")
     undo["target"]["annotationSelector"] = "config.kubernetes.io/origin"
@@ -45,10 +43,6 @@ def test_transformer_in_a_list_cannot_pass(repo: Repository, version: str) -> No
 def test_merge_that_only_kustomize_would_apply_is_rejected(repo: Repository, key: str) -> None:
     repo.write({"new.yaml": f"{key}: {json.dumps(yaml.safe_load(AGENT))}"})
     assert repo.findings() == [("YAMLInvalid", "new.yaml")]
-
-
-
-
 
 
 @pytest.mark.parametrize(

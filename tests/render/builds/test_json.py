@@ -8,7 +8,7 @@ import os
 import pytest
 import yaml
 
-from tests.render.repository import AGENTS, Repository, application, config, patch
+from tests.render.repository import AGENTS, Repository, application, patch
 from tests.running import run
 
 pytestmark = pytest.mark.oracle

@@ -52,8 +52,6 @@ def test_escaped_line_break_cannot_hide_an_agent(repo: Repository, line_break: s
 _ENCODED_VERSION = f"!!binary {base64.b64encode(b'api.kagent.dev/v1alpha3').decode()}"
 
 
-
-
 def test_hint_shows_how_to_exclude_an_invalid_file(repo: Repository) -> None:
     repo.write({"old.yaml": "apiVersion: kagent.dev/v1alpha2\nkind: ModelConfig\nspec: a: b\n"})
     (error,) = repo.run("render").errors

@@ -9,9 +9,9 @@ import pytest
 import yaml
 
 from tests.render.agentplugin.platform import OPERATOR_CONFIG, plugin
+from tests.render.repository import Repository, config
 from tests.render.team import LOCK, edit
 from tests.render.v0_objects import agent, manifest, model, remote, to_yaml, uses
-from tests.render.repository import Repository, config
 from tests.running import run
 
 

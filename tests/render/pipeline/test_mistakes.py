@@ -14,9 +14,9 @@ from kagent_render import Options, Project
 from kagent_render.manifests.v0_fields import AGENT_FIELDS
 from tests.git_repositories import commit_all, git
 from tests.render.agentplugin.platform import OPERATOR_CONFIG, plugin
+from tests.render.repository import Repository, config
 from tests.render.team import MEMBER, edit
 from tests.render.v0_objects import agent, model, remote, to_yaml, uses
-from tests.render.repository import Repository, config
 from tests.running import run, tree
 from tests.sample_manifests import format_manifest
 from tests.support import upstream_crd
