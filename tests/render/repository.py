@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch as replace_attribute
 
 import yaml
-from kagent_review.inventory.reasons import BuildReason
 
 from tests.git_repositories import git
 from tests.running import Run, run, tree
@@ -111,17 +107,6 @@ def application(path: str = "base", **source: Any) -> dict[str, Any]:
     }
 
 
-@contextmanager
-def building_everything() -> Iterator[None]:
-    """Turn off the lazy search: build every source, whether or not it has a deployer."""
-    search = "kagent_review.inventory.search"
-    with (
-        replace_attribute(f"{search}.reason_to_build", return_value=BuildReason.CHANGED),
-        replace_attribute(f"{search}.concerns_agents", return_value=True),
-    ):
-        yield
-
-
 @dataclass
 class Repository:
     path: Path
@@ -156,16 +141,3 @@ class Repository:
             for diagnostic in found
             if diagnostic["severity"] == severity
         ]
-
-    def review(self, base: dict[str, Any], edit: dict[str, Any]) -> list[str]:
-        """Commit the files in `base`, write those in `edit`, and name what widens or is not reviewed."""
-        self.write(base)
-        self.commit()
-        self.write(edit)
-        result = self.run("diff")
-        subjects = (*result.json["roots"], *result.json["agents"])
-        changes = (change for subject in subjects for change in subject["changes"])
-        widening = {change["name"] for change in changes if change["effect"] == "widens"}
-        names = sorted(widening.union(file["path"] for file in result.json["unreviewed"]))
-        assert (result.errors, result.json["widens"]) == ([], bool(names))
-        return names
