@@ -17,6 +17,7 @@ from kagent_render.common.diagnostics.model import FieldPath, PairRef, format_fi
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.errors import RenderError
 from kagent_render.compiler.lock.model import Entry, Lock
+from kagent_render.manifests.annotations import MAX_EPOCH
 from kagent_render.manifests.config import CONTROLLER_TARGETS
 from kagent_render.manifests.paths import NAME_PATTERN
 
@@ -146,6 +147,7 @@ class _Spec(LockSection):
     format: int
     target: str
     labels: dict[str, str] = {}
+    epoch: int = Field(default=0, ge=0, le=2 * MAX_EPOCH)  # The agent's and the Harness's are added.
     harness: Named
     settings: dict[str, Any] = {}
     runtime: str = ""

@@ -1,0 +1,80 @@
+"""Warn about each `render.kagent.dev/epoch` that withdraws less than its author expects.
+
+An agent's epoch is the sum of the annotations on the object that declares it and on its Harness. During an
+incident, it is natural to annotate the object that had the mistake instead, such as a sub-agent's template.
+That would leave every dangerous conversation running, so the warning names the agents to annotate.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+
+from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, Severity
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document
+from kagent_render.compiler.tree.attachment import PairGraph
+from kagent_render.compiler.tree.tree import AgentNode
+from kagent_render.manifests.annotations import EPOCH_ANNOTATION, EPOCH_FIELD, read_epoch
+from kagent_render.manifests.config import RenderConfig
+
+
+def check_epochs(
+    documents: Sequence[Document], graphs: Sequence[PairGraph], config: RenderConfig
+) -> Iterator[Diagnostic]:
+    """Yield a warning for each epoch that has no effect, or that leaves a sub-agent's parents running."""
+    annotated = [document for document in (*documents, config.document) if read_epoch(document)]
+    if not annotated:
+        return
+    if config.run_by_controller:
+        for document in annotated:
+            problem = "has no effect, because kagent's controller runs this project's agents"
+            yield _warn(document, problem, "remove it; only kagent-apply can withdraw a revision")
+        return
+
+    harnesses = {graph.candidate.harness.ref for graph in graphs if graph.candidate.harness}
+    # While an agent is invalid, we cannot tell which objects of its namespace it uses.
+    undecided = {graph.candidate.pair.namespace for graph in graphs if graph.blocked or graph.tree is None}
+    roots: dict[ObjectRef, AgentNode] = {}
+    users: defaultdict[ObjectRef, list[AgentNode]] = defaultdict(list)
+    for tree in filter(None, (graph.tree for graph in graphs)):
+        root = tree.nodes[0]
+        roots[root.owner.ref] = root
+        for node in tree.nodes:
+            users[node.template.ref].append(root)
+
+    for document in annotated:
+        ref = document.ref
+        if ref in roots:
+            yield from _check_parents(roots[ref], users[roots[ref].template.ref])
+        elif ref in users:
+            yield _warn(document, "has no effect on this template", f"move it to {_format_names(users[ref])}")
+        elif ref not in harnesses and ref.namespace not in undecided:
+            hint = "move it to each agent whose revisions you want to withdraw, or to their Harness"
+            yield _warn(document, "has no effect on this object", hint)
+
+
+def _check_parents(agent: AgentNode, users: Iterable[AgentNode]) -> Iterator[Diagnostic]:
+    """Warn if an agent also runs as a sub-agent. `users` are the root agents that contain its template."""
+    epoch = read_epoch(agent.owner.document)
+    parents = []
+    for user in users:
+        # An epoch can never be removed again, so the warning has to end once a parent has caught up.
+        if user.template.ref != agent.template.ref and read_epoch(user.owner.document) < epoch:
+            parents.append(user)
+    if parents:
+        problem = "has no effect where this agent runs as a sub-agent"
+        hint = f'also raise it to at least "{epoch}" on {_format_names(parents)}'
+        yield _warn(agent.owner.document, problem, hint)
+
+
+def _format_names(agents: Iterable[AgentNode]) -> str:
+    # The list is never shortened, because an agent that it left out would keep running.
+    return ", ".join(sorted({agent.owner.title for agent in agents}))
+
+
+def _warn(document: Document, problem: str, hint: str) -> Diagnostic:
+    message = f"`{EPOCH_ANNOTATION}` {problem}"
+    return document.diagnostic(
+        Reason.FIELD_IGNORED, EPOCH_FIELD, message, hint=hint, severity=Severity.WARNING
+    )

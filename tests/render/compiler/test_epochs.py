@@ -1,0 +1,97 @@
+"""Test how `render.kagent.dev/epoch` reaches the lock, and the diagnostics where it does not."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from kagent_render.manifests.annotations import EPOCH_ANNOTATION
+from tests.render.team import DEDICATED, edit, lock_spec, write_team
+from tests.running import run
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    return write_team(tmp_path / "project")
+
+
+def set_epoch(file: Path, kind: str, value: object) -> None:
+    documents = list(filter(None, yaml.safe_load_all(file.read_text())))
+    (document,) = (document for document in documents if document["kind"] == kind)
+    document["metadata"].setdefault("annotations", {})[EPOCH_ANNOTATION] = value
+    file.write_text(yaml.safe_dump_all(documents, sort_keys=False))
+
+
+def render_warnings(project: Path) -> list[Any]:
+    result = run("render", "-o", "json", cwd=project)
+    assert not result.errors
+    return [warning for warning in result.json["diagnostics"] if warning["reason"] == "FieldIgnored"]
+
+
+def test_lock_has_the_sum_of_the_agents_and_the_harnesss_epochs(project: Path) -> None:
+    set_epoch(project / "lead.yaml", "Agent", "0")
+    assert not render_warnings(project)
+    before = lock_spec(project)
+    assert "epoch" not in before
+
+    set_epoch(project / "lead.yaml", "Agent", "2")
+    set_epoch(project / "harness.yaml", "Harness", "3")
+    assert any(
+        "changed from 0 to 5" in error["message"] for error in run("check", "-o", "json", cwd=project).errors
+    )
+    assert not render_warnings(project)
+    assert lock_spec(project)["epoch"] == 5
+    assert lock_spec(project)["revision"] != before["revision"]
+    assert lock_spec(project, "rendered/team/runtime/helper/revision.lock.yaml")["epoch"] == 3
+    # A Harness's epoch stops every team's tasks, so it belongs in the file that the Harness's owner guards.
+    assert lock_spec(project, "rendered/team/runtime/harness.lock.yaml")["epoch"] == 3
+
+
+def test_template_has_the_epoch_in_an_api_without_agents(tmp_path: Path) -> None:
+    run("init", cwd=tmp_path)
+    set_epoch(tmp_path / "agents/assistant.yaml", "AgentTemplate", "1")
+    assert not render_warnings(tmp_path)
+    (lock,) = tmp_path.glob("rendered/*/*/*/revision.lock.yaml")
+    assert lock_spec(lock.parent, lock.name)["epoch"] == 1
+
+
+@pytest.mark.parametrize("value", [1, None, "", "-1", "1.5", "1_0", "\u0661", "1000000"])
+def test_invalid_epoch_is_an_error_at_its_line(project: Path, value: object) -> None:
+    set_epoch(project / "lead.yaml", "Agent", value)
+    (error,) = run("render", "-o", "json", cwd=project).errors
+    assert error["reason"] == "InvalidSpec"
+    assert EPOCH_ANNOTATION in (project / "lead.yaml").read_text().splitlines()[error["source"]["line"] - 1]
+
+
+@pytest.mark.parametrize(
+    ("file", "kind", "advice"),
+    [
+        ("lead.yaml", "AgentTemplate", "to Agent `lead`"),
+        ("critic.yaml", "AgentTemplate", "to Agent `critic`, Agent `lead`"),
+        ("helper.yaml", "Agent", "on Agent `lead`"),
+        ("inputs.yaml", "ModelConfig", "to their Harness"),
+        ("inputs.yaml", "ConfigMap", "to their Harness"),
+    ],
+)
+def test_warning_says_where_the_epoch_belongs(project: Path, file: str, kind: str, advice: str) -> None:
+    set_epoch(project / file, kind, "1")
+    (warning,) = render_warnings(project)
+    assert warning["hint"].endswith(advice)
+    assert "epoch" not in lock_spec(project)
+
+
+def test_warning_ends_when_the_parent_has_caught_up(project: Path) -> None:
+    set_epoch(project / "helper.yaml", "Agent", "1")
+    set_epoch(project / "lead.yaml", "Agent", "1")
+    assert not render_warnings(project)
+
+
+def test_epoch_has_no_effect_under_kagents_controller(project: Path) -> None:
+    edit(project / "kagent-render.yaml", "ateapi/v1", "kagent/v1")
+    edit(project / "lead.yaml", DEDICATED, "")
+    set_epoch(project / "lead.yaml", "Agent", "1")
+    assert any(EPOCH_ANNOTATION in warning["field"] for warning in render_warnings(project))
+    assert "epoch" not in lock_spec(project)
