@@ -1,7 +1,7 @@
 """The `diff` command, which prints the review of a change and turns it into an exit code.
 
-The options choose one of three comparisons: two revisions (`diff/diff.py`), the staged files in a Git hook
-(`hook.py`), or Git with a cluster (`diff/cluster.py`). Each returns a `Review`. That goes to standard output
+The options choose one of three comparisons: two revisions, the staged files in a Git hook, or Git with a
+cluster. They are in the package `review`, and each returns a `Review`. That goes to standard output
 and diagnostics go to standard error, so CI can post the output as a comment without filtering it.
 """
 
@@ -33,7 +33,7 @@ from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.review.cluster import diff_cluster
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.hook import diff_staged
-from kagent_render.review.locks.rules import RULES
+from kagent_render.review.locks.risks import Rule
 from kagent_render.review.model import Review
 from kagent_render.review.report.annotations import format_annotations
 from kagent_render.review.report.links import explain_rule
@@ -44,17 +44,6 @@ from kagent_render.review.report.text import format_text
 from kagent_render.sources.git.repository import RepositoryError, find_work_tree_root, resolve_commit_id
 
 FORMATS = ("text", "json", "markdown", "html", "github")
-
-
-def _parse_gate(_context: click.Context, _option: click.Parameter, text: str | None) -> set[str]:
-    """Return the names in `--fail-on`. `risk` includes every rule."""
-    names = set() if text is None else {name.strip() for name in text.split(",")}
-    gates = names & {"risk"}
-    if unknown := names.difference(gates, RULES):
-        raise click.BadParameter(
-            f"{min(unknown)!r} is not a rule. Use risk, or a list of: {', '.join(RULES)}"
-        )
-    return names.union(RULES) if gates else names
 
 
 def _explain(context: click.Context, _option: click.Parameter, rule: str | None) -> None:
@@ -71,16 +60,13 @@ def _explain(context: click.Context, _option: click.Parameter, rule: str | None)
 )
 @click.option(
     "--fail-on",
-    metavar="RULES",
-    callback=_parse_gate,
-    help="Which changes make the command exit with 1. `risk` fails if any risk rule finds something,"
-    " and is the best choice to start with. A list such as `ability,exposure` fails only for those"
-    " rules.",
+    type=click.Choice(["risk"]),
+    help="Exit with 1 if the review finds a risk, or if the rendered output is stale.",
 )
 @click.option(
     "--explain",
     metavar="RULE",
-    type=click.Choice(list(RULES)),
+    type=click.Choice([rule.value for rule in Rule]),
     callback=_explain,
     expose_value=False,
     help="Explain a rule that a review names in brackets, such as `ability`, and exit.",
@@ -91,13 +77,14 @@ def command(
     base: str | None,
     head: str | None,
     exit_code: bool,
-    fail_on: set[str],
+    fail_on: str | None,
 ) -> None:
     """Review what a change does to agents.
 
-    The command compares two versions of the repository, BASE and HEAD. It prints a block for each edited
-    object, with its edited fields, the agents that it affects, and the consequences. A line that begins with
-    `!` is a risk: the change allows something new, such as reading Secrets without approval.
+    The command compares the agents' locks in two versions of the repository, BASE and HEAD. It prints a block
+    for each edited object, with its edited fields, the agents that it affects, and the consequences. A line
+    that begins with `!` is a risk: the change allows something new, such as a tool without approval, or it
+    is not known to be harmless. Files that no lock covers, such as a tool server's roles, are not reviewed.
 
     \b
     To compare:
@@ -106,7 +93,7 @@ def command(
       diff main          the commit where you left main with the working tree
       diff main...       the commit where you left main with the last commit
       diff main topic    main with topic
-      diff --cluster     Git with a cluster, to find revisions and access that are not in Git
+      diff --cluster     Git with a cluster, to find revisions that are not in Git
 
     If the last argument is a directory and not a Git revision, it is treated as `--path`. With `--fail-on` or
     `--exit-code`, write it as `./DIRECTORY`.
@@ -122,8 +109,8 @@ def command(
         base, head = (base if head else None), None
     review = _compare(options, base, head)
     review = dataclasses.replace(review, is_verbose=options.verbose)
-    _print_review(review, options, fail_on)
-    failed = _fails_gate(review, fail_on) or (exit_code and review.differs)
+    _print_review(review, options)
+    failed = (fail_on and review.is_risky) or (exit_code and review.differs)
     sys.exit(max(exit_code_for(review.head_errors), ExitCode.FINDINGS if failed else ExitCode.CLEAN))
 
 
@@ -143,15 +130,6 @@ def _compare(
         if options.staged and base is None:
             return diff_staged(options, progress)
         return diff_revisions(base, head, options, progress)
-
-
-def _fails_gate(review: Review, fail_on: set[str]) -> bool:
-    """Return whether `--fail-on` fails, and name the broken rules that it leaves out."""
-    broken = {finding.rule for finding in review.findings}
-    if fail_on and broken - fail_on:
-        ignored = ", ".join(sorted(broken - fail_on))
-        click.echo(f"note: these rules found risks, but are not in `--fail-on`: {ignored}", err=True)
-    return bool(broken & fail_on)
 
 
 def _parse_directory(argument: str | None, *, must_be_explicit: bool) -> Path | None:
@@ -194,7 +172,7 @@ def _print_errors(review: Review, options: CliOptions) -> None:
             print_diagnostics(report, options)
 
 
-def _print_review(review: Review, options: CliOptions, fail_on: set[str]) -> None:
+def _print_review(review: Review, options: CliOptions) -> None:
     if options.format == "json":
         _print_json(review)
         return
@@ -204,7 +182,7 @@ def _print_review(review: Review, options: CliOptions, fail_on: set[str]) -> Non
         click.echo("\n".join(format_text(review, Style(color))), color=color)
     elif options.format == "github":
         click.echo(
-            "".join(f"{command}\n" for command in format_annotations(review, fail_on or RULES)), nl=False
+            "".join(f"{command}\n" for command in format_annotations(review)), nl=False
         )
     elif options.format == "markdown":
         click.echo(format_markdown(review, options.max_size), nl=False)

@@ -40,7 +40,8 @@ class Patch:
 class EditedItem(NamedTuple):
     """Something that an author edits, and that gets a block in the review: an object, a skill or a file.
 
-    `file` is relative to the repository, and `line` starts at 1. A part that does not apply is empty or 0.
+    `file` and `project` are relative to the repository, and `line` starts at 1. A part that does not apply
+    is empty or 0.
     """
 
     kind: str
@@ -48,6 +49,7 @@ class EditedItem(NamedTuple):
     namespace: str = ""
     file: str = ""
     line: int = 0
+    project: str = ""
 
     @property
     def title(self) -> str:

@@ -71,5 +71,10 @@ def _list_published_parents(git: GitRunner, base: str, head: str) -> list[str]:
 
 def _keep_common_findings(review: Review, other: Review) -> Review:
     """Keep the findings that grant something which neither parent of a merge had."""
-    new_to_other = {finding.id for finding in other.findings}
-    return replace(review, findings=[found for found in review.findings if found.id in new_to_other])
+    new_to_other = {part for finding in other.findings for part in finding.parts}
+    blocks = []
+    for block in review.blocks:
+        # One finding can name a tool from the other parent together with one that the merge itself adds.
+        findings = [finding for finding in block.findings if finding.parts & new_to_other]
+        blocks.append(replace(block, findings=findings))
+    return replace(review, blocks=blocks)

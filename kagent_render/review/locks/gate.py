@@ -18,6 +18,7 @@ from functools import cached_property
 from typing import Final
 
 from kagent_render.common.diagnostics.wording import format_list
+from kagent_render.compiler.lock.model import RunsCode
 from kagent_render.manifests.objects import walk_keys_and_strings
 from kagent_render.manifests.packages.package import is_text
 from kagent_render.manifests.paths import LOCK
@@ -119,7 +120,7 @@ def _check_code(change: Comparison, old: Member | None, new: Member) -> Iterator
     else:
         known = []
     if new.runs_code and all(member.runs_code != new.runs_code for member in known):
-        program = "has a shell" if new.runs_code == "shell" else "runs a program that we do not know"
+        program = "has a shell" if new.runs_code == RunsCode.SHELL else "runs a program that we do not know"
         message = f"now {program}, so it can skip approvals and use everything that it reaches"
         harness = next((key for key in change.new.objects if key.kind == "Harness"), None)
         yield Risk(Rule.WORKLOAD, harness or new.definition.key, message, [(new.path, new.runs_code)])

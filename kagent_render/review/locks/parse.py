@@ -241,7 +241,7 @@ class _AgentParser:
 
     def _parse_member(self, path: str) -> Member:
         entry, definition = self._lock.agents[path], self._get_definition(path)
-        model = self._objects.get(ObjectKey("ModelConfig", self._lock.find_model(path)))
+        model = self._find_model(entry)
         for name, value in entry.items():
             if name in ("name", "kind", "template", "model", "tools", "skills", "plugins"):
                 continue
@@ -253,6 +253,13 @@ class _AgentParser:
         _add_skills(definition, entry, self._spec.get("digests", {}).get(f"/{path}", {}))
         runs_code = str(entry.get("runsCode", ""))
         return Member(path, definition, model, tuple(filter(None, bindings)), runs_code=runs_code)
+
+    def _find_model(self, entry: Entry) -> LockedObject | None:
+        name = str(entry.get("model") or entry.get("modelConfig.name"))
+        namespace = entry.get("modelConfig.namespace", self._lock.pair.namespace)
+        if namespace != self._lock.pair.namespace:
+            name = f"{namespace}/{name}"
+        return self._objects.get(ObjectKey("ModelConfig", name))
 
     def _parse_binding(self, path: str, definition: LockedObject, item: Entry) -> Binding | None:
         """Parse an entry of `tools`. If we cannot tell what it binds, it becomes one ordinary line."""

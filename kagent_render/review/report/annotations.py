@@ -16,8 +16,8 @@ from kagent_render.review.model import Review
 from kagent_render.review.report.text import one_line
 
 
-def format_annotations(review: Review, rules: Collection[str]) -> Iterator[str]:
-    """Yield a workflow command for each finding, at the line that causes it. Only `rules` are errors."""
+def format_annotations(review: Review) -> Iterator[str]:
+    """Yield a workflow command for each finding, at the line that causes it."""
     commands = []
     for finding in review.findings:
         # Colons and commas separate the parts of a command, so a file name must not contain them.
@@ -25,6 +25,5 @@ def format_annotations(review: Review, rules: Collection[str]) -> Iterator[str]:
         text = one_line(": ".join(filter(None, [format_list(finding.agents, 4), finding.message])))
         place = f"file={file},line={finding.line}," if finding.line else ""  # A cluster has no files.
         place += f"title=Agent review ({finding.rule})"
-        level = "error" if finding.rule in rules else "warning"
-        commands.append(f"::{level} {place}::{text.replace('%', '%25')}")
+        commands.append(f"::error {place}::{text.replace('%', '%25')}")
     return iter(dict.fromkeys(commands))  # Several environments may share one file.

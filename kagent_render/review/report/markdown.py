@@ -3,7 +3,7 @@
 Text from manifests is untrusted. Anything but plain words appears as code, so it cannot add markup, links or
 mentions.
 
-GitHub limits the length of a comment, and the review of a chart upgrade can exceed that limit. We never
+GitHub limits the length of a comment, and the review of a large change can exceed that limit. We never
 simply cut off the end. `_fit` shares the available space among the blocks of a review, starting with the
 risky ones, and the comment then says what is missing.
 """
@@ -23,7 +23,7 @@ from kagent_render.review.changes import Patch
 from kagent_render.review.model import RISK, Block, Consequence, EditedField, Review
 from kagent_render.review.report.links import find_rules_url, suggest_explanation
 from kagent_render.review.report.text import fix_arrows, format_diff, one_line, patch_lines, split_words
-from kagent_render.review.report.verdict import format_footer, format_verdict, list_revisions
+from kagent_render.review.report.verdict import UNCOVERED_HEADING, list_uncovered, format_footer, format_verdict, list_revisions
 
 _MAX_VISIBLE_LINES: Final = 45
 """About one screen. Later blocks are collapsed unless they have a risk."""
@@ -56,6 +56,7 @@ _WHOLE: Final = _Detail(has_all_lines=True, max_diff_lines=sys.maxsize)
 def format_markdown(review: Review, limit: int) -> str:
     """Return a comment of at most `limit` characters. Risky blocks are the last to be cut or left out."""
     head = f"### {format_verdict(review)}\n"
+    head += _format_uncovered(review, limit // 4)
     footer = f"\n<sub>{_inline(format_footer(review))}</sub>\n"
     if review.findings:
         rules = dict.fromkeys(_link_rule(finding.rule) for finding in review.findings)
@@ -68,11 +69,21 @@ def format_markdown(review: Review, limit: int) -> str:
     return head + "".join(_collapse_excess(texts)) + _describe_omissions(texts) + revisions + footer
 
 
+def _format_uncovered(review: Review, budget: int) -> str:
+    """List the files that no lock covers, or only count them if that takes over `budget` characters."""
+    if not review.uncovered:
+        return ""
+    items = "".join(f"- {code_span(path)}\n" for path in list_uncovered(review))
+    if utf16_length(items) > budget:
+        items = f"- {plural(len(review.uncovered), 'file')}, which `kagent-render diff` lists\n"
+    return f"\n{UNCOVERED_HEADING}.\n\n{items}"
+
+
 def _fit(blocks: Sequence[Block], budget: int) -> dict[Block, str]:
     """Return the fullest text of each block that fits in `budget` characters, or "" if none does."""
     texts = dict.fromkeys(blocks, "")
-    urgent = [block for block in blocks if block.marks & {RISK}]
-    others = [block for block in blocks if not block.marks & {RISK}]
+    urgent = [block for block in blocks if block.findings]
+    others = [block for block in blocks if not block.findings]
     # Each pass shows more of its blocks, where that fits. No diff takes the room of any block's own lines.
     passes = [
         (urgent, _FIRST_LINES),
@@ -93,10 +104,10 @@ def _fit(blocks: Sequence[Block], budget: int) -> dict[Block, str]:
 
 def _shorten(block: Block) -> Block:
     """Keep only the first lines of a block. Marked ones come first."""
-    fields = sorted(block.fields, key=lambda field: (not field.rules, not field.name.startswith("tools[")))
-    lines = sorted(block.consequences, key=lambda line: line.mark != RISK)
-    lines = [line._replace(details=()) for line in lines[:_MAX_BRIEF_LINES]]
-    return replace(block, fields=fields[:_MAX_BRIEF_FIELDS], folded=[], consequences=lines)
+    fields = sorted(block.fields, key=lambda field: (not field.is_risky, not field.name.startswith("tools[")))
+    findings = block.findings[:_MAX_BRIEF_LINES]
+    effects = block.effects[: _MAX_BRIEF_LINES - len(findings)]
+    return replace(block, edits=fields[:_MAX_BRIEF_FIELDS], findings=findings, effects=effects)
 
 
 def _describe_omissions(texts: dict[Block, str]) -> str:
@@ -106,7 +117,7 @@ def _describe_omissions(texts: dict[Block, str]) -> str:
         return ""
     missing = [block for block in partial if not texts[block]]
     names = format_list((block.title[:_MAX_TITLE_CHARS].replace("`", "") for block in missing or partial), 2)
-    risky = sum(RISK in block.marks for block in missing)
+    risky = sum(bool(block.findings) for block in missing)
     counts = f"{len(missing)} left out ({risky} risky), {len(partial) - len(missing)} cut short"
     return (
         f"\n**Some blocks did not fit: {counts}.** To see {code_span(names)}, run `kagent-render diff -v`.\n"
@@ -135,7 +146,7 @@ def _collapse_excess(texts: dict[Block, str]) -> Iterator[str]:
     """Yield the blocks. Those that start below the first screen and have no risk are collapsed."""
     visible, rest = 0, []
     for block, text in texts.items():
-        if visible <= _MAX_VISIBLE_LINES or block.marks & {RISK}:
+        if visible <= _MAX_VISIBLE_LINES or block.findings:
             # Count the lines up to the block's first collapsed part, apart from blank ones.
             visible += sum(1 for line in text.partition("</summary>")[0].split("\n") if line)
             yield text
@@ -157,7 +168,7 @@ def _is_short(patches: Sequence[Patch]) -> bool:
 def split_long(fields: Sequence[EditedField]) -> tuple[list[EditedField], list[EditedField]]:
     """Return the fields to show at once, and the long texts that would push the consequences out of sight."""
     by_visibility = group_by(
-        fields, lambda field: bool(field.rules or field.note) or _is_short(field.patches)
+        fields, lambda field: bool(field.is_risky or field.note) or _is_short(field.patches)
     )
     return by_visibility[True], by_visibility[False]
 
@@ -174,11 +185,8 @@ def _format_block(whole: Block, detail: _Detail) -> str:
             f"<code>{field.sign} {html.escape(one_line(field.name))}</code>",
             code_block(format_diff([field], max_lines)),
         )
-    if block.folded:
-        text += _collapse(
-            f"{len(block.folded)} more fields", code_block(format_diff(block.folded, max_lines))
-        )
-    items = [f"- {_inline(block.affects)}\n"] if block.affects else []
+    affects = block.describe_agents()
+    items = [f"- {_inline(affects)}\n"] if affects else []
     items += (_format_consequence(line, max_lines) for line in block.consequences)
     return f"{text}\n{''.join(items)}" if items else text
 

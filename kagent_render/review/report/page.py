@@ -1,8 +1,7 @@
 """Format a review as a self-contained HTML page with no scripts or external resources.
 
 The page is one file, so it can be saved as the artifact of a CI job and opened anywhere. It shows the same
-blocks as the terminal does (see `layout.py`), and includes the explanation of each rule that fails. `show`
-uses `render_page` for its own report.
+blocks as the terminal does, and includes the explanation of each rule that fails.
 """
 
 from __future__ import annotations
@@ -16,13 +15,13 @@ from kagent_render.review.model import Review
 from kagent_render.review.report.links import explain_rule
 from kagent_render.review.report.markdown import split_long
 from kagent_render.review.report.text import format_diff, one_line, patch_lines, split_words
-from kagent_render.review.report.verdict import format_footer, format_verdict, list_revisions
+from kagent_render.review.report.verdict import UNCOVERED_HEADING, format_footer, format_verdict, list_revisions
 
 _MAX_PATCH_LINES: Final = 2_000
 
 
-def render_page(template: str, **values: object) -> str:
-    """Render one of the pages in `templates`, with all values escaped. The output is deterministic."""
+def format_html(review: Review) -> str:
+    """Render the page, with all values escaped. The output is deterministic."""
     environment = Environment(
         loader=PackageLoader("kagent_render.review.report"),
         autoescape=True,
@@ -37,17 +36,12 @@ def render_page(template: str, **values: object) -> str:
         diff=partial(format_diff, max_lines=_MAX_PATCH_LINES),
         one_line=one_line,
     )
-    return environment.get_template(template).render(values)
-
-
-def format_html(review: Review) -> str:
-    """Render the review page."""
-    return render_page(
-        "review.html.j2",
+    return environment.get_template("review.html.j2").render(
         review=review,
         split_long=split_long,
         rules={rule: explain_rule(rule) for rule in dict.fromkeys(found.rule for found in review.findings)},
         verdict=format_verdict(review),
+        uncovered_heading=UNCOVERED_HEADING,
         blocks=review.blocks,
         revisions=list_revisions(review),
         footer=format_footer(review),

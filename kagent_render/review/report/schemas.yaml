@@ -139,72 +139,63 @@ diff:
   $schema: https://json-schema.org/draft/2020-12/schema
   title: The output of kagent-render diff
   type: object
-  required: [version, verdict, differs, widens, risky, risks, base, head, roots, agents, unreviewed, unchanged, diagnostics]
+  required: [version, verdict, differs, risky, risks, uncovered, base, head, agents, edits, effects, unchanged, diagnostics]
   properties:
     version: {const: 1}
-    verdict: {type: string, description: For people. The wording may change.}
-    differs: {type: boolean}
-    widens: {type: boolean, description: "`--fail-on widening` fails."}
-    risky: &risky {type: boolean, description: "`--fail-on risk` fails."}
+    verdict: &sentence {type: string, description: For people. The wording may change.}
+    differs: {type: boolean, description: "`--exit-code` fails."}
+    risky: {type: boolean, description: "`--fail-on risk` fails."}
     risks:
       type: array
       description: The reasons why `--fail-on risk` fails.
       items:
         type: object
-        required: [id, rule, message, detail, agents, environment, file, line]
+        required: [id, rule, message, object, agents, file, line, patches]
         properties:
           id: {type: string, description: "A digest of what is newly allowed, and for whom. It stays the same if the line moves."}
-          rule: {enum: [ability, egress, credential, workload, exposure, source, claim, hidden-text, unreviewed]}
-          message: {type: string, description: For people. The wording may change.}
-          agents: *strings
-          environment: {type: string, description: Empty if the repository has only one.}
+          rule: {enum: [ability, egress, credential, workload, source, hidden-text, epoch, stale, unreviewed]}
+          message: *sentence
+          object: &block {type: string, description: "The title of its block, such as `ModelConfig shop/default`."}
+          agents: &affected {type: array, items: {type: string}, description: The `id` of each agent that it affects.}
           file: {type: string}
           line: {type: integer}
+          patches: &patches
+            type: array
+            description: The diffs of texts and files, in the format of `diff -u`.
+            items: {type: object, required: [path, change, note, lines]}
+    uncovered:
+      type: array
+      description: The changed files that may concern the agents, but that no lock covers. They were not reviewed.
+      items: {type: string}
     base: &side {type: object, required: [name, commit]}
     head: *side
-    unchanged: {type: integer, description: The number of agents that are not listed.}
-    diagnostics: *diagnostics
-    unreviewed: *unreviewed
-    relatedEdits: {type: array, description: "Edits that explain the rest, as of roles and deployers, in the form of `changes`. An agent may have them too. Their `effect` is not judged."}
-    roots: {type: array, description: Changes to whole projects., items: {$ref: "#/$defs/subject"}}
     agents:
       type: array
       items:
-        $ref: "#/$defs/subject"
-        required: [kind, id, namespace, name]
+        type: object
+        required: [id, change, revision]
         properties:
-          kind: *kind
-          id: *id
-          namespace: {type: string}
-          name: {type: string}
-          harness: *optional
-          environments: {<<: *strings, description: Those in which it changes. Empty if the repository has only one.}
-  $defs:
-    subject:
-      type: object
-      required: [root, change, effect, risky, doubts, changes]
-      properties:
-        root: {type: string}
-        change: &change {enum: [added, removed, changed, null]}
-        effect: &effect {enum: [widens, narrows, neutral]}
-        risky: *risky
-        doubts: {type: array, description: "Problems that may hide a change, such as a stale lock."}
-        changes:
-          type: array
-          items:
-            type: object
-            required: [topic, place, name, change, effect, risky, before, after, ability]
-            properties:
-              topic: {enum: [edit, rename, switch, ability, permission, sandbox, unexplained]}
-              field: {<<: *strings, description: The keys of the edited value. Empty for a whole object.}
-              place: {type: string, description: The sub-agent that the object defines.}
-              name: {type: string, description: For people. The wording may change.}
-              change: *change
-              effect: *effect
-              risky: *risky
-              before: &value {description: "Any JSON value, without credentials."}
-              after: *value
-              ability:
-                type: [object, "null"]
-                description: The ability that is added or removed. The keys mean the same as in `show`.
-                required: [ability, namespaces, approval, assumed, tools]
+          id: {type: string, description: "NAMESPACE/NAME, followed by ` in PROJECT` if the project is in a subdirectory."}
+          change: {enum: [added, removed, changed]}
+          revision: {type: object, required: [base, head]}
+    edits:
+      type: array
+      description: The lines of the locks that the review shows.
+      items:
+        type: object
+        required: [object, agents, field, change, risky, before, after, note, patches]
+        properties:
+          object: *block
+          agents: *affected
+          field: {type: string}
+          change: {enum: [added, removed, changed, null], description: "Null for a line that was not edited, but is new to an agent."}
+          risky: {type: boolean}
+          before: &shown {type: [string, "null"], description: "The value as text, without credentials. Null if `patches` show it."}
+          after: *shown
+          patches: *patches
+    effects:
+      type: array
+      description: The consequences that are not risks, such as the withdrawal of earlier revisions.
+      items: {type: object, required: [object, agents, message]}
+    unchanged: {type: integer, description: The number of agents that are not listed.}
+    diagnostics: *diagnostics

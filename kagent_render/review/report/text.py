@@ -25,7 +25,10 @@ from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.locks.hidden import HIDDEN_MARK
 from kagent_render.review.model import RISK, Block, EditedField, Review
 from kagent_render.review.report.links import suggest_explanation
-from kagent_render.review.report.verdict import format_footer, format_verdict, list_revisions
+from kagent_render.review.report.verdict import UNCOVERED_HEADING, list_uncovered, format_footer, format_verdict, list_revisions
+
+WARNING_SIGN: Final = "\N{WARNING SIGN}"
+"""Follows a line that causes a risk, in Markdown and HTML."""
 
 _MAX_LINE_CHARS: Final = 5_000
 _NO_WRAP: Final = 10**6
@@ -102,6 +105,9 @@ def format_text(review: Review, style: Style) -> Iterator[str]:
     )
     for part in _wrap(format_verdict(review), "", "", width):
         yield style.bad(part) if review.is_risky else style.good(part)
+    if review.uncovered:
+        yield from ("", *_wrap(UNCOVERED_HEADING, "", "", width))
+        yield from (one_line(f"  {path}") for path in list_uncovered(review))
     for block in review.blocks:
         yield from ("", *_format_block(block, style, width, review))
     if revisions := list_revisions(review):
@@ -120,9 +126,8 @@ def _format_block(block: Block, style: Style, width: int, review: Review) -> Ite
     for field in block.fields:
         yield from _format_field(field, style, width)
         yield from _format_patches(field.patches, style, review)
-    if block.folded:
-        yield style.dim(f"    … {len(block.folded)} more fields, which -v shows")
-    yield from _wrap(block.affects, "    ", "      ", width)
+    affects = block.describe_agents(sys.maxsize) if review.is_verbose else block.describe_agents()
+    yield from _wrap(affects, "    ", "      ", width)
     for line in block.consequences:
         yield from _decorate(
             _wrap(line.text, "    ", "    ", width), f"  {line.mark}", line.rule, style, width
@@ -139,14 +144,14 @@ def _format_field(field: EditedField, style: Style, width: int) -> list[str]:
         lines = _wrap(f"{field.name}:", "      ", _INDENT, width)
         lines += _wrap(field.old, f"{_INDENT}  ", f"{_INDENT}  ", width)
         lines += _wrap(replace(field, name="", old="").text, f"{_INDENT}→ ", f"{_INDENT}  ", width)
-    marks = f"  {RISK if field.rules else ' '} {field.sign}"
-    return _decorate(lines, marks, ", ".join(sorted(field.rules)), style, width)
+    marks = f"  {RISK if field.is_risky else ' '} {field.sign}"
+    return _decorate(lines, marks, "", style, width)
 
 
-def _decorate(lines: list[str], marks: str, rules: str, style: Style, width: int) -> list[str]:
-    """Put `marks` into the indentation of the first line, and `rules` after the last. Only they get color."""
-    if rules:
-        label = f"[{rules}]"
+def _decorate(lines: list[str], marks: str, rule: str, style: Style, width: int) -> list[str]:
+    """Put `marks` into the indentation of the first line, and `rule` after the last. Only they get color."""
+    if rule:
+        label = f"[{rule}]"
         if len(f"{lines[-1]}  {label}") > width:
             lines.append("  ")
         lines[-1] += f"  {style.bad(label)}"
@@ -178,12 +183,12 @@ def format_diff(fields: Iterable[EditedField], max_lines: int) -> list[str]:
     """Return fields as the escaped lines of a diff, for Markdown and HTML. `max_lines` limits each text."""
     lines = []
     for field in fields:
-        rules = f"  \N{WARNING SIGN} [{', '.join(sorted(field.rules))}]" if field.rules else ""
+        mark = f"  {WARNING_SIGN}" if field.is_risky else ""
         if field.old and field.new:
             lines.append(f"- {one_line(f'{field.name}: {field.old}')}")
-            lines.append(f"+ {one_line(replace(field, old='').text)}{rules}")
+            lines.append(f"+ {one_line(replace(field, old='').text)}{mark}")
         else:
-            lines.append(f"{field.sign.replace('~', ' ')} {one_line(field.text)}{rules}")
+            lines.append(f"{field.sign.replace('~', ' ')} {one_line(field.text)}{mark}")
         for patch in field.patches:
             # Indent a text, so that its lines cannot pose as fields.
             for text in patch_lines(patch, max_lines):

@@ -1,30 +1,58 @@
-"""Write the lines around the blocks of a review: the verdict above, and the revisions and footer below."""
+"""Write the lines around the blocks of a review: the verdict above, and the revisions and footer below.
+
+There are three verdicts: no lock changed, agents change and no risk was found, or there are risks. None says
+that access is the same, because the review sees only locks.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from typing import Final
+
 from kagent_render.common.diagnostics.wording import plural
-from kagent_render.review.model import RISK, Review, abbreviate_revision
+from kagent_render.review.locks.risks import Rule
+from kagent_render.review.model import Review, abbreviate_revision
+
+UNCOVERED_HEADING: Final = "Not reviewed: these files changed and may concern the agents, but no lock covers them"
+_MAX_UNCOVERED: Final = 20
 
 
 def format_verdict(review: Review) -> str:
-    """Summarize a review in one line, which has no text from manifests."""
-    parts, risky = [], {agent for finding in review.findings for agent in finding.agents}
-    if review.findings:
-        edits = plural(sum(RISK in block.marks for block in review.blocks), "risky edit")
-        rules = ", ".join(dict.fromkeys(finding.rule for finding in review.findings))
-        parts.append(
-            f"{edits} for {plural(len(risky), 'agent')} ({rules})" if risky else f"{edits} ({rules})"
-        )
-    elif review.differs:
-        parts.append("No risk found")
-    others = [agent for agent in review.agents if agent.name not in risky]
+    """Summarize a review in one line. It has no text from manifests, so it needs no escaping."""
+    if not review.differs:
+        return f"No lock changed: {plural(review.unchanged, 'agent')} unchanged"
+    parts = list(_summarize_findings(review)) or ["No risk found"]
+    at_risk = {agent for finding in review.findings for agent in finding.agents}
+    others = [agent for agent in review.agents if agent.name not in at_risk]
     if removed := sum(agent.head is None for agent in others):
         parts.append(f"{plural(removed, 'agent')} removed")
     if added := sum(agent.base is None for agent in others):
         parts.append(plural(added, "new agent"))
     if changed := len(others) - removed - added:
-        parts.append(plural(changed, "agent changes", "agents change"))
-    return " · ".join(parts) or f"No lock changed: {plural(review.unchanged, 'agent')} unchanged"
+        noun = "other agent" if at_risk else "agent"
+        parts.append(plural(changed, f"{noun} changes", f"{noun}s change"))
+    return " · ".join(parts)
+
+
+def _summarize_findings(review: Review) -> Iterator[str]:
+    # Forgetting to render fails the gate, but it is not an edit that anybody needs to approve.
+    risks = [finding for finding in review.findings if finding.rule != Rule.STALE]
+    if risks:
+        blocks = [block for block in review.blocks if {risk.rule for risk in block.findings} - {Rule.STALE}]
+        text = plural(len(blocks), "risky edit")
+        if agents := {agent for risk in risks for agent in risk.agents}:
+            text += f" for {plural(len(agents), 'agent')}"
+        yield f"{text} ({', '.join(dict.fromkeys(risk.rule for risk in risks))})"
+    if len(risks) < len(review.findings):
+        yield "the rendered output is stale" if risks else "The rendered output is stale"
+
+
+def list_uncovered(review: Review) -> list[str]:
+    """Return the lines below `UNCOVERED_HEADING`."""
+    excess = len(review.uncovered) - _MAX_UNCOVERED
+    if excess <= 1 or review.is_verbose:
+        return list(review.uncovered)
+    return [*review.uncovered[:_MAX_UNCOVERED], f"and {excess} more, which -v lists"]
 
 
 def list_revisions(review: Review) -> list[str]:

@@ -1,43 +1,72 @@
 """Read the base of a review from its committed output, which is what a cluster runs.
 
-A lock that is missing or invalid allows nothing, so everything that its agent has in the head counts as new.
+Compiling the base again would hide two kinds of change: an edit that was merged without its output, and
+whatever a new release of the renderer does differently. A lock that we cannot read allows nothing, so all that
+its agent has in the head counts as new.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
-from kagent_render.agentplugin.lock import read_agent_lock
+from kagent_render.agentplugin.lock import AgentLock, read_agent_lock
 from kagent_render.common.diagnostics.model import AgentNames, PairRef
 from kagent_render.common.fs import ReadError
 from kagent_render.compiler.lock.io import LockProblem, read_lock
+from kagent_render.compiler.lock.model import Lock
 from kagent_render.compiler.output.copies import parse_copy
-from kagent_render.compiler.output.layout import agent_directory, classify_path, lock_path
+from kagent_render.compiler.output.layout import AgentRef, agent_directory, classify_path, lock_path
 from kagent_render.manifests.packages.package import Package
 from kagent_render.manifests.packages.prepared import decode_skill
+from kagent_render.manifests.paths import LOCK
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.review.locks.agent import LockedAgent
 
 
-def read_committed_agents(project: OpenedProject, output: str, head: list[LockedAgent]) -> list[LockedAgent]:
-    """Return a project's agents. One whose files equal those of an agent in `head` is not parsed."""
-    files: dict[object, dict[str, bytes]] = {}
-    for path in project.files.files(output).paths:
-        if (place := classify_path(path.removeprefix(f"{output}/"))) and place.ref:
-            with suppress(ReadError):
-                name = path.removeprefix(f"{output}/{agent_directory(place.ref)}/")
-                files.setdefault(place.ref, {})[name] = project.files.read(path)
-    agents = [agent for agent in head if files.get(agent.ref) == agent.files]
-    names = AgentNames(ref for ref in files if isinstance(ref, PairRef))
-    for ref in sorted(files.keys() - {agent.ref for agent in agents}, key=str):
-        path, read = lock_path(ref), read_lock if isinstance(ref, PairRef) else read_agent_lock
-        lock = read(files[ref].get(path.rpartition("/")[2], b""), path)
-        if not isinstance(lock, LockProblem):
-            skills: dict[str, Package] = {}
-            agents.append(
-                LockedAgent(project.repo_path, ref, names.format(ref), lock, {}, skills, files[ref])
-            )
-            for skill in (skill for artifact in agents[-1].artifacts for skill in artifact.skills):
-                with suppress(KeyError, TypeError, ValueError):
-                    skills[skill.digest] = decode_skill(parse_copy(files[ref][skill.file])).skill
+def read_committed_agents(project: OpenedProject, output: str, head: Sequence[LockedAgent]) -> list[LockedAgent]:
+    """Return the agents in a project's `output` directory whose locks are valid.
+
+    Parsing locks is slow, so if an agent has the same files as one in `head`, that one is returned for it.
+    """
+    files_by_agent = _read_agent_files(project, output)
+    compiled = {agent.ref: agent for agent in head}
+    names = AgentNames(ref for ref in files_by_agent if isinstance(ref, PairRef))
+    agents = []
+    for ref, files in files_by_agent.items():
+        if ref in compiled and compiled[ref].files == files:
+            agents.append(compiled[ref])
+        elif lock := _read_lock(ref, files.get(LOCK, b"")):
+            skills = _read_skills(lock, files) if isinstance(lock, Lock) else {}
+            agents.append(LockedAgent(project.repo_path, ref, names.format(ref), lock, skills, files))
     return agents
+
+
+def _read_agent_files(project: OpenedProject, output: str) -> dict[AgentRef, dict[str, bytes]]:
+    files: dict[AgentRef, dict[str, bytes]] = {}
+    for path in project.files.files(output).paths:
+        place = classify_path(path.removeprefix(f"{output}/"))
+        if place is None or place.ref is None:
+            continue
+        name = path.removeprefix(f"{output}/{agent_directory(place.ref)}/")
+        with suppress(ReadError):
+            files.setdefault(place.ref, {})[name] = project.files.read(path)
+    return files
+
+
+def _read_lock(ref: AgentRef, text: bytes) -> Lock | AgentLock | None:
+    lock = read_lock(text, lock_path(ref)) if isinstance(ref, PairRef) else read_agent_lock(text, lock_path(ref))
+    if isinstance(lock, LockProblem):
+        return None
+    # A lock that was copied into another agent's directory says nothing about that agent.
+    return lock if ref == (lock.pair if isinstance(lock, Lock) else lock.ref) else None
+
+
+def _read_skills(lock: Lock, files: Mapping[str, bytes]) -> dict[str, Package]:
+    skills = {}
+    for artifact in lock.artifacts:
+        for skill in artifact.skills:
+            # Without its old copy, the review shows all files of a changed skill.
+            with suppress(KeyError, TypeError, ValueError):
+                skills[skill.digest] = decode_skill(parse_copy(files[skill.file])).skill
+    return skills

@@ -1,8 +1,8 @@
 """Compile one version of a project in memory, and check whether its committed output is up to date.
 
-A review compares manifests, but a cluster runs the rendered output. If an author edits a prompt and forgets
-to run `kagent-render render`, the two disagree, and the reviewer must be told. So `load_snapshot` does the
-work of `kagent-render check`, and keeps its errors.
+The head of a review is compiled, but a cluster runs the rendered output. If an author edits a prompt and
+forgets to run `kagent-render render`, the two disagree, and the reviewer must be told. So `load_snapshot`
+does the work of `kagent-render check`, and keeps its errors.
 
 Errors in a project become part of its snapshot instead of being raised, so that the rest can be reviewed.
 """
@@ -33,7 +33,11 @@ from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.projects import OpenedProject, open_output, translate_output_errors
 from kagent_render.pipeline.results import Compilation
-from kagent_render.review.locks.agent import LockedAgent, ObjectKey
+from kagent_render.review.locks.agent import LockedAgent
+from kagent_render.review.changes import EditedItem
+from contextlib import suppress
+from kagent_render.common.fs import ReadError
+from kagent_render.compiler.output.layout import AgentRef, is_harness_lock, lock_path
 
 
 @dataclass(frozen=True, eq=False)
@@ -75,25 +79,49 @@ class ProjectSnapshot:
         """The agents that have a lock."""
         if self.compilation is None:
             return list(self.committed)
-        path, checkout = self.opened.repo_path, self.opened.checkout
-        positions: dict[str | None, dict[ObjectKey, tuple[str, int]]] = {}
-        for document in self.documents:
-            at, key = document.position(("kind",)), (document.ref.kind, document.ref.name or "")
-            known = positions.setdefault(
-                document.ref.namespace, {("RenderConfig", ""): (config_path(path), 1)}
-            )
-            known[key] = checkout.to_repository(at.path), at.line
-        used = [
-            skill for each in self.outcomes if each.attempted for _, skill in each.attempted.list_skills()
-        ]
-        skills = {skill.digest: skill.content.skill for skill in used if skill.content}
+        skills = {}
+        for compiled in filter(None, (outcome.attempted for outcome in self.outcomes)):
+            skills |= {skill.digest: skill.content.skill for _, skill in compiled.list_skills() if skill.content}
         results = self.compilation.agents
-        names = AgentNames(each.ref for each in results if isinstance(each.ref, PairRef))
-        return [
-            LockedAgent(path, ref, names.format(ref), lock, positions.get(ref.namespace, {}), skills, files)
-            for ref, lock, files in ((each.ref, each.lock, each.files) for each in results)
-            if lock
-        ]
+        names = AgentNames(result.ref for result in results if isinstance(result.ref, PairRef))
+        agents = []
+        for result in results:
+            if result.lock:
+                name = names.format(result.ref)
+                agents.append(LockedAgent(self.opened.repo_path, result.ref, name, result.lock, skills, result.files))
+        return agents
+
+    @cached_property
+    def harness_locks(self) -> dict[str, bytes]:
+        """The locks of the Harnesses themselves, by their paths in the output directory."""
+        if self.compilation:
+            return {path: data for path, data in self.compilation.plan.files.items() if is_harness_lock(path)}
+        if self.opened.config is None:
+            return {}
+        locks, output = {}, self.opened.config.output
+        for path in self.opened.files.files(output).paths:
+            if is_harness_lock(name := path.removeprefix(f"{output}/")):
+                with suppress(ReadError):
+                    locks[name] = self.opened.files.read(path)
+        return locks
+
+    def has_committed_lock(self, ref: AgentRef) -> bool:
+        """Return whether the project was read from its output, and that has a lock file for an agent."""
+        if self.compilation or self.opened.config is None:
+            return False
+        return self.opened.files.exists(f"{self.opened.config.output}/{lock_path(ref)}")
+
+    def locate(self, item: EditedItem) -> EditedItem:
+        """Add the position of an object's manifest, if the project has one. Positions are only displayed."""
+        document = self._documents_by_name.get((item.kind, item.namespace, item.name))
+        if document is None:
+            return item
+        position = document.position(("kind",))
+        return item._replace(file=self.opened.checkout.to_repository(position.path), line=position.line)
+
+    @cached_property
+    def _documents_by_name(self) -> dict[tuple[str, str | None, str | None], Document]:
+        return {(found.ref.kind, found.ref.namespace, found.ref.name): found for found in self.documents}
 
     @property
     def preparation(self) -> Preparation | None:
