@@ -181,9 +181,7 @@ def _print_review(review: Review, options: CliOptions) -> None:
         color = use_color(options.color_mode, sys.stdout)
         click.echo("\n".join(format_text(review, Style(color))), color=color)
     elif options.format == "github":
-        click.echo(
-            "".join(f"{command}\n" for command in format_annotations(review)), nl=False
-        )
+        click.echo("".join(f"{command}\n" for command in format_annotations(review)), nl=False)
     elif options.format == "markdown":
         click.echo(format_markdown(review, options.max_size), nl=False)
     else:

@@ -46,7 +46,9 @@ class BlockWriter:
             if edits or by_cause[key] or own_effects:
                 findings = [self._build_finding(change.old, new, risk) for risk in by_cause[key]]
                 item = self._locate(new.project, new.ref.namespace, key)
-                self._add(Block(item, sign, edits, agents=[new.title], findings=findings, effects=own_effects))
+                self._add(
+                    Block(item, sign, edits, agents=[new.title], findings=findings, effects=own_effects)
+                )
 
     def add_removal(self, old: LockedAgent, risks: Iterable[Risk]) -> None:
         """Add an agent that no longer has a lock."""
@@ -57,7 +59,9 @@ class BlockWriter:
         for risk in risks:
             item = self._locate(old.project, old.ref.namespace, risk.cause)
             edits = _list_edits(old.objects[risk.cause], LockedObject(risk.cause), [old])
-            self._add(Block(item, "-", edits, agents=[old.title], findings=[self._build_finding(None, old, risk)]))
+            self._add(
+                Block(item, "-", edits, agents=[old.title], findings=[self._build_finding(None, old, risk)])
+            )
 
     def add_unused_harness(
         self, project: str, namespace: str, name: str, old: dict[str, Any] | None, new: dict[str, Any] | None
@@ -74,7 +78,11 @@ class BlockWriter:
         """Add a finding about a file, unless it is about a setting that a lock has already reported."""
         for item, block in self._blocks.items():
             is_same_file = (item.kind, item.file) == (SETTINGS.kind, finding.file)
-            if is_same_file and finding.fields and any(finding.fields <= own.fields for own in block.findings):
+            if (
+                is_same_file
+                and finding.fields
+                and any(finding.fields <= own.fields for own in block.findings)
+            ):
                 return
         item = EditedItem("Outside the locks", file=finding.file)
         self._blocks.setdefault(item, Block(item)).findings.append(finding)
@@ -159,13 +167,17 @@ def _compare_file(old: LockedAgent, new: LockedAgent, path: str) -> Patch:
 # The lines of a block
 
 
-def _describe_object(change: Comparison, key: ObjectKey, marked: Collection[str]) -> tuple[str, list[EditedField]]:
+def _describe_object(
+    change: Comparison, key: ObjectKey, marked: Collection[str]
+) -> tuple[str, list[EditedField]]:
     """Return an object's sign and its edited lines, followed by the `marked` ones that nobody edited."""
     agents = [change.new, change.old] if change.old else [change.new]
     if key not in change.new.objects:
         return "-", _list_edits(change.old_objects[key], LockedObject(key), agents)
     new, old = change.new.objects[key], change.old_objects.get(key)
-    if old is None and (neighbour := next((other for other in change.neighbours.agents if key in other.objects), None)):
+    if old is None and (
+        neighbour := next((other for other in change.neighbours.agents if key in other.objects), None)
+    ):
         # The object exists, but this agent did not use it. Each lock copies only the pins and keys that its
         # own agent needs, so the neighbour's other lines were not removed.
         agents.append(neighbour)
@@ -244,4 +256,6 @@ def _list_guarded_tools(member: Member | None) -> set[str]:
 
 
 def _name_grants(grants: Iterable[SandboxGrant]) -> Iterable[str]:
-    return dict.fromkeys(format_secret(grant.secret) if grant.secret else format_host(grant.origin) for grant in grants)
+    return dict.fromkeys(
+        format_secret(grant.secret) if grant.secret else format_host(grant.origin) for grant in grants
+    )

@@ -147,7 +147,9 @@ def format_value(value: Any) -> str:
     if isinstance(value, list):
         return f"[{', '.join(map(_format_item, value))}]"
     if isinstance(value, dict):
-        return "{" + ", ".join(f"{reveal(str(key))}: {_format_item(part)}" for key, part in value.items()) + "}"
+        return (
+            "{" + ", ".join(f"{reveal(str(key))}: {_format_item(part)}" for key, part in value.items()) + "}"
+        )
     return json.dumps(value)
 
 

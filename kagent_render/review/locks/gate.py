@@ -57,7 +57,9 @@ class Neighbours:
     @cached_property
     def members(self) -> list[Member]:
         """The members that run on a Harness."""
-        return [member for agent in self.agents for member in agent.contents.members.values() if member.sandbox]
+        return [
+            member for agent in self.agents for member in agent.contents.members.values() if member.sandbox
+        ]
 
     @cached_property
     def grants(self) -> set[SandboxGrant]:
@@ -235,6 +237,8 @@ def _check_settings(old: LockedObject | None, new: LockedObject, holder: str = "
 
 def _choose_rule(locked: LockedObject) -> Rule:
     """Tell the objects that say where something is sent from those that say what runs."""
+    if locked.key == SETTINGS:
+        return Rule.SETTING
     return Rule.CREDENTIAL if locked.key.kind in _CONNECTION_KINDS else Rule.WORKLOAD
 
 
@@ -249,7 +253,9 @@ def _check_removed_plugins(old: LockedAgent, remaining: Iterable[ObjectKey]) -> 
             if name.startswith(("config", "env")) and not name.startswith("config.platform_toolsets."):
                 lines.append(name)
         if lines:
-            message = f"without {key}, the marked settings fall back to a default or to another plugin's value"
+            message = (
+                f"without {key}, the marked settings fall back to a default or to another plugin's value"
+            )
             yield Risk(Rule.WORKLOAD, key, message, lines, lines)
 
 

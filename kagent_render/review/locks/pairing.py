@@ -40,7 +40,9 @@ def pair_agents(base: Sequence[LockedAgent], head: Sequence[LockedAgent]) -> dic
         return is_in_same_place(old, new) and old.ref.name == new.ref.name
 
     def is_renamed(old: LockedAgent, new: LockedAgent) -> bool:
-        return is_in_same_place(old, new) and _keeps_prompt(old.contents.members[""], new.contents.members[""])
+        return is_in_same_place(old, new) and _keeps_prompt(
+            old.contents.members[""], new.contents.members[""]
+        )
 
     added = [agent for agent in head if agent not in earlier]
     return earlier | _pair(list(removed.values()), added, [is_unchanged, has_same_name, is_renamed])

@@ -117,7 +117,9 @@ def _has_only_grants(destinations: Any) -> bool:
     """Return whether a policy's destinations have only the fields that become a sandbox's `reaches`."""
     if not isinstance(destinations, list):
         return False
-    return all(isinstance(item, dict) and all(map(_DESTINATION_FIELD.fullmatch, item)) for item in destinations)
+    return all(
+        isinstance(item, dict) and all(map(_DESTINATION_FIELD.fullmatch, item)) for item in destinations
+    )
 
 
 def _add_pins(server: LockedObject, pinned: Entry) -> None:

@@ -16,6 +16,7 @@ class Rule(StrEnum):
     EGRESS = "egress"
     CREDENTIAL = "credential"
     WORKLOAD = "workload"
+    SETTING = "setting"
     SOURCE = "source"
     HIDDEN_TEXT = "hidden-text"
     EPOCH = "epoch"

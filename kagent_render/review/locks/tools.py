@@ -50,7 +50,9 @@ def _check_options(member: Member, earlier: Sequence[Binding], bindings: Sequenc
         yield Risk(Rule.CREDENTIAL, member.definition.key, message, [grant], lines)
 
 
-def _check_approvals(member: Member, earlier: Sequence[Binding], bindings: Sequence[Binding]) -> Iterator[Risk]:
+def _check_approvals(
+    member: Member, earlier: Sequence[Binding], bindings: Sequence[Binding]
+) -> Iterator[Risk]:
     """Report, in one risk, the tools of one server that could not run without approval before."""
     server = bindings[0].target
     # The old names count too. If an agent has all tools but must ask for `delete`, deleting that line frees it.
@@ -68,7 +70,9 @@ def _check_approvals(member: Member, earlier: Sequence[Binding], bindings: Seque
     if gained:
         listed = "all tools" if None in gained else ", ".join(sorted(map(str, gained)))
         message = f"can now call {listed} without approval (server {server.key.name})"
-        yield Risk(Rule.ABILITY, member.definition.key, message, grants, [tool.line for tool in gained.values()])
+        yield Risk(
+            Rule.ABILITY, member.definition.key, message, grants, [tool.line for tool in gained.values()]
+        )
 
 
 def _find_unguarded(bindings: Sequence[Binding], name: str | None) -> Tool | None:

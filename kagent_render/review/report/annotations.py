@@ -9,7 +9,7 @@ See https://docs.github.com/en/actions/reference/workflows-and-actions/workflow-
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 
 from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.review.model import Review

@@ -23,7 +23,13 @@ from kagent_render.review.changes import Patch
 from kagent_render.review.model import RISK, Block, Consequence, EditedField, Review
 from kagent_render.review.report.links import find_rules_url, suggest_explanation
 from kagent_render.review.report.text import fix_arrows, format_diff, one_line, patch_lines, split_words
-from kagent_render.review.report.verdict import UNCOVERED_HEADING, list_uncovered, format_footer, format_verdict, list_revisions
+from kagent_render.review.report.verdict import (
+    UNCOVERED_HEADING,
+    format_footer,
+    format_verdict,
+    list_revisions,
+    list_uncovered,
+)
 
 _MAX_VISIBLE_LINES: Final = 45
 """About one screen. Later blocks are collapsed unless they have a risk."""

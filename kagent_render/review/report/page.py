@@ -15,7 +15,12 @@ from kagent_render.review.model import Review
 from kagent_render.review.report.links import explain_rule
 from kagent_render.review.report.markdown import split_long
 from kagent_render.review.report.text import format_diff, one_line, patch_lines, split_words
-from kagent_render.review.report.verdict import UNCOVERED_HEADING, format_footer, format_verdict, list_revisions
+from kagent_render.review.report.verdict import (
+    UNCOVERED_HEADING,
+    format_footer,
+    format_verdict,
+    list_revisions,
+)
 
 _MAX_PATCH_LINES: Final = 2_000
 

@@ -153,7 +153,7 @@ diff:
         required: [id, rule, message, object, agents, file, line, patches]
         properties:
           id: {type: string, description: "A digest of what is newly allowed, and for whom. It stays the same if the line moves."}
-          rule: {enum: [ability, egress, credential, workload, source, hidden-text, epoch, stale, unreviewed]}
+          rule: {enum: [ability, egress, credential, workload, setting, source, hidden-text, epoch, stale, unreviewed]}
           message: *sentence
           object: &block {type: string, description: "The title of its block, such as `ModelConfig shop/default`."}
           agents: &affected {type: array, items: {type: string}, description: The `id` of each agent that it affects.}

@@ -25,7 +25,13 @@ from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.locks.hidden import HIDDEN_MARK
 from kagent_render.review.model import RISK, Block, EditedField, Review
 from kagent_render.review.report.links import suggest_explanation
-from kagent_render.review.report.verdict import UNCOVERED_HEADING, list_uncovered, format_footer, format_verdict, list_revisions
+from kagent_render.review.report.verdict import (
+    UNCOVERED_HEADING,
+    format_footer,
+    format_verdict,
+    list_revisions,
+    list_uncovered,
+)
 
 WARNING_SIGN: Final = "\N{WARNING SIGN}"
 """Follows a line that causes a risk, in Markdown and HTML."""

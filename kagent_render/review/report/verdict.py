@@ -13,7 +13,9 @@ from kagent_render.common.diagnostics.wording import plural
 from kagent_render.review.locks.risks import Rule
 from kagent_render.review.model import Review, abbreviate_revision
 
-UNCOVERED_HEADING: Final = "Not reviewed: these files changed and may concern the agents, but no lock covers them"
+UNCOVERED_HEADING: Final = (
+    "Not reviewed: these files changed and may concern the agents, but no lock covers them"
+)
 _MAX_UNCOVERED: Final = 20
 
 

@@ -24,7 +24,9 @@ from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.review.locks.agent import LockedAgent
 
 
-def read_committed_agents(project: OpenedProject, output: str, head: Sequence[LockedAgent]) -> list[LockedAgent]:
+def read_committed_agents(
+    project: OpenedProject, output: str, head: Sequence[LockedAgent]
+) -> list[LockedAgent]:
     """Return the agents in a project's `output` directory whose locks are valid.
 
     Parsing locks is slow, so if an agent has the same files as one in `head`, that one is returned for it.
@@ -55,7 +57,9 @@ def _read_agent_files(project: OpenedProject, output: str) -> dict[AgentRef, dic
 
 
 def _read_lock(ref: AgentRef, text: bytes) -> Lock | AgentLock | None:
-    lock = read_lock(text, lock_path(ref)) if isinstance(ref, PairRef) else read_agent_lock(text, lock_path(ref))
+    lock = (
+        read_lock(text, lock_path(ref)) if isinstance(ref, PairRef) else read_agent_lock(text, lock_path(ref))
+    )
     if isinstance(lock, LockProblem):
         return None
     # A lock that was copied into another agent's directory says nothing about that agent.

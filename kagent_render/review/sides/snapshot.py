@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -22,8 +23,9 @@ from kagent_render.common.diagnostics.model import (
 )
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
+from kagent_render.common.fs import ReadError
+from kagent_render.compiler.output.layout import AgentRef, is_harness_lock, lock_path
 from kagent_render.compiler.prepare import PairOutcome
-from kagent_render.manifests.config import config_path
 from kagent_render.manifests.hub import ArtifactSource
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.package import LockedContent
@@ -33,11 +35,8 @@ from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.projects import OpenedProject, open_output, translate_output_errors
 from kagent_render.pipeline.results import Compilation
-from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.changes import EditedItem
-from contextlib import suppress
-from kagent_render.common.fs import ReadError
-from kagent_render.compiler.output.layout import AgentRef, is_harness_lock, lock_path
+from kagent_render.review.locks.agent import LockedAgent
 
 
 @dataclass(frozen=True, eq=False)
@@ -81,14 +80,18 @@ class ProjectSnapshot:
             return list(self.committed)
         skills = {}
         for compiled in filter(None, (outcome.attempted for outcome in self.outcomes)):
-            skills |= {skill.digest: skill.content.skill for _, skill in compiled.list_skills() if skill.content}
+            skills |= {
+                skill.digest: skill.content.skill for _, skill in compiled.list_skills() if skill.content
+            }
         results = self.compilation.agents
         names = AgentNames(result.ref for result in results if isinstance(result.ref, PairRef))
         agents = []
         for result in results:
             if result.lock:
                 name = names.format(result.ref)
-                agents.append(LockedAgent(self.opened.repo_path, result.ref, name, result.lock, skills, result.files))
+                agents.append(
+                    LockedAgent(self.opened.repo_path, result.ref, name, result.lock, skills, result.files)
+                )
         return agents
 
     @cached_property
