@@ -15,7 +15,7 @@ import click
 
 from kagent_render.cli.options import (
     CliOptions,
-    charts_option,
+    anonymous_option,
     cluster_options,
     offline_option,
     shared_options,
@@ -33,6 +33,7 @@ from kagent_render.pipeline.results import ProjectReport, exit_code_for
 from kagent_render.review.cluster import diff_cluster
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.hook import diff_staged
+from kagent_render.review.kubectl import log_in
 from kagent_render.review.locks.risks import Rule
 from kagent_render.review.model import Review
 from kagent_render.review.report.annotations import format_annotations
@@ -71,7 +72,7 @@ def _explain(context: click.Context, _option: click.Parameter, rule: str | None)
     expose_value=False,
     help="Explain a rule that a review names in brackets, such as `ability`, and exit.",
 )
-@shared_options(path_option, staged_option, cluster_options, offline_option, charts_option, formats=FORMATS)
+@shared_options(path_option, staged_option, cluster_options, offline_option, anonymous_option, formats=FORMATS)
 def command(
     options: CliOptions,
     base: str | None,
@@ -124,6 +125,8 @@ def _compare(
     if head is None and not options.staged and (repository := find_work_tree_root(options.path)):
         for warning in check_filtered_files(repository):
             print_message("warning", escape_log_commands(warning.message), warning.hint)
+    if options.reads_cluster:
+        log_in(options.context)
     with show_progress(options) as progress:
         if options.reads_cluster:
             return diff_cluster(base, options.context, options, progress)

@@ -111,7 +111,7 @@ offline_option = _downloads(
     is_flag=True,
     help="Do not use the network. Rely on the cache and on what is already committed.",
 )
-charts_option = _downloads(
+anonymous_option = _downloads(
     "--anonymous-downloads",
     is_flag=True,
     help="With --offline, still download the skills that changed, but send no credentials. To review"

@@ -98,6 +98,7 @@ def diff_cluster(base: str | None, context: str | None, options: RunOptions, pro
         blocks=blocks,
         unchanged=unchanged,
         errors=tuple(list_errors(side)),
+        is_of_cluster=True,
     )
 
 

@@ -41,7 +41,7 @@ def compare_settings(change: RepositoryChange) -> Iterator[Finding]:
                 line = config.document.position(("spec", *parse_key(name))).line
                 message, identity = _describe(name, old, new), (name, old, new)
                 yield Finding(
-                    Rule.UNREVIEWED, message, config_path(path), line, identity, fields=frozenset({name})
+                    Rule.SETTING, message, config_path(path), line, identity, fields=frozenset({name})
                 )
 
 

@@ -21,6 +21,8 @@ _MAX_UNCOVERED: Final = 20
 
 def format_verdict(review: Review) -> str:
     """Summarize a review in one line. It has no text from manifests, so it needs no escaping."""
+    if review.is_of_cluster:
+        return _summarize_drift(review)
     if not review.differs:
         return f"No lock changed: {plural(review.unchanged, 'agent')} unchanged"
     parts = list(_summarize_findings(review)) or ["No risk found"]
@@ -34,6 +36,13 @@ def format_verdict(review: Review) -> str:
         noun = "other agent" if at_risk else "agent"
         parts.append(plural(changed, f"{noun} changes", f"{noun}s change"))
     return " · ".join(parts)
+
+
+def _summarize_drift(review: Review) -> str:
+    if not review.differs:
+        return f"No drift: the cluster has the same {plural(review.unchanged, 'rendered agent')} as Git"
+    risks, agents = plural(len(review.findings), "risk"), plural(len(review.agents), "agent")
+    return f"The cluster differs from Git: {risks}, {agents}"
 
 
 def _summarize_findings(review: Review) -> Iterator[str]:
