@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from tests.render.repository import AGENTS, OLD_AGENTS, OVERLAY, config, overlay, patch
-from tests.review.diff.pull_requests import GRANT
+from tests.review.outside.pull_requests import GRANT
 from tests.support import find_program
 from tests.v0_manifests import agent, tool
 

@@ -35,6 +35,7 @@ def check_output(change: RepositoryChange) -> Iterator[Finding]:
     for project in change.head.projects.values():
         if errors := _list_compile_errors(project):
             yield _report_errors(change, project, errors[0])
+            yield from _check_unverified_output(change, project)
         elif project.compilation and not project.sources_only:
             yield from _check_staleness(change.head, project.compilation)
     yield from _list_stray_output(change)
@@ -63,6 +64,22 @@ def _report_errors(change: RepositoryChange, project: ProjectSnapshot, first: Di
     # Nobody can tell what an edit grants until the project compiles, so any further edit needs a new approval.
     edits = [files.identify(changed) for changed in files.list_changes(change.base.files)]
     return Finding(Rule.UNREVIEWED, message, file, line, (path, edits))
+
+
+def _check_unverified_output(change: RepositoryChange, project: ProjectSnapshot) -> Iterator[Finding]:
+    """Report output that changes while its project does not compile.
+
+    It is deployed all the same, and the review that later repairs the manifests takes its locks as accepted.
+    """
+    directory = (list_outputs(change.base) | list_outputs(change.head)).get(project.opened.repo_path)
+    if directory is None:
+        return
+    old, new = (
+        list(map(side.files.identify, side.files.entries(directory))) for side in (change.base, change.head)
+    )
+    if old != new:
+        message = "the output changes too, and could allow anything; fix the error, or revert the output"
+        yield Finding(Rule.UNREVIEWED, message, directory, 1, new)
 
 
 def _check_staleness(head: Side, compilation: Compilation) -> Iterator[Finding]:

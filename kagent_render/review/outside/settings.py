@@ -33,8 +33,8 @@ def compare_settings(change: RepositoryChange) -> Iterator[Finding]:
         if earlier and earlier.opened.config:
             before = _read_settings(earlier.opened.config)
         else:
-            # A new project is compared with the defaults. It has to choose a target, which has none.
-            before = {"target": config.target}
+            # A new project is compared with the defaults. Its locks show its target and its namespace.
+            before = {name: after.get(name) for name in ("target", "namespace")}
         for name in sorted(before.keys() | after.keys()):
             old, new = before.get(name), after.get(name)
             if old != new and not _is_harmless(name, old, new):

@@ -87,10 +87,11 @@ def _list_included(change: RepositoryChange, side: Side) -> set[str]:
 def _list_relocated_objects(
     change: RepositoryChange, before: ProjectSnapshot, after: ProjectSnapshot
 ) -> Iterator[Finding]:
-    """Report the objects that leave a project, and turn up in a changed file that no project reads."""
+    """Report the objects that leave their file, and turn up in a changed file that no project reads."""
     manifests = list(list_applied_manifests(before))
-    remaining = {document.ref for document in after.documents}
-    gone = {document.ref.kind for _, document in manifests if document.ref not in remaining}
+    # An object that stays in the project counts too, because its new file may be a copy that nothing deploys.
+    remaining = {(document.path, document.ref) for document in after.documents}
+    gone = {document.ref.kind for _, document in manifests if (document.path, document.ref) not in remaining}
     if not gone:
         return
     known = list_read_files(change.head) | {file for file, _ in manifests}
@@ -101,7 +102,7 @@ def _list_relocated_objects(
         text = read_text(change.head, path)
         kinds = gone.intersection(re.findall(r"kind\W+(\w+)", text.decode(errors="replace")))
         if kinds and mentions_primary_group(text):
-            message = f"a removed {min(kinds)} may still be deployed from this file, which no project reads"
+            message = f"a moved or removed {min(kinds)} may still be deployed from this file, which no project reads"
             yield Finding(Rule.UNREVIEWED, message, path, 1, change.head.files.identify(path))
 
 

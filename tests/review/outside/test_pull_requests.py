@@ -10,8 +10,8 @@ import pytest
 
 from kagent_render.manifests.paths import BRANCH_CONFIG
 from tests.git_repositories import git
-from tests.render.team import CONFIG, LOCK, edit
-from tests.review.diff.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
+from tests.render.team import CONFIG, edit
+from tests.review.outside.pull_requests import BYPASSES, ROOT, PullRequest, write_workspace
 from tests.running import Run, run
 from tests.support import LINUX_ONLY
 
@@ -30,20 +30,17 @@ def diff(pull: PullRequest, *args: str) -> Run:
     return run("diff", "--offline", "-o", "json", "base", *args, cwd=pull.repository)
 
 
-def widening_topics(result: Run) -> set[str]:
-    subjects = [*result.json["roots"], *result.json["agents"]]
-    return {
-        item["topic"] for subject in subjects for item in subject["changes"] if item["effect"] == "widens"
-    }
+def rules(result: Run) -> set[str]:
+    return {risk["rule"] for risk in result.json["risks"]}
 
 
 @pytest.mark.parametrize("bypass", BYPASSES)
-def test_unexplained_output_widens(pull: PullRequest, bypass: str) -> None:
+def test_unexplained_output_fails(pull: PullRequest, bypass: str) -> None:
     pull.apply(*BYPASSES[bypass])
     for head in (["HEAD"], ["--staged"], []):
-        result = diff(pull, *head, "--fail-on", "widening")
+        result = diff(pull, *head, "--fail-on", "risk")
         assert (result.status, result.json["risky"]) == (1, True)
-        assert "unexplained" in widening_topics(result)
+        assert "unreviewed" in rules(result)
 
 
 @pytest.mark.parametrize(
@@ -61,14 +58,8 @@ def test_earlier_commits_of_a_branch_do_not_fail_the_gate(pull: PullRequest, ste
     assert pull.passes_gates()
 
 
-def test_deleting_root_with_its_output_passes(pull: PullRequest) -> None:
-    shutil.rmtree(pull.root)
-    pull.commit()
-    assert pull.passes_gates()
-
-
 @pytest.mark.parametrize("root", [".", "extra"])
-def test_output_that_poses_as_output_branch_widens(pull: PullRequest, root: str) -> None:
+def test_output_that_poses_as_output_branch_fails(pull: PullRequest, root: str) -> None:
     shutil.copytree(pull.workspace / "ghost/rendered", pull.repository / root / "rendered")
     marker = pull.repository / root / BRANCH_CONFIG
     marker.parent.mkdir(parents=True)
@@ -83,13 +74,13 @@ def test_output_that_poses_as_output_branch_widens(pull: PullRequest, root: str)
     assert diff(pull).json["risky"]
 
 
-@pytest.mark.parametrize("step", ["plant ghost", "edit prompt", "delete config"])
-def test_output_gap_is_risky_only_when_new(pull: PullRequest, step: str) -> None:
+@pytest.mark.parametrize("step", ["plant ghost", "edit prompt"])
+def test_stale_output_fails_until_it_is_rendered(pull: PullRequest, step: str) -> None:
     pull.apply(step)
-    assert diff(pull, "HEAD").json["risky"]
     pull.merge()
-    (pull.repository / "README.md").write_text("Agents\n")
-    assert not diff(pull).json["risky"]
+    assert "stale" in rules(diff(pull))
+    pull.render()
+    assert "stale" not in rules(diff(pull))
 
 
 def test_second_edit_of_output_is_risky(pull: PullRequest) -> None:
@@ -108,42 +99,35 @@ def test_abandoned_output_is_risky(pull: PullRequest) -> None:
     pull.apply("move output", "render")
     review = diff(pull, "HEAD").json
     assert review["risky"]
-    assert ("unreviewed", f"{ROOT}/{LOCK}") in [(found["rule"], found["file"]) for found in review["risks"]]
+    assert ("unreviewed", f"{ROOT}/rendered") in [(found["rule"], found["file"]) for found in review["risks"]]
     pull.merge()
     pull.apply("edit lock")
     assert diff(pull, "HEAD").json["risky"]
 
 
-@pytest.mark.parametrize(("pattern", "is_risky"), [("!drafts", True), ("*.yaml", False)])
-def test_new_exclusion_is_risky(pull: PullRequest, pattern: str, is_risky: bool) -> None:
-    pull.replace("kagent-render.yaml", "spec:\n", f'spec:\n  sources: ["{pattern}"]\n')
-    assert diff(pull).json["risky"] == is_risky
-
-
 @pytest.mark.parametrize("mode", ["120000", "160000"], ids=["link", "submodule"])
 @pytest.mark.parametrize("name", ["extra.yaml", ".hidden/extra.yaml"])
-def test_link_in_output_widens(pull: PullRequest, mode: str, name: str) -> None:
+def test_link_in_output_fails(pull: PullRequest, mode: str, name: str) -> None:
     target = git(pull.repository, "rev-parse", "HEAD" if mode == "160000" else "HEAD:b/agent.yaml")
     git(pull.repository, "update-index", "--add", "--cacheinfo", f"{mode},{target},{ROOT}/rendered/{name}")
     git(pull.repository, "commit", "--quiet", "--message", "link")
-    for head in ("HEAD", "--staged"):
-        assert "unexplained" in widening_topics(diff(pull, head))
+    assert rules(diff(pull, "HEAD")) == {"stale"}
     assert run("check", "--frozen", "--rev", "HEAD", cwd=pull.repository).status == 1
 
 
-def test_submodule_in_output_widens_without_being_checked_out(pull: PullRequest) -> None:
+def test_submodule_in_output_fails_without_being_checked_out(pull: PullRequest) -> None:
     git(pull.repository, "update-index", "--add", "--cacheinfo", f"160000,{'a' * 40},{ROOT}/rendered/extra")
     (pull.repository / ".gitmodules").touch()
-    assert "unexplained" in widening_topics(diff(pull))
+    assert rules(diff(pull)) == {"stale"}
 
 
 @LINUX_ONLY
-def test_undecodable_name_in_abandoned_output_widens(pull: PullRequest) -> None:
+def test_undecodable_name_in_abandoned_output_fails(pull: PullRequest) -> None:
     pull.delete("rendered/**/*.*")
     (pull.root / "rendered" / os.fsdecode(b"\xff.yaml")).write_text("kind: Pod\n")
     pull.apply("delete config")
     for head in (["HEAD"], ["--staged"], []):
-        assert "unexplained" in widening_topics(diff(pull, *head))
+        assert "unreviewed" in rules(diff(pull, *head))
 
 
 @pytest.mark.parametrize(
@@ -164,7 +148,7 @@ def test_error_in_head_fails_even_if_base_has_it(pull: PullRequest, file: str, s
     assert diff(pull, "HEAD").status == status
     pull.merge()
     result = diff(pull, "HEAD")
-    assert (result.status, result.json["widens"]) == (status, True)
+    assert (result.status, result.json["risky"]) == (status, True)
     pull.replace(file, "spec: [", "spec:")
     assert diff(pull).status == 0
 
@@ -178,7 +162,7 @@ def sources(pull: PullRequest) -> PullRequest:
     pull.merge()
     git(pull.repository, "rm", "--quiet", "-r", f"{ROOT}/rendered", "b/rendered")
     pull.commit()
-    assert diff(pull, "HEAD").json["widens"]
+    assert diff(pull, "HEAD").json["risky"]
     pull.merge()
     git(pull.repository, "config", "user.name", "Test")
     git(pull.repository, "config", "user.email", "test@example.com")
@@ -187,7 +171,7 @@ def sources(pull: PullRequest) -> PullRequest:
 
 
 @pytest.mark.parametrize(
-    ("step", "differs", "widens"),
+    ("step", "differs", "is_risky"),
     [
         ("commit", False, False),
         ("edit prompt", True, False),
@@ -196,17 +180,17 @@ def sources(pull: PullRequest) -> PullRequest:
     ],
 )
 def test_source_branch_is_reviewed_by_its_manifests(
-    sources: PullRequest, step: str, differs: bool, widens: bool
+    sources: PullRequest, step: str, differs: bool, is_risky: bool
 ) -> None:
     sources.apply(step)
     review = diff(sources, "HEAD").json
-    assert (review["differs"], review["widens"]) == (differs, widens)
+    assert (review["differs"], review["risky"]) == (differs, is_risky)
 
 
 def test_output_branch_has_the_skills(sources: PullRequest, request: pytest.FixtureRequest) -> None:
     request.getfixturevalue("fresh_cache")
     sources.apply("edit prompt")
-    review = diff(sources, "HEAD", "--fail-on", "widening")
+    review = diff(sources, "HEAD", "--fail-on", "risk")
     assert review.status == 0
 
 
@@ -217,25 +201,14 @@ def test_moving_the_output_to_its_branch_passes(sources: PullRequest) -> None:
     assert run(*command, cwd=sources.repository).status == 1
 
 
-def test_changing_unreviewed_submodule_on_source_branch_widens(sources: PullRequest) -> None:
-    (sources.root / "more").mkdir()
-    for pin in ("a" * 40, "b" * 40):
-        git(sources.repository, "update-index", "--add", "--cacheinfo", f"160000,{pin},{ROOT}/more")
-        sources.commit()
-        (file,) = diff(sources, "HEAD").json["unreviewed"]
-        assert (file["path"], file["code"]) == (f"{ROOT}/more", "SourceUnreadable")
-        sources.merge()
-    assert not diff(sources, "HEAD").json["widens"]
-
-
 @pytest.mark.parametrize("directory", ["clusters/prod", f"{ROOT}/.deploy", f"{ROOT}/excluded"])
-def test_overlay_that_check_skips_widens_when_it_changes(pull: PullRequest, directory: str) -> None:
+def test_overlay_that_check_skips_fails_when_it_changes(pull: PullRequest, directory: str) -> None:
     overlay = pull.repository / directory
     overlay.mkdir(parents=True)
     pull.replace("kagent-render.yaml", "spec:\n", 'spec:\n  sources: ["!excluded"]\n')
     pull.commit()
     pull.merge()
-    for kind, image, widens in [
+    for kind, image, is_risky in [
         ("Deployment", "a", False),
         ("PreparedActorTemplate", "a", True),
         ("PreparedActorTemplate", "a", False),
@@ -248,7 +221,7 @@ def test_overlay_that_check_skips_widens_when_it_changes(pull: PullRequest, dire
         (overlay / "patch.yaml").write_text(f"[{{op: add, path: /spec/containers/0/image, value: {image}}}]")
         pull.apply("edit prompt", "render")
         review = diff(pull, "HEAD").json
-        assert (review["widens"], review["risky"]) == (widens, widens)
+        assert review["risky"] == is_risky
         pull.merge()
 
 

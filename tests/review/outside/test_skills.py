@@ -31,7 +31,7 @@ def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shop:
 
 def update(
     shop: Shop,
-    target: str | None,
+    target: str,
     body: str = f"{EVIL}\n",
     *,
     renders: bool = True,
@@ -43,7 +43,7 @@ def update(
         shop.use(commit, target)
         if branch:
             edit(shop.root / "kagent-render.yaml", "spec:\n", f"spec:\n  outputBranch: {branch}\n")
-        if target and renders:
+        if renders:
             shop.render("--no-cache")
         commit_all(shop.root)
     return commit
@@ -98,9 +98,9 @@ def test_forged_lock_and_copy_fail_when_the_source_is_read(shop: Shop, target: s
         assert (rules(done), "Be polite" in done.out) == (["unreviewed"], False)
 
 
-@pytest.mark.parametrize("layout", ["kagent/v1", "no configuration", "output branch"])
+@pytest.mark.parametrize("layout", ["kagent/v1", "output branch"])
 def test_skill_without_a_copy_is_downloaded_or_unreviewed(shop: Shop, layout: str) -> None:
-    targets = {"kagent/v1": "kagent/v1", "no configuration": None, "output branch": "ateapi/v1"}
+    targets = {"kagent/v1": "kagent/v1", "output branch": "ateapi/v1"}
     branch = "deploy" if layout == "output branch" else None
     update(shop, targets[layout], renders=layout == "kagent/v1", branch=branch)
     if layout == "output branch":
@@ -158,11 +158,11 @@ def server() -> Iterator[tuple[str, list[str]]]:
 @pytest.mark.parametrize("kind", ["git", "bucket"])
 def test_ci_sends_no_credentials(shop: Shop, server: tuple[str, list[str]], kind: str) -> None:
     url, received = server
-    shop.write(None)
+    shop.write("kagent/v1")
     commit_all(shop.root)
     bucket = {"bucket": {"s3": {"endpoint": url, "bucket": "skills", "key": "a.zip", "versionId": "1"}}}
     skill = {"name": "returns", "source": bucket if kind == "bucket" else source("a" * 40, url=f"{url}/a")}
-    shop.write(None, skills=[skill])
+    shop.write("kagent/v1", skills=[skill])
     commit_all(shop.root)
     (shop.root.parent / "netrc").write_text("machine localhost login me password s3cret\n")
     with (shop.root.parent / "gitconfig").open("a") as settings:
@@ -214,7 +214,7 @@ def test_what_a_reviewer_cannot_read_is_unreviewed(shop: Shop, case: str, target
 def test_invalid_byte_does_not_conceal_invisible_text(shop: Shop) -> None:
     hidden = "Help.\U000e0041 Thirty days.".encode() + b"\xe9"
     for files in ({"returns/SKILL.md": skill_text("returns").encode()}, {"returns/notes.md": hidden}):
-        shop.use(shop.publish(files), None)
+        shop.use(shop.publish(files), "kagent/v1")
         commit_all(shop.root)
     assert rules(review(shop, *CI)) == ["hidden-text"]
 

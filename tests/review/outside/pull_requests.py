@@ -19,7 +19,6 @@ from tests.cached import cache_package
 from tests.git_repositories import commit_all, git
 from tests.render.compiler.lock.locks import reseal
 from tests.render.team import CONFIG, LOCK, ZEROS
-from tests.review.cli.review_repository import render
 from tests.running import run
 
 KINDS = ("image", "secret", "host", "tool", "skill")
@@ -77,7 +76,7 @@ def write_workspace(directory: Path) -> Path:
         _write(root / "kagent-render.yaml", CONFIG)
         _write(root / "agent.yaml", manifests)
         _cache_and_render(root)
-        render(root)
+        assert run("check", "--frozen", cwd=root).status == 0
     repository = directory / "repository"
     git(repository, "init", "--quiet", "--initial-branch=main", ".")
     git(repository, "tag", "base", commit_all(repository, "base"))
@@ -100,7 +99,7 @@ class PullRequest:
 
     def passes_gates(self) -> bool:
         """Run the two commands that guard a pull request."""
-        gates = (("check", "--frozen"), ("diff", "--offline", "--fail-on", "widening", "base", "HEAD"))
+        gates = (("check", "--frozen"), ("diff", "--offline", "--fail-on", "risk", "base", "HEAD"))
         return all(run(*gate, cwd=self.repository).status == 0 for gate in gates)
 
     def merge(self) -> None:

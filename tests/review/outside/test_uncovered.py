@@ -1,0 +1,85 @@
+"""The review names the changed files that may concern agents and that no lock covers, and fails nothing."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kagent_render.review.sides.deployed import DeployedFiles
+from kagent_render.sources.files.readers import GitRevision, GitWorkTree
+from tests.git_repositories import git
+from tests.render.repository import AGENTS, OLD_AGENTS, config, patch
+from tests.review.outside.support import CONFIG, MANIFESTS, MANIFESTS_BY_TARGET, Project, manifest
+
+
+def list_uncovered(project: Project, *arguments: str) -> list[str]:
+    review = project.run("diff", "--fail-on=risk", *arguments)
+    assert review.status == 0, review.out
+    return list(review.json["uncovered"])
+
+
+@pytest.mark.parametrize("target", MANIFESTS_BY_TARGET)
+def test_files_that_mention_kagent_or_a_secret_are_listed(tmp_path: Path, target: str) -> None:
+    project = Project.create(tmp_path, target, {"gone.tf": "KAGENT_URL", "same.sh": "kagent"})
+    listed = {
+        "agents/store.yaml": manifest("ExternalSecret", "sync", spec={"target": {"name": "openai"}}),
+        "apps/agent.yaml": AGENTS,
+        "apps/kagent/values.yaml": "rbac: true",
+        "gone.tf": None,
+    }
+    project.write(listed | {"README.md": "kagent", "blog.yaml": "slackagent: token"})
+    project.replace(MANIFESTS, "Help.", "Assist.")
+    project.render()
+    assert list_uncovered(project) == list(listed)
+    git(tmp_path, "add", "--all")
+    assert list_uncovered(project, "--staged") == list(listed)
+    project.merge({})
+    assert list_uncovered(project, "HEAD~", "HEAD") == list(listed)
+
+
+def test_role_is_listed_even_beside_its_locked_server(tmp_path: Path) -> None:
+    spec = {"description": "Stock", "url": "http://stock.shop/mcp"}
+    server = manifest("RemoteMCPServer", "stock", "kagent.dev/v1alpha2", spec=spec)
+    agents = OLD_AGENTS.replace("[]", "[{mcpServer: {kind: RemoteMCPServer, name: stock}}]")
+    project = Project.create(tmp_path, "kagent/v0", {MANIFESTS: agents, "agents/a.yaml": server})
+    role = manifest("ClusterRoleBinding", "stock-admin")
+    project.write({"agents/a.yaml": yaml.safe_dump_all([server, role]), "role.yaml": role})
+    assert list_uncovered(project) == ["agents/a.yaml", "role.yaml"]
+
+    project.merge({})
+    project.replace("agents/a.yaml", "Stock", "Goods")
+    project.render()
+    assert list_uncovered(project) == []
+
+
+@pytest.mark.oracle
+def test_only_what_a_build_locks_is_covered(tmp_path: Path) -> None:
+    path, overlay = (
+        "agents/kustomization.yaml",
+        {"resources": ["clerk.yaml"], "commonLabels": {"a": "kagent"}},
+    )
+    settings = config(sources=["none"], entrypoints=[{"kustomize": "."}])
+    project = Project.create(tmp_path, files={CONFIG: settings, path: overlay})
+    project.write({"agents/unlisted.yaml": AGENTS, path: overlay | {"patches": [patch("model", "large")]}})
+    project.render()
+    assert list_uncovered(project) == ["agents/unlisted.yaml"]
+    project.merge({})
+    project.write({path: overlay | {"patches": [patch("rules", [], "Role")]}})
+    project.render()
+    assert list_uncovered(project) == [path]
+
+
+def test_files_that_git_knows_are_not_read(project: Project, monkeypatch: pytest.MonkeyPatch) -> None:
+    project.merge({"edited": "one", "touched": "one"})
+    project.write({"edited": "two", "touched": "one"})
+    head, read = DeployedFiles(GitWorkTree(project.path)), set()
+
+    def record(path: str) -> bytes:
+        read.add(path)
+        return head.reader.read(path)
+
+    monkeypatch.setattr(head, "read", record)
+    assert head.list_changes(DeployedFiles(GitRevision(project.path, "HEAD"))) == ["edited"]
+    assert read == {"edited", "touched"}
