@@ -52,7 +52,7 @@ def check_separable(entrypoints: Sequence[EntryPoint]) -> None:
     pairs = [pair for pair in itertools.combinations(merge_nested(entrypoints), 2) if _conflict(*pair)]
     for one, other in pairs:
         # `spec.entrypoints` names files, so it cannot separate two Flux or Argo CD objects in one file.
-        if one.path == other.path and one.label != other.label:
+        if one.path == other.path and one.label != other.label and one.kind != "helm":
             raise RenderError(
                 printable(f"`{one.label}` and `{other.label}` define the same objects differently"),
                 "give each environment a separate file, then run `kagent-render init` again",
@@ -112,4 +112,8 @@ def _conflict(one: EntryPoint, other: EntryPoint) -> bool:
 
 def _list_path_words(entry: EntryPoint) -> list[str]:
     """Return `["clusters", "prod"]` for the entry point `../clusters/prod.yaml`."""
-    return [word for word in posixpath.splitext(entry.path)[0].split("/") if not word.startswith(".")]
+    words = []
+    # The releases of one chart differ in their values files, such as `values-prod.yaml`.
+    for path in (entry.path, *entry.values):
+        words += posixpath.splitext(path)[0].split("/")
+    return [word.removeprefix("values-") for word in words if not word.startswith(".")]

@@ -10,8 +10,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 
 from kagent_render.common.diagnostics.model import Diagnostic, PairRef
+from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.warnings import settle_warnings
+from kagent_render.common.formats.document import Document
 from kagent_render.compiler.output.layout import AgentRef
+from kagent_render.manifests.external import is_stand_in
 from kagent_render.pipeline.guards import (
     check_overlays,
     escalate_for_missing_plugins,
@@ -67,6 +70,7 @@ def check_repository(loader: InputLoader, sources: Sources, preparation: Prepara
         problems += check_working_copies(project, preparation)
     problems += (*check_ignored_pins(project), *check_unseen_edits(project))
     yield from settle_warnings(problems, config.accept, strict=strict)
+    yield from _check_copies(sources, preparation)
     yield from check_overlays(project.checkout, sources.kustomizations, config, preparation)
     if loader.private_origins:
         from kagent_render.pipeline.logins import check_private_skills
@@ -75,3 +79,39 @@ def check_repository(loader: InputLoader, sources: Sources, preparation: Prepara
         yield from settle_warnings(warnings, config.accept, strict=strict)
     if loader.has_output:
         yield from check_harness_locks(preparation, config)
+
+
+def _check_copies(sources: Sources, preparation: Preparation) -> Iterator[Diagnostic]:
+    """Report each manifest that a lock would describe, although a skipped build deploys the real object."""
+    if not sources.skipped:
+        return
+    for copy in dict.fromkeys(_list_locked_inputs(preparation)):
+        # A lock has only the name of a missing object, and nothing of a Secret that a build could falsify.
+        if is_stand_in(copy) or copy.ref.kind == "Secret":
+            continue
+        real = next((skipped for skipped in sources.skipped if skipped.is_replaced_by(copy)), None)
+        if real is not None:
+            yield copy.diagnostic(
+                Reason.DUPLICATE_OBJECT,
+                ("metadata", "name"),
+                f"{copy.ref.kind} `{copy.ref.name}` is also deployed by `{real.kustomization}`, which cannot"
+                " be built, so this definition may not be the one that agents get",
+                hint=f"fix that build, or move the object in `{real.path}` to a kustomization that can be"
+                " built; if nothing deploys one of the two, exclude it in `spec.sources`",
+            )
+
+
+def _list_locked_inputs(preparation: Preparation) -> Iterator[Document]:
+    """Yield the manifests of the models, servers and ConfigMaps that the compiled agents use."""
+    for pair in preparation.pairs:
+        if pair.compiled is None:
+            continue
+        for node in pair.compiled.nodes:
+            yield from (used.source.document for used in pair.compiled.resolved[node.template.key].inputs)
+    for agent in preparation.v0_agents:
+        for member in agent.members:
+            for use in member.uses:
+                yield from use.definitions
+    for outcome in preparation.platform_agents.outcomes:
+        if outcome.compiled is not None:
+            yield from (read.source.document for read in outcome.compiled.config_maps if read.source)

@@ -44,12 +44,14 @@ class Builder:
 
     `is_relevant` returns whether a kustomization includes objects that the caller needs. `consumed`
     collects the repository paths of the manifests, patches and templates that the builds have used.
+    `skipped` collects the builds that failed with only a warning.
     """
 
     def __init__(self, finder: Finder, is_relevant: Callable[[BuildPlan], bool]) -> None:
         self.entrypoints: list[EntryPoint] = []
         self.diagnostics: list[Diagnostic] = []
         self.consumed: set[str] = set()
+        self.skipped: list[Candidate] = []
         self._finder = finder
         self._checkout = finder.checkout
         self._is_relevant = is_relevant
@@ -124,6 +126,8 @@ class Builder:
                 documents=tuple(filter(self._output.is_needed, documents)),
                 inputs=frozenset(map(self._checkout.to_project, chart.inputs)),
                 values=tuple(map(self._checkout.to_project, chart.release.values_files)),
+                release=chart.release.name,
+                namespace=chart.release.namespace,
                 chart_objects=tuple(documents),
                 confined_to=confinement.namespace if confinement else None,
             )
@@ -167,6 +171,8 @@ class Builder:
                 listed or confinement or any(self._finder.has_agents(reached.plan) for reached in affected)
             )
             self.diagnostics += error.diagnostics if required else map(as_skipped, error.diagnostics)
+            if not required:
+                self.skipped.append(candidate)
         # The plan also counts kustomizations and the deployer's own file, as they can have inline patches.
         patch_files = [file for file in plan.patches if file not in plan.rewritten and file != candidate.path]
         self.entrypoints.append(
@@ -180,6 +186,7 @@ class Builder:
                 ),
                 patches=tuple(map(self._checkout.to_project, patch_files)),
                 variable_files=tuple(sources.chosen_files),
+                is_skipped=candidate in self.skipped,
                 confined_to=confinement.namespace if confinement else None,
             )
         )

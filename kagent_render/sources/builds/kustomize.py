@@ -75,6 +75,7 @@ class BuildPlan:
         transforms: False if every kustomization in the tree only lists resources.
         errors: The reasons why the kustomization cannot be built.
         omitted: The errors of included kustomizations that define no agents and were left out.
+        omitted_plans: The plans of those kustomizations, by their files.
         missing_paths: Maps each error about a missing resource or unreadable kustomization to its path. This
             includes the errors in `omitted`.
         dropped: The entries that a lenient `Planner` left out, by their error.
@@ -93,6 +94,7 @@ class BuildPlan:
     transforms: bool = False
     errors: list[Diagnostic] = field(default_factory=list)
     omitted: list[Diagnostic] = field(default_factory=list)
+    omitted_plans: dict[str, BuildPlan] = field(default_factory=dict)
     missing_paths: dict[Diagnostic, str] = field(default_factory=dict)
     dropped: dict[Diagnostic, DroppedEntry] = field(default_factory=dict)
 
@@ -106,6 +108,7 @@ class BuildPlan:
         self.file_secrets |= other.file_secrets
         self.secret_files |= other.secret_files
         self.transforms |= other.transforms
+        self.omitted_plans |= other.omitted_plans
         self.missing_paths |= other.missing_paths
         self.dropped |= other.dropped
         self.patches = list(dict.fromkeys(other.patches + self.patches))
@@ -343,6 +346,7 @@ class _Scanner:
                     inputs=included.inputs,
                     references=included.references,
                     omitted=included.errors,
+                    omitted_plans={included.path: included, **included.omitted_plans},
                     missing_paths=included.missing_paths,
                 )
             )

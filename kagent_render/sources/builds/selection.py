@@ -34,12 +34,13 @@ from kagent_render.manifests.objects import (
 )
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
 from kagent_render.sources.builds.builder import Builder, as_skipped
-from kagent_render.sources.builds.built import BuildError
+from kagent_render.sources.builds.built import BuildError, SkippedObject
 from kagent_render.sources.builds.confinement import Confinement, find_team, list_team_directories
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.helm import ChartBuild
 from kagent_render.sources.builds.kustomize import BuildPlan
 from kagent_render.sources.builds.releases import check_releases, read_listed
+from kagent_render.sources.builds.skipped import list_skipped_objects
 from kagent_render.sources.files.checkout import Checkout, is_within, resolve_path
 from kagent_render.sources.files.parsing import ParsedFile, mentions_primary_group
 
@@ -50,7 +51,7 @@ _TYPE_FIELD: Final = re.compile(r"\b(kind|group|apiVersion)\W+(?=([\w.-]+))")
 
 def build_project(
     checkout: Checkout, config: RenderConfig, files: Mapping[str, ParsedFile], kustomizations: Iterable[str]
-) -> tuple[list[EntryPoint], list[Diagnostic], set[str], list[Diagnostic]]:
+) -> tuple[list[EntryPoint], list[Diagnostic], set[str], list[Diagnostic], list[SkippedObject]]:
     """Build the entry points that the configuration lists, or else those that are found in the project.
 
     Args:
@@ -60,8 +61,8 @@ def build_project(
         kustomizations: The project's kustomization files, relative to the project.
 
     Returns:
-        The entry points, their diagnostics, the paths in `files` that must not also be read directly, and the
-        errors for `Sources.missing_paths`.
+        The entry points, their diagnostics, the paths in `files` that must not also be read directly, the
+        errors for `Sources.missing_paths`, and the objects for `Sources.skipped`.
     """
     project = _ProjectBuild(
         checkout, config, {checkout.to_repository(path): parsed for path, parsed in files.items()}
@@ -72,6 +73,7 @@ def build_project(
         project.builder.diagnostics,
         set(map(checkout.to_project, claimed)),
         project.missing_paths,
+        project.skipped,
     )
 
 
@@ -90,6 +92,7 @@ class _ProjectBuild:
         self._listed: list[Candidate] = []
         self.builder = Builder(self._finder, self._is_relevant)
         self.missing_paths: list[Diagnostic] = []
+        self.skipped: list[SkippedObject] = []
 
     def run(self, kustomizations: Sequence[str]) -> set[str]:
         """Build the entry points, and return the files that belong to kustomize, Helm, Flux or Argo CD."""
@@ -117,7 +120,9 @@ class _ProjectBuild:
         }
         builder.diagnostics += self._report_unbuilt(unbuilt)
         claimed = unbuilt | builder.consumed
-        self._check_missing_paths(found if self._config.entrypoints is None else self._listed, claimed)
+        candidates = found if self._config.entrypoints is None else self._listed
+        self._check_missing_paths(candidates, claimed)
+        self.skipped += list_skipped_objects(finder, candidates, builder.skipped, self._config.namespace)
         return claimed
 
     def _add_discovered(

@@ -1,0 +1,63 @@
+"""Decide how `init` lists the Helm charts of a directory in `spec.entrypoints`.
+
+A lock should describe what is installed. So if a Flux HelmRelease or an Argo CD Application installs a chart,
+its entry gets the same release name, namespace and values files. Any other chart is built with its defaults.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterable, Iterator
+
+from kagent_render.manifests.config import EntryPointConfig
+from kagent_render.manifests.paths import parent_paths
+from kagent_render.manifests.syntax import is_dns_label
+from kagent_render.pipeline.projects import OpenedProject
+from kagent_render.sources.builds.entrypoints import Finder
+from kagent_render.sources.builds.releases import Release, read_releases
+from kagent_render.sources.files.checkout import CHART_FILE, Checkout
+from kagent_render.sources.files.parsing import mentions_deployer
+
+
+def propose_charts(project: OpenedProject, charts: Iterable[str]) -> tuple[EntryPointConfig, ...]:
+    """Return an entry for each installation of some charts. All paths are relative to the project."""
+    checkout = project.checkout
+    releases = list(_list_releases(checkout))
+    entries = []
+    for directory in dict.fromkeys(_find_outermost(project, chart) for chart in charts):
+        installed = [release for release in releases if release.chart == checkout.to_repository(directory)]
+        if not installed:
+            entries.append(EntryPointConfig("helm", directory))
+        for release in installed:
+            entries.append(_describe_release(checkout, directory, release))
+    return tuple(dict.fromkeys(entries))
+
+
+def _list_releases(checkout: Checkout) -> Iterator[Release]:
+    for path in Finder(checkout, {}, lambda _: False).manifests:
+        if mentions_deployer(checkout.peek(path)):
+            for document in checkout.documents(path):
+                yield from read_releases(checkout, document, find=lambda *_: ())
+
+
+def _describe_release(checkout: Checkout, directory: str, release: Release) -> EntryPointConfig:
+    """Return the entry for a release. It cannot have inline values, so `render` warns about those."""
+    files = release.values_files
+    if files[:1] == [posixpath.join(str(release.chart), "values.yaml")]:  # Helm reads this one anyway.
+        files = files[1:]
+    return EntryPointConfig(
+        "helm",
+        directory,
+        values=tuple(checkout.to_project(file) for file in files if checkout.exists(file)),
+        # Either may be a variable, such as `${TEAM}`.
+        namespace=release.namespace if is_dns_label(release.namespace or "") else None,
+        release=release.name if is_dns_label(release.name or "") else None,
+    )
+
+
+def _find_outermost(project: OpenedProject, chart: str) -> str:
+    """Return the directory of the chart that contains a subchart, or `chart` if it is not a subchart."""
+    parents = [
+        parent for parent in parent_paths(chart) if project.reader.exists(posixpath.join(parent, CHART_FILE))
+    ]
+    return (parents[-1] or ".") if parents else chart
