@@ -196,7 +196,7 @@ def _describe_object(
 
 
 def _find_renamed(change: Comparison, new: LockedObject) -> LockedObject | None:
-    """Return the definition of an agent under its earlier name, so that its whole prompt is not shown as new."""
+    """Return an agent's definition under its earlier name, so that its prompt is not shown as new."""
     for member, earlier in change.earlier_members.items():
         if member.definition is new:
             return earlier.definition

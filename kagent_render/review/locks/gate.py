@@ -243,7 +243,7 @@ def _choose_rule(locked: LockedObject) -> Rule:
 
 
 def _check_removed_plugins(old: LockedAgent, remaining: Iterable[ObjectKey]) -> Iterator[Risk]:
-    """Report a removed AgentPlugin that had settings for its whole agent, such as `approvals.mode: manual`."""
+    """Report a removed AgentPlugin that had settings for its whole agent, such as `approvals.mode`."""
     for key in sorted(old.objects.keys() - remaining):
         if key.kind != "AgentPlugin":
             continue

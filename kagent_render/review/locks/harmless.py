@@ -114,7 +114,7 @@ def read_settings(locked: LockedObject) -> Settings:
 
 
 def list_changed_settings(kind: str, old: Settings, new: Settings) -> list[str]:
-    """Return the names of the settings that differ. A removed one counts, as it may have been a protection."""
+    """Name the settings that differ. A removed one counts, because it may have been a protection."""
     changed = []
     for name in {**new, **old}:
         if not is_same_value(old.get(name), new.get(name)) and not _allows_less(kind, name, old, new):

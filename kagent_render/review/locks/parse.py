@@ -104,22 +104,18 @@ def _parse_object(key: ObjectKey, entry: Entry) -> LockedObject:
             continue
         if name == "pinned" and isinstance(value, Mapping):
             _add_pins(parsed, value)
-        elif key.kind == "ConfigMap" and value == IN_PROMPT:  # The prompt's own line has the text.
-            parsed.add_consumed(name, value)
-        elif (key.kind, name) == ("EgressPolicy", "destinations") and _has_only_grants(value):
+        elif _is_copy_of_other_lines(key.kind, name, value):
             parsed.add_consumed(name, value)
         else:
             parsed.add(name, value)
     return parsed
 
 
-def _has_only_grants(destinations: Any) -> bool:
-    """Return whether a policy's destinations have only the fields that become a sandbox's `reaches`."""
-    if not isinstance(destinations, list):
-        return False
-    return all(
-        isinstance(item, dict) and all(map(_DESTINATION_FIELD.fullmatch, item)) for item in destinations
-    )
+def _is_copy_of_other_lines(kind: str, name: str, value: Any) -> bool:
+    """Return whether all that a line says is also in a prompt, or in a sandbox's `reaches`."""
+    if (kind, name) == ("EgressPolicy", "destinations") and isinstance(value, list):
+        return all(isinstance(item, dict) and all(map(_DESTINATION_FIELD.fullmatch, item)) for item in value)
+    return kind == "ConfigMap" and value == IN_PROMPT
 
 
 def _add_pins(server: LockedObject, pinned: Entry) -> None:

@@ -39,7 +39,7 @@ def _find_earlier_bindings(old: Member, target: LockedObject) -> list[Binding]:
 
 
 def _check_options(member: Member, earlier: Sequence[Binding], bindings: Sequence[Binding]) -> Iterator[Risk]:
-    """Report new options, such as a header with a Secret. Losing one counts too, as it may have been a limit."""
+    """Report changed options, such as a new header with a Secret, or a lost one that named a tenant."""
     known = [binding.options for binding in earlier] or [{}]
     for binding in bindings:
         if binding.options in known:
@@ -55,7 +55,8 @@ def _check_approvals(
 ) -> Iterator[Risk]:
     """Report, in one risk, the tools of one server that could not run without approval before."""
     server = bindings[0].target
-    # The old names count too. If an agent has all tools but must ask for `delete`, deleting that line frees it.
+    # The old names count too. If an agent has all tools but must ask before it calls `delete`, then removing
+    # that tool's line removes its approval.
     names = [tool.name for binding in (*bindings, *earlier) for tool in binding.tools]
     gained: dict[str | None, Tool] = {}
     grants = []

@@ -1,8 +1,8 @@
 """Read the base of a review from its committed output, which is what a cluster runs.
 
 Compiling the base again would hide two kinds of change: an edit that was merged without its output, and
-whatever a new release of the renderer does differently. A lock that we cannot read allows nothing, so all that
-its agent has in the head counts as new.
+whatever a new release of the renderer does differently. A lock that we cannot read allows nothing, so all
+that its agent has in the head counts as new.
 """
 
 from __future__ import annotations
