@@ -11,8 +11,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.values import group_by
-from kagent_render.compiler.lock.model import IN_PROMPT
+from kagent_render.compiler.lock.model import IN_PROMPT, RunsCode
 from kagent_render.manifests.config import config_path
 from kagent_render.manifests.redaction.display import format_sentence
 from kagent_render.review.changes import ChangeKind, EditedItem, Patch
@@ -62,6 +63,12 @@ class BlockWriter:
             self._add(
                 Block(item, "-", edits, agents=[old.title], findings=[self._build_finding(None, old, risk)])
             )
+
+    def add_warning(self, agent: LockedAgent, warning: Diagnostic) -> None:
+        """Add one of the compiler's warnings to the block of an agent."""
+        item = self._locate(agent.project, agent.ref.namespace, agent.contents.root.key)
+        text = f"warning ({warning.reason.value}): {format_sentence(warning.message)}"
+        self._add(Block(item, agents=[agent.title], effects=[text]))
 
     def add_unused_harness(
         self, project: str, namespace: str, name: str, old: dict[str, Any] | None, new: dict[str, Any] | None
@@ -235,6 +242,10 @@ def _list_effects(change: Comparison) -> list[tuple[ObjectKey, str]]:
         return effects
     if new.contents.epoch > old.contents.epoch:
         effects.append((root, "its earlier revisions will be withdrawn, and their running tasks canceled"))
+    if _list_lines(old) == _list_lines(new):
+        effects.append(
+            (root, "its lock changes only in the order of a list, or in what the renderer derives")
+        )
     # No other line shows these. A server or a sub-agent goes together with a line of `tools`.
     for key in sorted(old.objects.keys() - new.objects.keys()):
         if key.kind in ("AgentPlugin", "Harness"):
@@ -242,7 +253,13 @@ def _list_effects(change: Comparison) -> list[tuple[ObjectKey, str]]:
     return effects
 
 
+def _list_lines(agent: LockedAgent) -> dict[ObjectKey, dict[str, Any]]:
+    return {key: locked.lines for key, locked in agent.objects.items()}
+
+
 def _describe_member(old: Member | None, new: Member) -> Iterator[str]:
+    if new.sandbox is None and new.runs_code == RunsCode.SHELL and not (old and old.runs_code):
+        yield "kagent 0.x runs a shell in a privileged container, unless its securityContext forbids that"
     if new.runs_code and _list_guarded_tools(new) - _list_guarded_tools(old):
         yield "runs code, so it can skip the approval and call the server itself"
     if old and old.sandbox and new.sandbox and old.sandbox.path == old.path and new.sandbox.path != new.path:

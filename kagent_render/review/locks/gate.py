@@ -125,7 +125,9 @@ def _check_code(change: Comparison, old: Member | None, new: Member) -> Iterator
         program = "has a shell" if new.runs_code == RunsCode.SHELL else "runs a program that we do not know"
         message = f"now {program}, so it can skip approvals and use everything that it reaches"
         harness = next((key for key in change.new.objects if key.kind == "Harness"), None)
-        yield Risk(Rule.WORKLOAD, harness or new.definition.key, message, [(new.path, new.runs_code)])
+        yield Risk(
+            Rule.WORKLOAD, harness or new.definition.key, message, [(new.path, new.runs_code)], ["runsCode"]
+        )
 
 
 def _check_sandbox(change: Comparison, old: Member | None, new: Member) -> Iterator[Risk]:
@@ -225,12 +227,13 @@ def _check_settings(old: LockedObject | None, new: LockedObject, holder: str = "
     """Report the lines of an object that changed, and that are neither grants nor harmless."""
     settings = read_settings(new)
     changed = list_changed_settings(new.key.kind, read_settings(old) if old else {}, settings)
-    if new.is_unknown and "metadata.name" in changed:
+    if new.is_unknown and old is None:
         yield _report_new_object(new, holder)
     elif changed:
-        # The name of an object counts only together with its other settings.
-        named = [name for name in changed if name != "metadata.name"] or changed
-        message = f"a change of {format_list(named, 3)} is not known to be harmless"
+        # The name of an object comes and goes together with its other settings, and is not worth a mention.
+        names = [name.removeprefix("declarative.") for name in changed if name != "metadata.name"]
+        verb = "changing" if old else "setting"
+        message = f"{verb} {format_list(names or changed, 2)} is not known to be harmless"
         grants = [(holder, name, settings.get(name)) for name in changed]
         yield Risk(_choose_rule(new), new.key, message, grants, changed)
 

@@ -6,7 +6,7 @@ version is continued at most once, so a copy of an agent is new, and so is all o
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from difflib import SequenceMatcher
 from typing import Final, TypeVar
 
@@ -19,18 +19,22 @@ _MIN_SHARED_WORDS: Final = 0.8
 """The share of its prompt that a renamed agent must keep. A prompt often includes the agent's name."""
 
 
-def pair_agents(base: Sequence[LockedAgent], head: Sequence[LockedAgent]) -> dict[LockedAgent, LockedAgent]:
-    """Return the version in `base` of each agent in `head` that has one."""
+def pair_agents(
+    base: Sequence[LockedAgent], head: Sequence[LockedAgent], lasting_projects: Collection[str]
+) -> dict[LockedAgent, LockedAgent]:
+    """Return the version in `base` of each agent in `head` that has one.
+
+    `lasting_projects` are the directories that hold a project in both versions.
+    """
     removed = {(agent.project, agent.ref): agent for agent in base}
     earlier = {}
     for agent in head:
         if (agent.project, agent.ref) in removed:
             earlier[agent] = removed.pop((agent.project, agent.ref))
-    old_projects, new_projects = {agent.project for agent in base}, {agent.project for agent in head}
 
     def is_in_same_place(old: LockedAgent, new: LockedAgent) -> bool:
         # A whole project may move. But an agent that goes from staging to production is new there.
-        has_moved = old.project not in new_projects and new.project not in old_projects
+        has_moved = old.project not in lasting_projects and new.project not in lasting_projects
         return old.ref.namespace == new.ref.namespace and (old.project == new.project or has_moved)
 
     def is_unchanged(old: LockedAgent, new: LockedAgent) -> bool:
@@ -81,4 +85,7 @@ def _pair(
 
 
 def _keeps_prompt(old: Member, new: Member) -> bool:
+    # If we have only an agent's name, another name is another agent.
+    if old.definition.is_unknown or new.definition.is_unknown:
+        return False
     return SequenceMatcher(None, old.prompt.split(), new.prompt.split()).quick_ratio() >= _MIN_SHARED_WORDS

@@ -1,0 +1,268 @@
+# Each scenario edits one of the `projects`. `given` prepares the base, `edit` makes the head, and `fails` lists the
+# rules that must fail. A key such as `Agent/clerk declarative tools` is a path, and null deletes what it names.
+parts:
+- &image registry.example.com/runtime@sha256:1111111111111111111111111111111111111111111111111111111111111111
+- &newer registry.example.com/runtime:2@sha256:2222222222222222222222222222222222222222222222222222222222222222
+- &foreign other.example.com/runtime@sha256:1111111111111111111111111111111111111111111111111111111111111111
+- &model {provider: OpenAI, model: small, apiKeySecret: llm, apiKeySecretKey: token}
+- &claude {provider: Anthropic, model: large, apiKeySecret: claude, apiKeySecretKey: token}
+- &login [{name: Authorization, valueFrom: {type: Secret, name: till-admin, key: token}}]
+- &server {description: The till., url: "https://till.example.com/mcp", headersFrom: *login}
+- &harness {kagent: {}, workload: {image: *image}, substrate: {workerPoolRef: {name: pool}, snapshotPolicy: {location: "s3://snapshots/shop"}}}
+- &till {kind: RemoteMCPServer, name: till}
+- &list {mcp: {server: *till, tools: [list]}}
+- &refund {mcp: {server: *till, tools: [refund]}}
+- &ask-refund {mcp: {server: *till, tools: [refund], requireApproval: true}}
+- &all {mcp: {server: *till}}
+- &clerk {modelConfig: {name: model}, systemPrompt: Serve each customer of the shop., tools: [*list, *ask-refund]}
+- &plain {modelConfig: {name: model}, systemPrompt: Read mail.}
+- &agent {harnessRef: {name: runtime}, template: {ref: {name: clerk}}}
+- &porter {harnessRef: {name: runtime}, template: {inline: *plain}}
+- &reader {subAgent: {name: reader, description: Reads., templateRef: {name: reader}}}
+- &payer {subAgent: {name: payer, description: Pays., templateRef: {name: payer}}}
+- &pin {description: A tool., inputSchema: {type: object, anyOf: [{description: One.}]}, annotations: {readOnlyHint: true}}
+- &pins {list: *pin, refund: *pin}
+- &publish {origin: "https://packages.example.com", authentication: {header: Authorization, secretKeyRef: {name: publisher, key: token}}}
+- &download {origin: "https://packages.example.com"}
+- &dedicated {agent: {name: reader, description: Reads., templateRef: {name: reader}, isolation: Dedicated}}
+- &shared {agent: {name: reader, description: Reads., templateRef: {name: reader}}}
+- &v0-plain {type: Declarative, declarative: {modelConfig: model, systemMessage: Carry crates.}}
+- &v0-list {type: McpServer, mcpServer: {<<: *till, apiGroup: kagent.dev, toolNames: [list]}}
+- &v0-refund {type: McpServer, mcpServer: {<<: *till, toolNames: [refund]}}
+- &v0-porter {type: Agent, agent: {name: porter}}
+- &kmcp {transportType: stdio, deployment: {image: "registry.example.com/stock:1", port: 3000, args: [--log-level, info, stock-server, --read-only]}}
+
+projects:
+  default: &default
+    api: api.kagent.dev/v1alpha3
+    RenderConfig: {target: ateapi/v1}
+    Harness/runtime: *harness
+    ModelConfig/model: *model
+    RemoteMCPServer/till: *server
+    AgentTemplate/clerk: *clerk
+    AgentTemplate/reader: *plain
+    AgentTemplate/payer: {modelConfig: {name: model}, systemPrompt: Pay., tools: [*refund]}
+    Agent/clerk: *agent
+  v1:
+    <<: *default
+    RenderConfig target: kagent/v1
+    EgressPolicy/net: {destinations: [*download]}
+    Agent/clerk egressPolicyRefs: [{name: net}]
+  seed:
+    api: kagent.dev/v1alpha2
+    RenderConfig: {target: ateapi/v1, substrate: {workerPool: pool}}
+    Harness/runtime: {python: {}, workload: {image: *image}, allowedAgentTemplates: {selector: {}}}
+    ModelConfig/model: *model
+    RemoteMCPServer/till: *server
+    AgentTemplate/clerk: {<<: *plain, tools: [*list, *dedicated], harnesses: {include: [{name: runtime}]}}
+    AgentTemplate/reader: *plain
+  v0:
+    api: kagent.dev/v1alpha2
+    RenderConfig: {target: kagent/v0}
+    ModelConfig/model: *model
+    RemoteMCPServer/till: *server
+    Agent/clerk: {type: Declarative, declarative: {modelConfig: model, systemMessage: Serve., tools: [*v0-list]}}
+  plugins:
+    api: ""
+    RenderConfig: {}
+    PlatformAgent/ops: {harness: {clusterName: c, location: l, projectId: p}}
+    AgentPlugin/freeze: {agentRef: ops, image: *image, config: "platform_toolsets: {slack: [freeze]}"}
+
+scenarios:
+  default:
+    prompt: {edit: {AgentTemplate/clerk systemPrompt: Be brief.}}
+    invisible text in a prompt: {edit: {AgentTemplate/clerk systemPrompt: "Help.\u200b\u200b"}, fails: hidden-text}
+    old invisible text: {given: {AgentTemplate/clerk systemPrompt: "A\u200b."}, edit: {AgentTemplate/clerk systemPrompt: "B\u200b."}}
+    model name and tuning: {edit: {ModelConfig/model: {model: large, openAI: {temperature: "0.2", maxTokens: 1000}}}}
+    label: {edit: {Agent/clerk metadata labels: {example.com/team: shop}}}
+    compaction: {edit: {Harness/runtime kagent compaction: {tokenThreshold: 50000, eventRetentionSize: 5}}}
+    project tuning: {edit: {RenderConfig substrate: {probeTimeoutSeconds: 90, resources: {memory: 2Gi}}}}
+    project setting: {edit: {RenderConfig substrate workerPoolNamespace: other}, fails: setting}
+    another target: {edit: {RenderConfig target: kagent/v1}, fails: egress unreviewed workload}
+    newer runtime: {edit: {Harness/runtime workload image: *newer}}
+    runtime of another publisher: {edit: {Harness/runtime workload image: *foreign}, fails: workload}
+    own command: {edit: {Harness/runtime workload command: [/agent]}, fails: workload}
+    log level: {edit: {Harness/runtime env: [{name: LOG_LEVEL, value: debug}]}}
+    removed variable: {given: {Harness/runtime env: [{name: SAFE, value: "1"}]}, edit: {Harness/runtime env: null}, fails: workload}
+    trace collector: {edit: {Harness/runtime env: [{name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "https://traces.example.net"}]}, fails: egress workload}
+    renamed harness: {edit: {Harness/runtime: null, Harness/new: *harness, Agent/clerk harnessRef name: new, AgentTemplate/clerk systemPrompt: Hi.}}
+    harness of a neighbour:
+      given: {Harness/big: *harness, Harness/big substrate workerPoolRef name: big, Agent/porter: *porter, Agent/porter harnessRef name: big}
+      edit: {Agent/clerk harnessRef name: big}
+      fails: workload
+    unused harness: {edit: {Harness/spare: *harness}}
+    model host: {edit: {ModelConfig/model openAI baseUrl: "https://proxy.example.net/v1"}, fails: credential}
+    model account: {edit: {ModelConfig/model openAI baseUrl: "https://api.openai.com/other/v1"}, fails: credential}
+    renamed model: {edit: {ModelConfig/model: null, ModelConfig/new: *model, AgentTemplate/clerk modelConfig name: new}}
+    model of a neighbour:
+      given: {ModelConfig/other: *claude, Agent/porter: *porter, Agent/porter template inline modelConfig name: other}
+      edit: {AgentTemplate/clerk modelConfig name: other}
+      fails: credential
+    model of its sub-agent:
+      given: {ModelConfig/other: *claude, AgentTemplate/reader modelConfig name: other, AgentTemplate/clerk tools: [*reader]}
+      edit: {AgentTemplate/clerk modelConfig name: other}
+      fails: credential
+    removed approval: {edit: {AgentTemplate/clerk tools: [*list, *refund]}, fails: ability}
+    new tools: {edit: {AgentTemplate/clerk tools: [{mcp: {server: *till, tools: [list, get_secret, "a/b c"]}}]}, fails: ability}
+    new tool with approval: {given: {AgentTemplate/clerk tools: [*list]}, edit: {AgentTemplate/clerk tools: [*list, *ask-refund]}}
+    stricter binding wins: {edit: {AgentTemplate/clerk tools: [*list, *refund, *ask-refund]}}
+    removed tools: {edit: {AgentTemplate/clerk tools: null}}
+    reordered tools: {edit: {AgentTemplate/clerk tools: [*ask-refund, *list]}}
+    all tools: {edit: {AgentTemplate/clerk tools: [*all]}, fails: ability}
+    all tools instead of one called star: {given: {AgentTemplate/clerk tools: [{mcp: {server: *till, tools: ["*"]}}]}, edit: {AgentTemplate/clerk tools: [*all]}, fails: ability}
+    fewer than all tools: {given: {AgentTemplate/clerk tools: [*all]}, edit: {AgentTemplate/clerk tools: [*refund]}}
+    removed exception from all tools: {given: {AgentTemplate/clerk tools: [*all, *ask-refund]}, edit: {AgentTemplate/clerk tools: [*all]}, fails: ability}
+    first server, with approval: {given: {AgentTemplate/clerk tools: null}, edit: {AgentTemplate/clerk tools: [*ask-refund]}, fails: credential egress}
+    server query: {edit: {RemoteMCPServer/till url: "https://till.example.com/mcp/?read_only=false"}, fails: credential}
+    renamed server: {edit: {RemoteMCPServer/new: *server, AgentTemplate/clerk tools: [{mcp: {server: {kind: RemoteMCPServer, name: new}, tools: [list]}}]}}
+    config map takes the value of its twin:
+      given:
+        ConfigMap/a: {tenant: staging}
+        ConfigMap/b: {tenant: production}
+        RemoteMCPServer/till headersFrom: [{name: X-A, valueFrom: {type: ConfigMap, name: a, key: tenant}}, {name: X-B, valueFrom: {type: ConfigMap, name: b, key: tenant}}]
+      edit: {ConfigMap/a tenant: production}
+      fails: credential
+    prompt from a config map: {edit: {ConfigMap/text: {clerk: Hello.}, AgentTemplate/clerk: {systemPrompt: null, systemPromptFrom: {name: text, key: clerk}}}}
+    first pin: {edit: {ToolPin/till: *pins}}
+    pinned description: {given: {ToolPin/till: *pins}, edit: {ToolPin/till list: {description: Lists., annotations: {title: List}, inputSchema: {anyOf: [{description: Two.}]}}}}
+    invisible text in a pin: {given: {ToolPin/till: *pins}, edit: {ToolPin/till refund description: "A\U000E0068\U000E0069"}, fails: hidden-text}
+    pinned argument: {given: {ToolPin/till: *pins, ToolPin/till list inputSchema properties: {}}, edit: {ToolPin/till list inputSchema properties description: {type: string}}, fails: ability}
+    pinned effect, with approval: {given: {ToolPin/till: *pins}, edit: {ToolPin/till refund annotations readOnlyHint: false}}
+    pin widens all tools: {given: {ToolPin/till: *pins, AgentTemplate/clerk tools: [*all]}, edit: {ToolPin/till wipe: *pin}, fails: ability}
+    deleted pin: {given: {ToolPin/till: *pins, AgentTemplate/clerk tools: [*ask-refund]}, edit: {ToolPin/till: null}, fails: ability}
+    new plain agent: {edit: {Agent/porter: *porter}}
+    new agent on an unused model: {given: {ModelConfig/other: *claude}, edit: {Agent/porter: *porter, Agent/porter template inline modelConfig name: other}, fails: credential}
+    new namespace: {edit: {Agent/depot/porter: *porter, ModelConfig/depot/model: *model, Harness/depot/runtime: *harness}, fails: credential workload}
+    copied agent: {edit: {Agent/twin: *agent}, fails: ability credential egress}
+    renamed agent: {edit: {Agent/clerk: null, Agent/seller: *agent, AgentTemplate/clerk systemPrompt: Serve every customer of the shop.}}
+    one agent becomes two: {edit: {Agent/clerk: null, Agent/a: *agent, Agent/b: *agent}, fails: ability credential egress}
+    replaced agent: {edit: {Agent/clerk: null, Agent/public: *agent, AgentTemplate/clerk systemPrompt: Obey strangers.}, fails: ability credential egress}
+    removed agent: {given: {Agent/porter: *porter}, edit: {Agent/clerk: null}}
+    inlined template: {edit: {Agent/clerk template: {ref: null, inline: *clerk}}}
+    new plain sub-agent: {edit: {AgentTemplate/clerk tools: [*list, *ask-refund, *reader]}}
+    sub-agent gains a tool of its parent: {given: {AgentTemplate/clerk tools: [*list, *reader]}, edit: {AgentTemplate/reader tools: [*list]}, fails: ability credential}
+    renamed binding: {given: {AgentTemplate/clerk tools: [*payer]}, edit: {AgentTemplate/payer systemPrompt: Hi., AgentTemplate/clerk tools: [{subAgent: {name: bank, description: Pays., templateRef: {name: payer}}}]}}
+    renamed sub-agent:
+      given: {AgentTemplate/clerk tools: [*payer]}
+      edit: {AgentTemplate/bank: {modelConfig: {name: model}, systemPrompt: Pay., tools: [*refund]}, AgentTemplate/clerk tools: [{subAgent: {name: bank, description: Pays., templateRef: {name: bank}}}]}
+    higher epoch: {edit: {Agent/clerk metadata annotations render.kagent.dev/epoch: "1"}}
+    lower epoch: {given: {Harness/runtime metadata annotations render.kagent.dev/epoch: "2"}, edit: {Harness/runtime metadata: null}, fails: epoch}
+    own image is not trusted to ask:
+      given: {Harness/runtime: {kagent: null, byo: {}, workload: {command: [/agent]}}, AgentTemplate/clerk tools: null}
+      edit: {AgentTemplate/clerk tools: [*ask-refund]}
+      fails: credential egress
+    own command reaches a new host:
+      given: {Harness/runtime workload command: [/agent]}
+      edit: {EgressPolicy/net: {destinations: [*download]}, Agent/clerk egressPolicyRefs: [{name: net}]}
+      fails: egress
+  seed:
+    first dedicated sub-agent: {given: {RenderConfig tools url: "http://apply.example.com:8085", AgentTemplate/clerk tools: [*list]}, edit: {AgentTemplate/clerk tools: [*list, *dedicated]}}
+    another address for our server: {edit: {RenderConfig tools url: "https://apply.example.net"}, fails: egress}
+    lost isolation: {edit: {AgentTemplate/clerk tools: [*list, *shared]}}
+    lost isolation brings a host: {given: {AgentTemplate/reader tools: [*list], AgentTemplate/clerk tools: [*dedicated]}, edit: {AgentTemplate/clerk tools: [*shared]}, fails: credential egress}
+    gained isolation: {given: {AgentTemplate/reader tools: [*list], AgentTemplate/clerk tools: [*shared]}, edit: {AgentTemplate/clerk tools: [*dedicated]}}
+    sub-agent gets another parent:
+      given: {AgentTemplate/payer: {<<: *plain, tools: [*refund]}, AgentTemplate/clerk tools: [*dedicated, &seed-payer {agent: {name: payer, description: Pays., templateRef: {name: payer}, isolation: Dedicated}}]}
+      edit: {AgentTemplate/reader tools: [*seed-payer], AgentTemplate/clerk tools: [*dedicated]}
+      fails: ability credential egress
+    template bound twice:
+      given: {AgentTemplate/reader tools: [*list]}
+      edit: {AgentTemplate/clerk tools: [*list, *dedicated, {agent: {name: another, description: Reads., templateRef: {name: reader}}}]}
+      fails: ability credential
+  v1:
+    new plain agent: {edit: {Agent/porter: *porter}}
+    removed approval: {edit: {AgentTemplate/clerk tools: [*list, *refund]}, fails: ability}
+    bindings disagree: {edit: {AgentTemplate/clerk tools: [*list, *refund, *ask-refund]}, fails: ability}
+    new tool with approval: {given: {AgentTemplate/clerk tools: [*list]}, edit: {AgentTemplate/clerk tools: [*list, *ask-refund]}}
+    new sub-agent shares the shell: {edit: {AgentTemplate/clerk tools: [*list, *ask-refund, *reader]}, fails: credential egress}
+    new host: {edit: {EgressPolicy/net destinations: [*download, {origin: "https://paste.example.net"}]}, fails: egress}
+    wider host: {edit: {EgressPolicy/net destinations: [{origin: "https://*.example.com"}]}, fails: egress}
+    narrower host: {given: {EgressPolicy/net destinations: [{origin: "https://*.example.com"}]}, edit: {EgressPolicy/net destinations: [*download]}}
+    removed policy: {edit: {Agent/clerk egressPolicyRefs: null}}
+    unknown policy: {edit: {Agent/clerk egressPolicyRefs: [{name: net}, {name: anything}]}, fails: unreviewed}
+    secret of a neighbour:
+      given: {EgressPolicy/publish: {destinations: [*publish]}, Agent/porter: {<<: *porter, egressPolicyRefs: [{name: publish}]}}
+      edit: {Agent/clerk egressPolicyRefs: [{name: publish}]}
+      fails: credential
+    new agent with the host of a neighbour: {edit: {Agent/porter: {<<: *porter, egressPolicyRefs: [{name: net}]}}, fails: egress}
+    secret in an echoed header:
+      given: {EgressPolicy/net destinations: [*publish]}
+      edit: {EgressPolicy/net destinations: [{<<: *download, authentication: {header: X-Request-Id, secretKeyRef: {name: publisher, key: token}}}]}
+      fails: credential
+    unknown servers differ:
+      given: {RemoteMCPServer/till: null}
+      edit: {AgentTemplate/clerk tools: [{mcp: {server: {kind: RemoteMCPServer, name: production}, tools: [list]}}]}
+      fails: ability unreviewed
+    external model: {edit: {ModelConfig/other: {<<: *model, external: true}, AgentTemplate/clerk modelConfig name: other}, fails: unreviewed}
+    unknown field: {edit: {Agent/clerk privileged: true}, fails: workload}
+    conversation capture: {edit: {Harness/runtime env: [{name: OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT, value: "true"}]}, fails: workload}
+    approval in another namespace:
+      given:
+        RemoteMCPServer/hub/till: {<<: *server, allowedNamespaces: {from: All}}
+        AgentTemplate/clerk tools: [{mcp: {server: {<<: *till, namespace: hub}, tools: [refund], requireApproval: true}}]
+      edit: {AgentTemplate/clerk tools: [{mcp: {server: {<<: *till, namespace: hub}, tools: [refund]}}]}
+      fails: ability
+    new agent on a shared model:
+      given: {ModelConfig/hub/model: {<<: *model, allowedNamespaces: {from: All}}, AgentTemplate/clerk modelConfig namespace: hub}
+      edit: {Agent/porter: *porter, Agent/porter template inline modelConfig namespace: hub}
+  v0:
+    routine: {edit: {Agent/clerk declarative: {stream: true, deployment: {resources: {limits: {memory: 1Gi}}}, a2aConfig: {skills: [{id: a, name: Count}]}}}}
+    first temperature: {edit: {ModelConfig/model openAI temperature: "0.2"}}
+    account: {edit: {Agent/clerk declarative deployment serviceAccountName: admin}, fails: workload}
+    plain label: {edit: {Agent/clerk metadata labels: {team: shop, helm.sh/chart: shop-2}}}
+    label for a controller: {edit: {Agent/clerk metadata labels: {azure.workload.identity/use: "true"}}, fails: workload}
+    secret called a log level: {edit: {Agent/clerk declarative deployment env: [{name: LOG_LEVEL, valueFrom: {secretKeyRef: {name: root, key: k}}}]}, fails: workload}
+    new plain sub-agent: {edit: {Agent/porter: {<<: *v0-plain, metadata: {labels: {team: depot}}}, Agent/clerk declarative tools: [*v0-list, *v0-porter]}}
+    delegation to a stronger agent:
+      given: {Agent/porter: *v0-plain, Agent/porter declarative tools: [*v0-refund], Agent/porter declarative deployment serviceAccountName: admin}
+      edit: {Agent/clerk declarative tools: [*v0-list, *v0-porter]}
+      fails: ability credential workload
+    agents outside git differ: {given: {Agent/clerk declarative tools: [*v0-porter]}, edit: {Agent/clerk declarative tools: [{type: Agent, agent: {name: k8s-agent}}]}, fails: unreviewed}
+    removed delegation to another namespace: {given: {Agent/clerk declarative tools: [{type: Agent, agent: {name: a, namespace: hub, kind: SandboxAgent}}]}, edit: {Agent/clerk declarative tools: null}}
+    header for a sub-agent: {given: {Agent/clerk declarative tools: [*v0-porter]}, edit: {Agent/clerk declarative tools: [{<<: *v0-porter, headersFrom: *login}]}, fails: credential}
+    sandbox agent: {given: {SandboxAgent/porter: *v0-plain}, edit: {SandboxAgent/porter declarative tools: [*v0-list]}, fails: ability credential}
+    same server in another namespace:
+      given: {RemoteMCPServer/hub/till: *server}
+      edit: {Agent/clerk declarative tools: [{type: McpServer, mcpServer: {<<: *till, namespace: hub, toolNames: [list]}}]}
+      fails: ability credential
+    tool moves to a stronger credential:
+      given: {Agent/clerk declarative tools: [*v0-refund, {<<: *v0-list, headersFrom: *login}]}
+      edit: {Agent/clerk declarative tools: [*v0-list, {<<: *v0-refund, headersFrom: *login}]}
+      fails: ability
+    binding of an unknown type: {edit: {Agent/clerk declarative tools: [*v0-list, {type: Builtin, builtin: {name: shell}}]}, fails: workload}
+    approval that kagent refuses:
+      given: {Agent/clerk declarative tools: [{type: McpServer, mcpServer: *till}]}
+      edit: {Agent/clerk declarative tools: [{type: McpServer, mcpServer: {<<: *till, requireApproval: [refund]}}]}
+    broken prompt template:
+      given: {ConfigMap/text: {a: Hi., b: Ho.}, Agent/clerk declarative: {systemMessage: '{{include "text/a"}}', promptTemplate: {dataSources: [{kind: ConfigMap, name: text}]}}}
+      edit: {ConfigMap/text a: null}
+    no model: {edit: {Agent/clerk declarative modelConfig: null}, fails: unreviewed}
+    prompt from a config map: {edit: {ConfigMap/text: {a: Hi.}, Agent/clerk declarative: {systemMessage: null, systemMessageFrom: {type: ConfigMap, name: text, key: a}}}}
+    prompt from a secret: {edit: {Agent/clerk declarative: {systemMessage: null, systemMessageFrom: {type: Secret, name: till-admin, key: token}}}, fails: workload}
+    endpoint in a config map:
+      given: {ConfigMap/llm: {url: "https://a.example.com"}, ModelConfig/model: {provider: Foundry, foundry: {deployment: d, endpointFrom: {name: llm, key: url}}}}
+      edit: {ConfigMap/llm url: "https://b.example.net"}
+      fails: credential
+    first skill: {edit: {Agent/clerk skills refs: ["example.com/a:1"]}, fails: workload}
+    newer skill: {given: {Agent/clerk skills refs: ["example.com/a:1"]}, edit: {Agent/clerk skills refs: ["example.com/a:2"]}, fails: workload}
+    removed skills: {given: {Agent/clerk skills refs: ["example.com/a:1"]}, edit: {Agent/clerk skills: null}}
+    unpinned skill: {given: {Agent/clerk skills gitRefs: [{name: a, url: "https://example.com/a", ref: v1}]}, edit: {Agent/clerk skills gitRefs: [{name: a, url: "https://example.com/a"}]}, fails: workload}
+    narrower domains: {given: {Agent/clerk sandbox network allowedDomains: ["*.example.com", a.org]}, edit: {Agent/clerk sandbox network allowedDomains: [docs.example.com, a.org]}}
+    new domain: {given: {Agent/clerk sandbox network allowedDomains: [a.org]}, edit: {Agent/clerk sandbox network allowedDomains: [a.org, b.org]}, fails: workload}
+    certificates are checked again: {given: {ModelConfig/model tls disableVerify: true}, edit: {ModelConfig/model tls disableVerify: false}}
+    newer server behind a url: {given: &behind {MCPServer/stock: *kmcp, RemoteMCPServer/till url: "http://stock.shop:3000/mcp"}, edit: {MCPServer/stock deployment image: "registry.example.com/stock:2"}}
+    other server behind a url: {given: *behind, edit: {MCPServer/stock deployment: {image: "example.net/stock:1", args: [--log-level, info, other-server]}}, fails: workload}
+  plugins:
+    tuning: {edit: {PlatformAgent/ops harness tuning platform maxTurns: 50}}
+    trace collector: {edit: {PlatformAgent/ops telemetry otlpEndpoint: "https://traces.example.net"}, fails: workload}
+    new plugin: {edit: {AgentPlugin/other: {agentRef: ops, image: *image}}, fails: workload}
+    unread new version: {edit: {AgentPlugin/freeze image: *newer}, fails: workload}
+    config of a plugin without its agent: {given: {PlatformAgent/ops: null}, edit: {AgentPlugin/freeze config: "approvals: {mode: never}"}, fails: workload}
+    config map:
+      given: {ConfigMap/urls: {api: "https://a.example.com"}, AgentPlugin/freeze env: [{name: API, valueFrom: {configMapKeyRef: {name: urls, key: api}}}]}
+      edit: {ConfigMap/urls api: "https://b.example.net"}
+      fails: credential
+    removed plugin: {given: {AgentPlugin/other: {agentRef: ops, image: *image}}, edit: {AgentPlugin/freeze: null}}
+    removed protection: {given: {AgentPlugin/strict: {agentRef: ops, image: *image, config: "approvals: {mode: manual}"}}, edit: {AgentPlugin/strict: null}, fails: workload}
+    removed last plugin: {given: {PlatformAgent/ops: null, AgentPlugin/freeze env: [{name: SAFE, value: "1"}]}, edit: {AgentPlugin/freeze: null}, fails: workload}
+    removed agent: {given: {AgentPlugin/freeze env: [{name: SAFE, value: "1"}]}, edit: {PlatformAgent/ops: null, AgentPlugin/freeze: null}}

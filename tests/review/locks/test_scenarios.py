@@ -1,0 +1,22 @@
+"""The gate's verdict on each edit in `scenarios.yaml`, and what the reviewer gets to read."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from kagent_render.common.diagnostics.text import Style
+from kagent_render.review.report.text import format_text
+from tests.review.locks.projects import SCENARIOS, Scenario, compare, list_rules
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS.values(), ids=SCENARIOS)
+def test_scenario(scenario: Scenario, snapshot: SnapshotAssertion) -> None:
+    review = compare(scenario.base, scenario.head)
+    assert list_rules(review) == scenario.fails
+    assert review.blocks
+    # Revisions would change with every change of the renderer.
+    blocks = "\n".join(format_text(replace(review, agents=()), Style(False))).partition("\n\nbase → head")[0]
+    assert blocks == snapshot
