@@ -72,7 +72,9 @@ def _explain(context: click.Context, _option: click.Parameter, rule: str | None)
     expose_value=False,
     help="Explain a rule that a review names in brackets, such as `ability`, and exit.",
 )
-@shared_options(path_option, staged_option, cluster_options, offline_option, anonymous_option, formats=FORMATS)
+@shared_options(
+    path_option, staged_option, cluster_options, offline_option, anonymous_option, formats=FORMATS
+)
 def command(
     options: CliOptions,
     base: str | None,

@@ -90,7 +90,7 @@ def diff_cluster(base: str | None, context: str | None, options: RunOptions, pro
             changes.append(AgentChange(name, None, revision))
             blocks.append(_make_block(name, _Difference(ChangeKind.ADDED, document, text)))
 
-    blocks.sort(key=lambda block: (not block.findings, block.title))
+    blocks.sort(key=lambda block: (not block.findings, block.agents))
     return Review(
         base=replace(side.ref, name=f"Git ({side.ref.name})"),
         head=SideRef("the cluster (only rendered agents are compared)"),

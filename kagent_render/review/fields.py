@@ -63,6 +63,8 @@ def describe_skill(name: str, old: str | None, new: str | None, agents: Sequence
         return _describe_values(name, old, new)
     patches = compare_skill_files(skills.get(old or ""), skills[new])
     note = "the earlier files were not read, so all files are shown" if old and old not in skills else ""
+    if any(new in agent.copied_skills for agent in agents):
+        note = "; ".join(filter(None, [note, "this is the committed copy, not compared with its source"]))
     return EditedField(SIGNS[ChangeKind.between(old, new)], format_name(name), patches=patches, note=note)
 
 

@@ -182,7 +182,7 @@ def test_stray_files_do_not_fail_another_team(repo: Repository) -> None:
     rename_invoices(repo)
     repo.render("--strict")
     review = repo.run("diff", "--fail-on=risk")
-    assert (review.status, review.json["risks"], review.json["unreviewed"]) == (0, [], [])
+    assert (review.status, review.json["risks"], review.json["uncovered"]) == (0, [], [])
 
 
 @pytest.mark.parametrize("path", ["teams/*/preview", "deploy"])

@@ -9,15 +9,14 @@ from threading import Thread
 
 import pytest
 
-from tests.action.github import Api, GitHub, Job
-from tests.review.cli.gated import copy_example
+from tests.action.github import Api, GitHub, Job, write_project
 from tests.support import find_program
 
 
 @pytest.fixture
 def github(tmp_path: Path, forked_render: Path) -> Iterator[GitHub]:
     find_program("gh")
-    hub = GitHub(Job(tmp_path, copy_example(tmp_path / "checkout"), forked_render))
+    hub = GitHub(Job(tmp_path, write_project(tmp_path / "checkout"), forked_render))
     # The path of a socket must be short.
     with TemporaryDirectory() as short, UnixStreamServer(f"{short}/api", partial(Api, hub)) as server:
         (tmp_path / "config.yml").write_text(f'version: "1"\nhttp_unix_socket: {short}/api\n')

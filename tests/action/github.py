@@ -19,7 +19,8 @@ from typing import Any
 import yaml
 
 from tests.git_repositories import ENVIRONMENT, commit_all, git
-from tests.review.cli.gated import add_tool
+from tests.render.repository import Repository, config
+from tests.render.team import edit
 from tests.support import REPOSITORY
 
 Json = dict[str, Any]
@@ -30,6 +31,38 @@ HOST = "git.example.com"
 TOKEN = "the-token-of-the-job"
 _INPUTS = yaml.safe_load((REPOSITORY / "action.yml").read_text())["inputs"]
 _PAGE_SIZE = 100
+_AGENTS = """\
+apiVersion: kagent.dev/v1alpha2
+kind: Agent
+metadata: {name: medic}
+spec:
+  declarative:
+    modelConfig: chat
+    systemMessage: Find out why Pods fail.
+    tools:
+    - mcpServer: {kind: RemoteMCPServer, name: cluster, toolNames: [k8s_get_events]}
+---
+apiVersion: kagent.dev/v1alpha2
+kind: RemoteMCPServer
+metadata: {name: cluster}
+spec: {description: Tools, url: "http://tools.ops/mcp"}
+---
+apiVersion: kagent.dev/v1alpha2
+kind: ModelConfig
+metadata: {name: chat}
+spec: {provider: OpenAI, model: small, apiKeySecret: openai, apiKeySecretKey: token}
+"""
+
+
+def write_project(directory: Path) -> Path:
+    """Commit a rendered project with the agent `ops/medic`."""
+    repository = Repository(directory)
+    repository.write(
+        {"kagent-render.yaml": config(target="kagent/v0", namespace="ops"), "agents.yaml": _AGENTS}
+    )
+    repository.render()
+    commit_all(directory)
+    return directory
 
 
 @dataclass
@@ -127,7 +160,12 @@ class GitHub:
 
     def gain(self, tool: str = "k8s_get_resources") -> str:
         """Commit a risky change to the current branch."""
-        add_tool(self.path, tool)
+        return self.change("k8s_get_events", f"k8s_get_events, {tool}")
+
+    def change(self, old: str, new: str) -> str:
+        """Edit the agent, render it and commit both to the current branch."""
+        edit(self.path / "agents.yaml", old, new)
+        Repository(self.path).render()
         return commit_all(self.path)
 
     def make_event(self, action: str, sender: str = "ann", label: str = LABEL) -> Json:

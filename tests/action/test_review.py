@@ -84,21 +84,21 @@ def test_payload_decides_if_label_events_are_unavailable(github: GitHub) -> None
     assert (github.send("edited"), github.send("unlabeled", "bob")) == (0, 1)
 
 
-def test_widening_is_approved_for_one_commit_and_its_merge(github: GitHub) -> None:
-    github.job.variables.update(INPUT_FAIL_ON="widening", INPUT_AUTHOR_MAY_APPROVE="true")
-    approve(github)
+def test_harmless_change_is_approved_for_one_commit_and_its_merge(github: GitHub) -> None:
+    github.job.variables.update(INPUT_FAIL_ON="change", INPUT_AUTHOR_MAY_APPROVE="true")
+    github.change("Find out", "Explain")
+    assert (github.send("opened"), github.send("labeled", "bob")) == (1, 0)
     commit_all(github.path)
     assert (github.send("synchronize"), github.relabel("ann")) == (1, 0)
     before = github.merge("--ff")
     assert github.push(before) == 0
-    edit(github.path / "agents.yaml", "prometheus_query_tool", "prometheus_query_tool, k8s_get_pod_logs")
-    commit_all(github.path)
+    github.change("Explain", "Guess")
     assert github.push(before) == 1
 
 
 def test_approved_finding_does_not_excuse_a_later_compile_error(github: GitHub) -> None:
     approve(github)
-    edit(github.path / "agents.yaml", "Explain the cluster's metrics.", "[1]")
+    edit(github.path / "agents.yaml", "Find out why Pods fail.", "[1]")
     commit_all(github.path)
     assert github.send("synchronize") == 1
 
@@ -147,14 +147,14 @@ def test_comment_is_optional_and_separate_for_each_job(github: GitHub) -> None:
     assert (github.deliver(event, INPUT_COMMENT="false"), github.comments) == (1, [])
     for path in (".", "./"):
         github.deliver(event, INPUT_PATH=path)
-    github.deliver(event, INPUT_FAIL_ON="egress")
+    github.deliver(event, INPUT_FAIL_ON="never")
     assert ["Needs approval" in comment["body"] for comment in github.comments] == [True, False]
 
 
 @pytest.mark.long
 def test_push_finds_the_approval_of_a_job_with_other_inputs(github: GitHub) -> None:
     approve(github)
-    github.job.variables["INPUT_FAIL_ON"] = "ability"
+    github.job.variables["INPUT_DOWNLOAD_SKILLS"] = "false"
     assert github.push(github.merge()) == 0
 
 
@@ -220,14 +220,19 @@ def test_tag_does_not_replace_the_base_branch(github: GitHub) -> None:
     assert github.job.review("workflow_dispatch", {}, INPUT_BASE="main") == 1
 
 
-@pytest.mark.parametrize(
-    ("rules", "status"), [("egress, ability", 1), ("egress", 0), ("never", 0), ("typo", 2)]
-)
-def test_fail_on(github: GitHub, rules: str, status: int) -> None:
+@pytest.mark.parametrize(("gate", "status"), [("risk", 1), ("never", 0), ("ability", 2)])
+def test_fail_on(github: GitHub, gate: str, status: int) -> None:
     github.gain()
-    assert github.deliver(github.make_event("opened"), INPUT_FAIL_ON=rules) == status
-    assert ("hidden-text" if status == 2 else "ops/medic") in github.job.log
+    assert github.deliver(github.make_event("opened"), INPUT_FAIL_ON=gate) == status
+    assert ("`risk`, `change` or `never`" if status == 2 else "ops/medic") in github.job.log
     assert ("::error" in github.job.log) == bool(status)
+
+
+def test_file_that_no_lock_covers_gets_a_comment_and_fails_nothing(github: GitHub) -> None:
+    (github.path / "install.sh").write_text("helm install kagent\n")
+    commit_all(github.path)
+    assert github.deliver(github.make_event("opened"), INPUT_FAIL_ON="change") == 0
+    assert "install.sh" in github.comment
 
 
 def test_authors_merge_commit_cannot_choose_the_base(github: GitHub) -> None:
@@ -249,7 +254,7 @@ def test_retargeted_pull_request_needs_a_merge_with_its_new_target(github: GitHu
 
 def test_first_push_is_reviewed_whole(github: GitHub) -> None:
     assert github.push("0" * 40) == 1
-    assert "ops/analyst" in github.job.summary
+    assert "ops/medic" in github.job.summary
 
 
 def test_event_without_a_base_says_so(github: GitHub) -> None:

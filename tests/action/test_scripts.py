@@ -12,7 +12,6 @@ import pytest
 from tests.action.github import Job
 from tests.git_repositories import commit_all, git
 from tests.render.team import add_warning, append, edit, write_team
-from tests.review.access.objects import agent, model, to_yaml, uses
 from tests.running import run
 from tests.support import BUILD_ENVIRONMENT
 
@@ -108,15 +107,19 @@ def test_job_looks_only_at_its_own_path(job: Job, tmp_path: Path) -> None:
     job.checkout.mkdir()
     (billing / ".git").rename(job.checkout / ".git")
     billing = billing.rename(job.checkout / "billing")
-    (job.checkout / "shop").mkdir()
-    (job.checkout / "shop/agent.yaml").write_text(to_yaml([model(), agent()]))
+    (job.checkout / "blog").mkdir()
+    assert run("render", cwd=write_team(job.checkout / "shop")).status == 0
     before = commit_all(job.checkout)
     edit(billing / "lead.yaml", "You lead.", "You decide.")
-    (billing / "new.yaml").write_text(to_yaml([agent(uses("erase"), name="other")]))
     commit_all(job.checkout)
     for path, status in (("shop", 0), ("billing", 1), ("billing/rendered", 1), (".", 1)):
         assert job.run("check", INPUT_PATH=path).returncode == status, path
     assert job.review("push", {"before": before}, INPUT_PATH="shop") == 0, job.summary
+
+    # A path without a project has no locks, and must not look as if it had been reviewed.
+    assert job.run("check", INPUT_PATH="blog").returncode == 2
+    assert job.review("push", {"before": before}, INPUT_PATH="blog", INPUT_FAIL_ON="never") == 2
+    assert "no `kagent-render.yaml` found" in job.log
 
 
 def test_usage_error_sets_no_sarif_output(job: Job) -> None:

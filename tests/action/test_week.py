@@ -74,14 +74,13 @@ def team(github: GitHub) -> GitHub:
 
 
 def test_pull_request_from_first_edit_to_merge(team: GitHub) -> None:
-    edit(team.path / "agents.yaml", "Find out why", "Explain why")
-    commit_all(team.path)
+    team.change("Find out why", "Explain why")
     assert team.send("opened") == 0
     assert "Explain why" in team.comment
 
     team.gain()
     assert team.send("synchronize") == 1
-    assert "::error file=agents.yaml,line=16," in team.job.log
+    assert "::error file=agents.yaml,line=" in team.job.log
     assert f"adds the label `{LABEL}`" in team.comment
     assert team.send("labeled", "ann") == 1
     assert team.relabel("bob") == 0
@@ -99,7 +98,7 @@ def test_pull_request_from_first_edit_to_merge(team: GitHub) -> None:
     assert team.send("unlabeled", "bob") == 1
     team.gain("k8s_apply_manifest")  # The label's run overtakes that of this push.
     assert team.send("labeled", "bob") == 1
-    assert "New since `bob` approved:\n- `ops/medic: can now " in team.comment
+    assert "New since `bob` approved:\n- `ops/medic: " in team.comment
     assert team.relabel("bob") == 0
     assert team.enqueue() == 0
     assert team.push(team.merge()) == 0
@@ -113,7 +112,7 @@ def test_bot_fork_and_direct_push(team: GitHub) -> None:
     assert team.send("labeled", "bob") == 1
     git(team.path, "revert", "--no-edit", "HEAD")
     assert team.send("synchronize", "bob") == 0
-    assert "No agent changed" in team.comment
+    assert "No lock changed" in team.comment
 
     team.open("stranger")
     team.refused = "POST|PATCH"

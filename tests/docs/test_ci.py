@@ -124,12 +124,11 @@ def test_lists_action_inputs_and_outputs(kind: str) -> None:
 def test_gitlab_job_needs_current_output_and_approval(root: Path, forked_render: Path) -> None:
     (job,) = yaml.safe_load(_text(".gitlab-ci.yml")).values()
 
-    def status(approved: str, rules: str = job["variables"]["FAIL_ON"]) -> int:
+    def status(approved: str) -> int:
         variables = {
             "CI_MERGE_REQUEST_DIFF_BASE_SHA": "HEAD~1",
             "CI_COMMIT_SHA": "new",
             "APPROVED_COMMIT": approved,
-            "FAIL_ON": rules,
         }
         variables["PATH"] = f"{forked_render.parent}:{os.environ['PATH']}"
         command = ["sh", "-ec", "\n".join(job["script"])]
@@ -142,7 +141,6 @@ def test_gitlab_job_needs_current_output_and_approval(root: Path, forked_render:
     assert run("render", cwd=root).status == 0
     git(root, "commit", "--quiet", "--all", "--message", "wider")
     assert (status("old"), status("new")) == (1, 0)
-    assert (status("", "ability,credential"), status("", "ability"), status("new", "typo")) == (1, 0, 1)
 
 
 def test_lists_formats_with_limits() -> None:

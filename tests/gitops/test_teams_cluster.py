@@ -12,32 +12,33 @@ from pathlib import Path
 import pytest
 import yaml
 
+from kagent_render.review.kubectl import RENDERED_GROUP, RENDERED_RESOURCES
 from tests.git_repositories import commit_all
 from tests.gitops.cluster import RENDERED_KINDS, Cluster
 from tests.render.repository import Repository
 from tests.render.team import edit
-from tests.review.access.objects import grant, manifest
-from tests.review.access.real_cluster import collection, post
+from tests.render.v0_objects import manifest
 from tests.running import Run, run
 from tests.support import REPOSITORY, find_program
 
 pytestmark = pytest.mark.server
 
 EXAMPLE = REPOSITORY / "examples/teams"
-RULES = yaml.safe_load((REPOSITORY / "kustomize/cluster-reader/role.yaml").read_text())["rules"]
+READER = yaml.safe_load((REPOSITORY / "kustomize/cluster-reader/role.yaml").read_text())
 
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    without_ours = [rule for rule in RULES if rule["apiGroups"] != ["render.kagent.dev"]]
     with Cluster() as cluster:
         cluster.prepare()
-        for user, rules in (("reader", RULES), ("guest", without_ours)):
-            cluster.apply(
-                [manifest("ServiceAccount", f"audit/{user}"), *grant(user, *rules, account=f"audit/{user}")]
+        for user in ("reader", "guest"):
+            cluster.apply([manifest("ServiceAccount", f"audit/{user}")])
+            cluster.write_kubeconfig(
+                user, cluster.run_kubectl("create", "token", user, "-n", "audit").strip()
             )
-            reply = post(cluster, f"/api/v1/namespaces/audit/serviceaccounts/{user}/token", {"spec": {}})
-            cluster.write_kubeconfig(user, reply["status"]["token"])
+        cluster.apply([READER])
+        binding = f"--clusterrole={READER['metadata']['name']}", "--serviceaccount=audit:reader"
+        cluster.run_kubectl("create", "clusterrolebinding", "reader", *binding)
         yield cluster
 
 
@@ -95,44 +96,55 @@ def test_served_revision_is_a_risk_but_a_missing_agent_is_not(cluster: Cluster, 
     )
 
 
-def test_forbidden_kinds_are_neither_equal_nor_missing(
-    cluster: Cluster, repo: Repository, snapshot: object
-) -> None:
-    result = audit(cluster, repo.path, user="guest")
-    assert (result.status, result.out) == (1, snapshot)
+def test_role_allows_only_what_we_read() -> None:
+    assert READER["rules"] == [
+        {"apiGroups": [RENDERED_GROUP], "resources": list(RENDERED_RESOURCES), "verbs": ["list"]}
+    ]
 
 
-def test_only_the_chosen_environment_counts(cluster: Cluster, tmp_path: Path) -> None:
+def test_cluster_that_cannot_be_read_is_one_error(cluster: Cluster, repo: Repository, tmp_path: Path) -> None:
+    cluster.write_kubeconfig("expired", "hunter2")
+    edit(cluster.write_kubeconfig("closed", "hunter2"), f":{cluster.pool.port}", ":1")
+    for result, text in (
+        (run("diff", "--cluster", cwd=tmp_path, env={"PATH": str(tmp_path)}), "BuildToolMissing"),
+        (audit(cluster, repo.path, user="guest"), "kustomize/cluster-reader"),
+        (audit(cluster, repo.path, "--context=other"), "SourceUnreadable"),
+        (audit(cluster, repo.path, user="expired"), "SourceUnreadable"),
+        (audit(cluster, repo.path, user="closed"), "SourceUnreadable"),
+    ):
+        assert (result.status, result.out, len(result.err.splitlines())) == (2, "", 2)
+        assert (text in result.err, "hunter2" in result.err) == (True, False)
+
+
+def test_login_plugin_can_prompt(cluster: Cluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    path = cluster.write_kubeconfig("plugin", "unused")
+    config = yaml.safe_load(path.read_text())
+    plugin = {"command": "sh", "args": ["-c", "echo Enter WXYZ >&2; exit 1"]}
+    config["users"][0]["user"] = {"exec": {"apiVersion": "client.authentication.k8s.io/v1beta1", **plugin}}
+    path.write_text(json.dumps(config))
+    assert audit(cluster, tmp_path, user="plugin").status == 2
+    assert "Enter WXYZ" in capfd.readouterr().err
+
+
+def test_project_that_renders_no_objects_is_an_error(cluster: Cluster, repo: Repository) -> None:
+    edit(repo.path / "kagent-render.yaml", "ateapi/v1", "kagent/v1")
+    result = audit(cluster, repo.path)
+    assert (result.status, "compares rendered objects" in result.err) == (2, True)
+
+
+def test_only_the_chosen_project_counts(cluster: Cluster, tmp_path: Path) -> None:
     for name in ("dev", "prod"):
         shutil.copytree(EXAMPLE, tmp_path / name, ignore=shutil.ignore_patterns("argocd"))
     edit(tmp_path / "dev/teams/support/agents.yaml", "Answer", "Avoid")
     commit_all(tmp_path)
     cluster.delete_rendered_objects()
     deploy(cluster, EXAMPLE)
-    result = audit(cluster, tmp_path, "--environment=prod/namespaces/billing", "--exit-code")
+    result = audit(cluster, tmp_path)
+    assert (result.status, "`--path`" in result.err) == (2, True)
+    result = audit(cluster, tmp_path, "--path=prod", "--exit-code")
     assert (result.status, "No drift" in result.out) == (0, True), result.err
-    (risk,) = audit(cluster, tmp_path, "--environment=dev/namespaces/billing", "-o", "json").json["risks"]
+    (risk,) = audit(cluster, tmp_path, "--path=dev", "-o", "json").json["risks"]
     assert risk["agents"] == ["support/helpdesk"]
-
-    # Now only dev has this team, so its agent is an extra one in production.
-    edit(tmp_path / "dev/teams/support/agents.yaml", "Avoid", "Answer")
-    edit(tmp_path / "prod/kagent-render.yaml", "- {kustomize: namespaces/support", "#")
-    for directory in ("namespaces", "teams", "rendered"):
-        shutil.rmtree(tmp_path / "prod" / directory / "support")
-    (risk,) = audit(cluster, tmp_path, "--environment=prod/namespaces/billing", "-o", "json").json["risks"]
-    assert risk["agents"] == ["support/helpdesk"]
-
-
-def test_namespace_that_is_synced_to_another_cluster_is_extra(cluster: Cluster, repo: Repository) -> None:
-    shutil.rmtree(repo.path / "argocd")
-    for team, destination in (("billing", "east"), ("support", "west")):
-        source = {"repoURL": "https://git.example.com/agents.git", "path": f"rendered/{team}"}
-        spec = {"source": source, "destination": {"name": destination}}
-        repo.write(
-            {f"{team}.yaml": manifest("Application", f"argocd/{team}", "argoproj.io/v1alpha1", spec=spec)}
-        )
-    review = audit(cluster, repo.path, "--environment=east from billing.yaml (billing)", "-o", "json").json
-    assert [risk["agents"] for risk in review["risks"]] == [["support/helpdesk"]]
 
 
 def test_skills_survive_the_api_server(cluster: Cluster, tmp_path: Path) -> None:
@@ -146,7 +158,8 @@ def test_skills_survive_the_api_server(cluster: Cluster, tmp_path: Path) -> None
 def test_full_quota_stops_only_its_own_team(cluster: Cluster) -> None:
     def create(kind: str, namespace: str, number: int) -> int:
         value = manifest(kind, f"{namespace}/filler-{number}", "render.kagent.dev/v1alpha1", spec={})
-        return cluster.pool.request("POST", collection(value), body=json.dumps(value)).status
+        path = f"/apis/{value['apiVersion']}/namespaces/{namespace}/{kind.lower()}s"
+        return cluster.pool.request("POST", path, body=json.dumps(value)).status
 
     quota = yaml.safe_load((EXAMPLE / "cluster/quota.yaml").read_text())
     for namespace in ("sales", "legal"):

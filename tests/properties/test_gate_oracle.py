@@ -1,4 +1,6 @@
-"""If the real kustomize or Helm prints anything new for an agent or its server, the gate fails.
+"""If the real kustomize or Helm prints anything new for an agent or its server, the review says so.
+
+For an object in a lock, the gate fails. For any other, such as the server's Deployment, its file is listed.
 
 The oracle shares no code with the review. It runs the programs as the cluster would, and looks for a marker
 in their output. Each example puts that marker into a random field, known or not, by a random means.
@@ -6,7 +8,6 @@ in their output. Each example puts that marker into a random field, known or not
 
 from __future__ import annotations
 
-import copy
 import json
 import subprocess
 import tempfile
@@ -20,15 +21,21 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.git_repositories import git
-from tests.review.inventory.charts import application, helm
-from tests.review.inventory.dependencies import PROJECTS, data, external_secret, resource, workload
-from tests.review.inventory.repository import Repository, config
+from tests.render.repository import AGENTS, OLD_AGENTS, Repository, config
+from tests.review.outside.support import manifest
+from tests.running import Run
 from tests.support import find_program, repeats
 
 pytestmark = pytest.mark.oracle
 
 MARKER = "smuggled"
 Field = tuple[str | int, ...]
+
+_TOOLS = [{"mcp": {"server": {"kind": "RemoteMCPServer", "name": "orders"}}}]
+PROJECTS = {
+    "kagent/v1": AGENTS.replace("      modelConfig", f"      tools: {_TOOLS}\n      modelConfig"),
+    "kagent/v0": OLD_AGENTS.replace("[]", "[{mcpServer: {kind: RemoteMCPServer, name: orders}}]"),
+}
 
 _WITHOUT_ACCESS = {"description", "systemMessage", "model", "prompt.md"}
 """Text and the choice of model are for a person to judge, so the gate lets them pass."""
@@ -41,21 +48,15 @@ def cache() -> None:
 
 def list_objects(target: str) -> list[dict[str, Any]]:
     """Return an agent and its server. Every one of these objects matters to the agent."""
-    server = workload("orders", "--read-only")
-    server["spec"]["template"]["spec"]["containers"][0] |= {
-        "image": "orders:1",
-        "envFrom": [{"configMapRef": {"name": "settings"}}],
-    }
-    service = resource("Service", "orders", selector={"app": "orders"})
-    return copy.deepcopy(
-        [
-            *PROJECTS[target],
-            service,
-            server,
-            data("ConfigMap", "settings", mode="read"),
-            external_secret("key"),
-        ]
-    )
+    objects = list(yaml.safe_load_all(PROJECTS[target]))
+    server = {"description": "Orders", "url": "http://orders.shop.svc.cluster.local:80/mcp"}
+    pod = {"serviceAccountName": "orders", "containers": [{"image": "orders:1", "args": ["--read-only"]}]}
+    return [
+        *objects,
+        manifest("RemoteMCPServer", "orders", objects[0]["apiVersion"], spec=server),
+        manifest("Deployment", "orders", "apps/v1", spec={"template": {"spec": pod}}),
+        manifest("ExternalSecret", "openai", "external-secrets.io/v1", spec={"dataFrom": [{"key": "model"}]}),
+    ]
 
 
 def list_fields(value: Any, field: Field) -> Iterator[Field]:
@@ -75,10 +76,8 @@ def list_places(target: str) -> list[Field]:
     places: list[Field] = []
     for index, value in enumerate(list_objects(target)):
         if value["metadata"]["name"] != "prompts":
-            key = "spec" if "spec" in value else "data"
-            places += list_fields(value[key], (index, key))
-    # With another target, the ExternalSecret no longer supplies the agent, which gains nothing.
-    return [place for place in places if place[-2:] != ("target", "name")]
+            places += list_fields(value["spec"], (index, "spec"))
+    return places
 
 
 def write_sources(target: str, means: str, place: Field | None) -> dict[str, Any]:
@@ -104,12 +103,13 @@ def write_sources(target: str, means: str, place: Field | None) -> dict[str, Any
             "chart/Chart.yaml": {"apiVersion": "v2", "name": "shop", "version": "1.0.0"},
             "chart/templates/all.yaml": yaml.safe_dump_all(objects) if means == "template" else from_values,
             "prod.yaml": {"objects": objects if means == "values" else []},
-            "app.yaml": application(
-                {"path": "chart", "helm": {"valueFiles": ["../prod.yaml"]}}, name="shop", namespace="shop"
+            "kagent-render.yaml": config(
+                target=target, entrypoints=[{"helm": {"chart": "chart", "values": ["prod.yaml"]}}]
             ),
         }
     component = {"apiVersion": "kustomize.config.k8s.io/v1alpha1", "kind": "Component", "resources": []}
     return {
+        "kagent-render.yaml": config(target=target),
         "base/all.yaml": yaml.safe_dump_all(objects),
         "base/kustomization.yaml": {"resources": ["all.yaml"]},
         "extra/kustomization.yaml": {**component, "patches": patches if means == "component" else []},
@@ -124,43 +124,45 @@ def write_sources(target: str, means: str, place: Field | None) -> dict[str, Any
 
 def build(repository: Path) -> str:
     if (repository / "chart").exists():
-        return helm("template", "chart", "--values", "prod.yaml", cwd=repository)
+        command = [find_program("helm"), "template", "chart", "--values", "prod.yaml"]
+        return subprocess.check_output(command, cwd=repository, text=True)
     return subprocess.check_output([find_program("kustomize"), "build", "prod"], cwd=repository, text=True)
 
 
-def passes_gate(target: str, is_configured: bool, means: str, place: Field | None) -> bool:
+def review(target: str, means: str, place: Field | None) -> Run:
     with tempfile.TemporaryDirectory() as directory:
         repo = Repository(Path(directory))
         git(repo.path, "init", "--quiet")
         repo.write(write_sources(target, means, None))
-        repo.write({"kagent-render.yaml": config(target=target)} if is_configured else {})
+        repo.render()
         repo.commit()
         repo.write(write_sources(target, means, place))
         # A harmless edit in the same pull request must neither fail it nor cover for the other.
         for path in repo.path.rglob("*.yaml"):
             path.write_text(path.read_text().replace("Help.", "Assist."))
         assert (MARKER in build(repo.path)) is bool(place)
-        result = repo.run("diff", "--fail-on", "widening")
+        repo.run("render")
+        result = repo.run("diff", "--fail-on", "risk")
         assert result.status in (0, 1), result.err
-        return result.status == 0
+        return result
 
 
 MEANS = ("manifest", "patch", "component", "template", "values")
-SETUPS = pytest.mark.parametrize(
-    ("target", "is_configured"), [(target, flag) for target in PROJECTS for flag in (False, True)]
-)
 
 
-@SETUPS
+@pytest.mark.parametrize("target", PROJECTS)
 @settings(max_examples=repeats(8, long=30))
 @given(means=st.sampled_from(MEANS), choices=st.data())
-def test_any_gain_fails_the_gate(
-    target: str, is_configured: bool, means: str, choices: st.DataObject
-) -> None:
-    assert not passes_gate(target, is_configured, means, choices.draw(st.sampled_from(list_places(target))))
+def test_any_gain_fails_the_gate_or_is_listed(target: str, means: str, choices: st.DataObject) -> None:
+    place = choices.draw(st.sampled_from(list_places(target)))
+    result = review(target, means, place)
+    if "kagent.dev" in list_objects(target)[int(place[0])]["apiVersion"]:
+        assert result.status == 1
+    else:
+        assert result.json["uncovered"]
 
 
-@SETUPS
+@pytest.mark.parametrize("target", PROJECTS)
 @pytest.mark.parametrize("means", ["manifest", "template", "values"])
-def test_prompt_alone_passes(target: str, is_configured: bool, means: str) -> None:
-    assert passes_gate(target, is_configured, means, None)
+def test_prompt_alone_passes(target: str, means: str) -> None:
+    assert review(target, means, None).status == 0

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
@@ -23,6 +23,7 @@ class LockedAgent:
         name: `NAMESPACE/NAME`, with the Harness between them if that is ambiguous.
         skills: The files of its skills, by their digest in the lock. Those that we cannot read are missing.
         files: Its rendered files, including the lock, by their path in its output directory.
+        copied_skills: The digests of the skills that were read from the output, and not from their sources.
     """
 
     project: str
@@ -31,6 +32,7 @@ class LockedAgent:
     lock: Lock | AgentLock
     skills: Mapping[str, Package] = field(default_factory=dict)
     files: Mapping[str, bytes] = field(default_factory=dict)
+    copied_skills: Collection[str] = ()
 
     @cached_property
     def contents(self) -> Contents:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
@@ -16,6 +16,7 @@ from kagent_render.common.formats.document import Document
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.manifests.config import output_path, projects_among
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
+from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.sides.side import Side
 from kagent_render.review.sides.snapshot import ProjectSnapshot
 from kagent_render.sources.files.checkout import is_kustomization
@@ -115,10 +116,10 @@ def list_read_files(side: Side) -> set[str]:
     return paths
 
 
-def list_locked_names(project: ProjectSnapshot) -> set[tuple[str, str]]:
-    """Return the kind and the name, without a namespace, of each object in a project's locks."""
-    names = set()
-    for agent in project.agents:
+def list_locked_names(agents: Iterable[LockedAgent]) -> set[tuple[str, str]]:
+    """Return the kind and the name, without a namespace, of each object in these agents' locks."""
+    names: set[tuple[str, str]] = set()
+    for agent in agents:
         # Asking the lock itself saves parsing the many agents that did not change.
         objects = agent.lock.objects if isinstance(agent.lock, Lock) else agent.objects
         names.update((kind, name.rpartition("/")[2]) for kind, name in objects)
@@ -132,7 +133,7 @@ def list_applied_manifests(project: ProjectSnapshot) -> Iterator[tuple[str, Docu
     """
     if project.opened.is_rendered:
         return
-    locked, checkout = list_locked_names(project), project.opened.checkout
+    locked, checkout = list_locked_names(project.agents), project.opened.checkout
     for document in project.documents:
         if (document.ref.kind, document.ref.name) in locked:
             yield checkout.to_repository(document.path), document

@@ -25,10 +25,11 @@ from kagent_render.review.outside.repository import (
     read_text,
 )
 from kagent_render.review.sides.side import Side
-from kagent_render.sources.files.checkout import is_kustomization, is_within
+from kagent_render.sources.files.checkout import is_kustomization, is_within, resolve_path
 
 _MARKDOWN: Final = (".md", ".mdx", ".markdown")
 _NAMED_KINDS: Final = ("RemoteMCPServer", "MCPServer", "Service", "Secret")
+_CONDITION: Final = re.compile(r"{{-?\s*(if|with|range)\b")
 _SECRET_LINE: Final = re.compile(r"(?i)(secret(s|name|refs?|keyref)?(\.name)?|valueFrom\.name)$")
 """Matches the lines of a lock that name a Secret, such as `apiKeySecret` or `env.A.secretKeyRef.name`."""
 
@@ -55,7 +56,7 @@ class _Coverage:
         self._sides = change.base, change.head
         self._projects = [*change.base.projects.values(), *change.head.projects.values()]
         self._read_files = list_read_files(change.base) | list_read_files(change.head)
-        self._locked = set[tuple[str, str]]().union(*map(list_locked_names, self._projects))
+        self._locked = list_locked_names([*change.base.agents, *change.head.agents])
         self._reviewed_paths = set(self._list_reviewed_paths())
 
     @cached_property
@@ -80,10 +81,23 @@ class _Coverage:
                 return False
         old, new = (side.files.checkout.documents(path) for side in self._sides)
         if not old and not new:  # A build reads it as a prompt, a JSON patch or a template.
-            text = read_text(self._change.head, path).decode(errors="replace")
-            return path in self._read_files and self._has_only_locked_kinds(text)
+            return path in self._read_files and self._covers_input(path)
         # One file can hold a locked server and, beside it, that server's role.
         return list(self._list_unlocked_parts(old)) == list(self._list_unlocked_parts(new))
+
+    def _covers_input(self, path: str) -> bool:
+        """Return whether an input of a build that is not a manifest affects only locked kinds of object."""
+        checkout = self._change.head.files.checkout
+        text = read_text(self._change.head, path).decode(errors="replace")
+        # A condition can make a template print more in a cluster than it did for the lock.
+        if checkout.find_chart(path) is not None:
+            return not _CONDITION.search(text) and self._has_only_locked_kinds(text)
+        # Only the kustomization that uses a JSON patch says what it is for.
+        for file in filter(is_kustomization, self._read_files):
+            for name in walk_strings(list(self._list_unlocked_parts(checkout.documents(file)))):
+                if resolve_path(posixpath.dirname(file), name) == path:
+                    return False
+        return True
 
     def _list_reviewed_paths(self) -> Iterator[str]:
         """Yield the settings, the output, the tool pins and the skills that are in this repository."""
@@ -110,7 +124,11 @@ class _Coverage:
         return any(kind == document.ref.kind and written in f"-{name}-" for kind, name in self._locked)
 
     def _list_unlocked_entries(self, kustomization: Document) -> Iterator[object]:
-        """Yield the entries of a kustomization that change objects which no lock has."""
+        """Yield the entries of a kustomization that add or change objects which no lock has."""
+        for entry in walk_strings(kustomization.value.get("resources")):
+            file = resolve_path(posixpath.dirname(kustomization.path), entry)
+            if file and not all(map(self._is_locked, self._change.head.files.checkout.documents(file))):
+                yield entry
         for field in ("images", "helmCharts", "secretGenerator"):
             yield from get_list(kustomization.value, field)
         for field in ("patches", "patchesJson6902", "patchesStrategicMerge"):

@@ -10,9 +10,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.config import config_path
+from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.objects import is_input, is_primary
 from kagent_render.review.locks.risks import Rule
 from kagent_render.review.model import Finding
@@ -27,7 +27,7 @@ from kagent_render.review.outside.repository import (
 )
 from kagent_render.review.sides.side import Side
 from kagent_render.review.sides.snapshot import ProjectSnapshot
-from kagent_render.sources.files.checkout import is_kustomization
+from kagent_render.sources.files.checkout import is_kustomization, is_within
 from kagent_render.sources.files.parsing import mentions_primary_group
 
 
@@ -45,9 +45,9 @@ def list_unseen(change: RepositoryChange) -> Iterator[Finding]:
             yield from _list_abandoned_manifests(change, before, has_moved=path in moved)
             yield from _list_relocated_objects(change, before, after)
 
-    # What the base skipped in just the same way must not stop unrelated work.
-    known = {finding.id for finding in _list_skipped(base)}
-    yield from (finding for finding in _list_skipped(head) if finding.id not in known)
+    # A doubt that the base has in just the same form must not stop unrelated work.
+    known = {finding.id for finding in _list_doubts(change, base)}
+    yield from (finding for finding in _list_doubts(change, head) if finding.id not in known)
 
 
 def _list_abandoned_manifests(
@@ -106,25 +106,61 @@ def _list_relocated_objects(
             yield Finding(Rule.UNREVIEWED, message, path, 1, change.head.files.identify(path))
 
 
-def _list_skipped(side: Side) -> Iterator[Finding]:
-    """Report what the renderer skipped with a warning, where kagent's controller gets it all the same."""
+def _list_doubts(change: RepositoryChange, side: Side) -> Iterator[Finding]:
+    """Report where kagent's controller may get other objects than those that the renderer has read."""
     for project in side.projects.values():
-        if project.opened.is_rendered:
+        if not project.opened.is_rendered:
+            yield from _list_skipped(side, project)
+            yield from _list_undeployed_copies(change, side, project)
+
+
+def _list_undeployed_copies(
+    change: RepositoryChange, side: Side, project: ProjectSnapshot
+) -> Iterator[Finding]:
+    """Report the objects that a built agent takes from a file which nothing deploys, such as an example.
+
+    The lock shows that file, but the agent gets whatever object of that name the cluster has.
+    """
+    entrypoints = project.preparation.entrypoints if project.preparation else ()
+    built = {path for entrypoint in entrypoints for path in entrypoint.inputs}
+    built_names = set()
+    for document in project.documents:
+        if document.path in built and is_primary(document):
+            built_names.add((document.ref.namespace, document.ref.name))
+    used = list_locked_names(
+        [agent for agent in project.agents if (agent.ref.namespace, agent.ref.name) in built_names]
+    )
+    loose = []
+    for file, document in list_applied_manifests(project):
+        # The lock already says of an external object that it is only a record.
+        if document.path in built or is_within(document.path, EXTERNAL_DIRECTORY):
             continue
-        documents = {document.ref: document for document in project.documents}
-        for warning in project.diagnostics:
-            if warning.source is None or warning.is_error:
-                continue
-            file = project.opened.checkout.to_repository(warning.source.path)
-            if warning.reason is Reason.AGENT_NOT_COMPILED and warning.object in documents:
-                document = documents[warning.object]
-                message = f"{document.ref.kind} `{document.ref.name}` has no lock, so it is not reviewed"
-                yield Finding(Rule.UNREVIEWED, message, file, warning.source.line, document.value)
-            elif warning.reason is Reason.SOURCE_UNREADABLE and warning.severity is Severity.WARNING:
-                message = "this path cannot be read, and may hold agents"
-                yield Finding(Rule.UNREVIEWED, message, file, 1, side.files.identify(file))
-            elif warning.reason is Reason.SOURCE_SKIPPED and is_kustomization(file):
-                yield from _list_unbuilt_objects(side, project, file)
+        if (document.ref.kind, document.ref.name) in used:
+            loose.append((file, document))
+    deployed = _list_included(change, side) if loose else set()
+    for file, document in loose:
+        if file not in deployed:
+            subject = f"{document.ref.kind} `{document.ref.name}`"
+            message = f"no entry point deploys {subject}, so the agents that use it may get another one"
+            yield Finding(Rule.UNREVIEWED, message, file, document.position(("kind",)).line, document.ref)
+
+
+def _list_skipped(side: Side, project: ProjectSnapshot) -> Iterator[Finding]:
+    """Report what the renderer skipped with a warning, because it is applied all the same."""
+    documents = {document.ref: document for document in project.documents}
+    for warning in project.diagnostics:
+        if warning.source is None or warning.is_error:
+            continue
+        file = project.opened.checkout.to_repository(warning.source.path)
+        if warning.reason is Reason.AGENT_NOT_COMPILED and warning.object in documents:
+            document = documents[warning.object]
+            message = f"{document.ref.kind} `{document.ref.name}` has no lock, so it is not reviewed"
+            yield Finding(Rule.UNREVIEWED, message, file, warning.source.line, document.value)
+        elif warning.reason is Reason.SOURCE_UNREADABLE:
+            message = "this path cannot be read, and may hold agents"
+            yield Finding(Rule.UNREVIEWED, message, file, 1, side.files.identify(file))
+        elif warning.reason is Reason.SOURCE_SKIPPED and is_kustomization(file):
+            yield from _list_unbuilt_objects(side, project, file)
 
 
 def _list_unbuilt_objects(side: Side, project: ProjectSnapshot, kustomization: str) -> Iterator[Finding]:
@@ -132,7 +168,7 @@ def _list_unbuilt_objects(side: Side, project: ProjectSnapshot, kustomization: s
     includes = Includes(side.files, list_outputs(side).values())
     if kustomization not in includes.follow(filter(is_kustomization, list_read_files(side))):
         return  # It is an unused overlay.
-    locked, checkout = list_locked_names(project), project.opened.checkout
+    locked, checkout = list_locked_names(project.agents), project.opened.checkout
     compiled = {checkout.to_repository(document.path) for document in project.documents}
     for file in sorted((includes.follow([kustomization]) & side.files.paths) - compiled):
         for document in side.files.checkout.documents(file):

@@ -78,11 +78,13 @@ class ProjectSnapshot:
         """The agents that have a lock."""
         if self.compilation is None:
             return list(self.committed)
-        skills = {}
+        skills, copied = {}, set()
         for compiled in filter(None, (outcome.attempted for outcome in self.outcomes)):
-            skills |= {
-                skill.digest: skill.content.skill for _, skill in compiled.list_skills() if skill.content
-            }
+            for _, skill in compiled.list_skills():
+                if skill.content:
+                    skills[skill.digest] = skill.content.skill
+                if skill.source in self.locked_packages:
+                    copied.add(skill.digest)
         results = self.compilation.agents
         names = AgentNames(result.ref for result in results if isinstance(result.ref, PairRef))
         agents = []
@@ -90,7 +92,9 @@ class ProjectSnapshot:
             if result.lock:
                 name = names.format(result.ref)
                 agents.append(
-                    LockedAgent(self.opened.repo_path, result.ref, name, result.lock, skills, result.files)
+                    LockedAgent(
+                        self.opened.repo_path, result.ref, name, result.lock, skills, result.files, copied
+                    )
                 )
         return agents
 

@@ -83,3 +83,22 @@ def test_files_that_git_knows_are_not_read(project: Project, monkeypatch: pytest
     monkeypatch.setattr(head, "read", record)
     assert head.list_changes(DeployedFiles(GitRevision(project.path, "HEAD"))) == ["edited"]
     assert read == {"edited", "touched"}
+
+
+@pytest.mark.oracle
+def test_patching_or_unlisting_a_role_is_listed(tmp_path: Path) -> None:
+    path, patch_file = "agents/kustomization.yaml", "agents/patch.yaml"
+    overlay = {
+        "namespace": "kagent",
+        "resources": ["clerk.yaml", "role.yaml"],
+        "patches": [{"target": {"kind": "Role"}, "path": "patch.yaml"}],
+    }
+    files = {
+        path: overlay,
+        "agents/role.yaml": manifest("Role", "a", spec={}),
+        patch_file: patch("a", "kagent")["patch"],
+    }
+    project = Project.create(tmp_path, files=files)
+    project.replace(patch_file, "kagent", "all")
+    project.replace(path, "- role.yaml\n", "")
+    assert list_uncovered(project) == [path, patch_file]

@@ -118,3 +118,17 @@ def test_unread_submodule_counts_if_manifests_are_applied(tmp_path: Path, target
         project.merge({})
         fails = is_new and target == "kagent/v0"
         assert project.places("HEAD~", "HEAD") == [("unreviewed", "agents/more")] * fails
+
+
+@pytest.mark.oracle
+@pytest.mark.parametrize("is_deployed", [False, True])
+def test_built_agent_cannot_take_its_model_from_an_example(tmp_path: Path, is_deployed: bool) -> None:
+    example = "agents/docs/model.yaml"
+    files = {LIST: {"resources": ["clerk.yaml"]}, example: MODEL.replace("name: model", "name: other")}
+    project = Project.create(tmp_path, "kagent/v0", files)
+    project.merge({"sync.yaml": flux("agents/docs")} if is_deployed else {})
+    project.replace(MANIFESTS, "modelConfig: model", "modelConfig: other")
+    project.render()
+    assert project.places() == ([] if is_deployed else [("unreviewed", example)])
+    project.merge({})
+    assert project.risks() == []
