@@ -25,9 +25,10 @@ from kagent_render.manifests.objects import is_foreign_agent, is_primary
 from kagent_render.manifests.v0 import OLD_GROUP, as_v1alpha2
 from kagent_render.sources.builds.built import with_default_namespace
 from kagent_render.sources.discovery import Sources
-from kagent_render.sources.files.checkout import Checkout
+from kagent_render.sources.files.checkout import Checkout, is_kustomization, is_within
 from kagent_render.sources.files.parsing import mentions_compiled_version
 
+_SAMPLE_SUFFIXES: Final = (".example", ".sample", ".template", ".tmpl", ".dist")
 _BLANK: Final = re.compile(
     rb"""
       \{\{ | \{% | <% | %\{ | \$[{(A-Z]     # a template language or a shell variable
@@ -46,10 +47,11 @@ def find_templates(checkout: Checkout, sources: Sources) -> list[str]:
         if error.is_error and error.source and _is_at_blank(checkout, error):
             templates.add(error.source.path)
 
+    skeletons = [entry for entry in sources.entrypoints if _is_skeleton(checkout, entry, templates)]
     built: set[str] = set()
     for entry in sources.entrypoints:
-        if kustomization := _find_skeleton(checkout, entry, templates):
-            templates.add(kustomization)
+        if entry in skeletons:
+            templates.update(_list_own_files(checkout, entry))
         else:
             built |= entry.inputs
     return sorted(path for path in templates - built if not path.startswith("../"))
@@ -83,12 +85,27 @@ def _is_at_blank(checkout: Checkout, error: Diagnostic) -> bool:
     return any(_BLANK.search(line.partition(b" #")[0]) for line in lines[first:last])
 
 
-def _find_skeleton(checkout: Checkout, entry: EntryPoint, templates: set[str]) -> str | None:
-    """Return the file of a kustomization that nothing deploys, if all its kagent manifests are templates."""
-    if entry.kind != "kustomize" or templates.isdisjoint(entry.inputs):
-        return None
-    for path in entry.inputs - templates:
-        if mentions_compiled_version(checkout.peek(checkout.to_repository(path))):
-            return None
-    file = checkout.find_kustomization(checkout.to_repository(entry.path))
-    return checkout.to_project(file) if file else None
+def _is_skeleton(checkout: Checkout, entry: EntryPoint, templates: set[str]) -> bool:
+    """Return whether a whole kustomization is a template. One that Flux or Argo CD deploys never is."""
+    if entry.kind != "kustomize":
+        return False
+    if not entry.documents:
+        # It cannot be built until someone copies `values.env.example` to `values.env`, and fills that in.
+        for path in map(checkout.to_repository, entry.inputs):
+            if not checkout.exists(path) and any(checkout.exists(path + end) for end in _SAMPLE_SUFFIXES):
+                return True
+    manifests = {path for path in entry.inputs if _is_manifest(checkout, path)}
+    return bool(manifests) and manifests <= templates
+
+
+def _list_own_files(checkout: Checkout, entry: EntryPoint) -> Iterator[str]:
+    """Yield the kustomizations and manifests in an entry point's directory. A base elsewhere may be real."""
+    directory = checkout.to_repository(entry.path)
+    for path in entry.inputs:
+        is_own = is_within(checkout.to_repository(path), directory)
+        if is_own and (is_kustomization(path) or _is_manifest(checkout, path)):
+            yield path
+
+
+def _is_manifest(checkout: Checkout, path: str) -> bool:
+    return mentions_compiled_version(checkout.peek(checkout.to_repository(path)))

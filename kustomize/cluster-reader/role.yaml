@@ -1,4 +1,4 @@
-# What `kagent-render show --cluster` and `diff --cluster` read. See docs/guides/hardening.md.
+# What `kagent-render show --cluster` and `diff --cluster` read.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -12,10 +12,13 @@ from kagent_render.agentplugin.lock import NULL, AgentLock, dump_agent_lock, rea
 from kagent_render.agentplugin.model import HermesManifest, PluginImage
 from kagent_render.agentplugin.output import render_platform_agent
 from kagent_render.compiler.lock.io import LockProblem
+from kagent_render.compiler.lock.model import MISSING_NOTE
 from kagent_render.manifests.config import RenderConfig
 from tests.render.agentplugin.builders import agent_plugin, compiled_agent
 from tests.render.agentplugin.platform import LOCK, check, plugin, render
+from tests.render.repository import Repository
 from tests.render.team import edit
+from tests.render.v0_objects import manifest
 from tests.tokens import fake_token
 
 
@@ -108,3 +111,47 @@ def test_malformed_lock_is_reported_at_its_field(platform: Path, old: str, new: 
     problem = read_agent_lock((platform / LOCK).read_bytes(), LOCK)
     assert isinstance(problem, LockProblem)
     assert problem.diagnostic.field == field
+
+
+@pytest.fixture
+def paging(platform: Path) -> Repository:
+    """Return a project with a plugin that reads the key `url` of the ConfigMap `pager`."""
+    variable = {"name": "URL", "valueFrom": {"configMapKeyRef": {"name": "pager", "key": "url"}}}
+    (platform / "more.yaml").write_text(plugin("more", env=[variable]))
+    return Repository(platform)
+
+
+def write_pager(repo: Repository, file: str = "pager.yaml", **data: str) -> None:
+    repo.write({file: manifest("ConfigMap", "ops/pager", data=data)})
+
+
+def read_config_maps(repo: Repository) -> Any:
+    repo.render()
+    return yaml.safe_load((repo.path / LOCK).read_text())["spec"]["configMaps"]
+
+
+def test_lock_has_the_keys_that_are_read_from_config_maps(paging: Repository) -> None:
+    assert read_config_maps(paging) == {"pager": {"external": True, "note": MISSING_NOTE}}
+    write_pager(paging, url="https://a.example", team="ops")
+    assert read_config_maps(paging) == {"pager": {"data.url": "https://a.example"}}
+    write_pager(paging, url="https://b.example", team="ops")
+    (error,) = paging.run("check").errors
+    assert (error["reason"], error["source"]["path"], error["field"]) == (
+        "LockStale",
+        "pager.yaml",
+        "data.url",
+    )
+    volume = "  deployment: {extraVolumes: [{name: a, configMap: {name: pager}}]}\n"
+    edit(paging.path / "agent.yaml", "spec:\n", f"spec:\n{volume}")
+    assert list(read_config_maps(paging)["pager"]) == ["data.team", "data.url"]
+
+
+def test_key_in_a_config_map_does_not_reach_the_lock(paging: Repository) -> None:
+    write_pager(paging, url=fake_token("ghp_", 36))
+    assert paging.findings() == [("CredentialLiteral", "pager.yaml")]
+
+
+def test_config_map_that_is_defined_twice_does_not_pass_for_missing(paging: Repository) -> None:
+    write_pager(paging, url="https://a.example")
+    write_pager(paging, "twin.yaml", url="https://b.example")
+    assert {reason for reason, _ in paging.findings()} == {"DuplicateObject"}

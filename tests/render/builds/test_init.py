@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shutil
+import subprocess
 from typing import Any
 
 import pytest
@@ -10,6 +12,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from tests.render.repository import (
     AGENTS,
+    OLD_AGENTS,
     OVERLAY,
     Repository,
     application,
@@ -125,3 +128,152 @@ def test_target_for_a_chart_that_needs_values(repo: Repository) -> None:
     chart = {"apiVersion": "v2", "name": "agents", "version": "1.0.0"}
     repo.write({"team/chart/Chart.yaml": chart, "team/chart/templates/agents.yaml": template})
     assert init(repo, "team")["target"] == "kagent/v1"
+
+
+MODEL, AGENT = OLD_AGENTS.split("---\n")
+HEAD = "apiVersion: kagent.dev/v1alpha2\nkind: Agent\nspec: {}\nmetadata:\n"
+TEMPLATES = {
+    "jinja.yaml": HEAD + "  name: a\n{% if team %}\n  namespace: a\n{% endif %}\n",
+    "[go]*.yaml": HEAD + "  name: {{ .Name }}\n",
+    "{{name}}/backstage.yaml": HEAD + "  name: ${{ values.name }}\n",
+    "envsubst.yaml": HEAD + "  name: a\n  namespace: ${TEAM}\n",
+    "by-hand.yaml": HEAD + "  name: <your agent>\n",
+    "capitals.yaml": HEAD + "  name: a\n  namespace: TEAM\n",
+    "newer.yaml": AGENTS.replace("name: clerk", "name: __NAME__"),
+}
+
+
+def test_excludes_templates_and_says_so(repo: Repository) -> None:
+    repo.write({"base/agents.yaml": OLD_AGENTS, "g.yaml": AGENT.replace("clerk", "porter"), **TEMPLATES})
+    message = run("init", cwd=repo.path).err
+    assert [name for name in TEMPLATES if f"  {name}\n" not in message] == []
+    assert "target: kagent/v0" in message
+    assert "errors" not in message
+    locks = repo.render()
+    assert "name: clerk" in locks
+    assert "name: porter" in locks
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"new/agent.yaml": TEMPLATES["jinja.yaml"]},
+        {"new/agent.yaml": TEMPLATES["by-hand.yaml"]},
+        {
+            "new/agent.yaml": AGENT,
+            "new/values.env.example": "A=",
+            "new/kustomization.yaml": {
+                "resources": ["agent.yaml", "../base"],
+                "configMapGenerator": [{"name": "values", "envs": ["values.env"]}],
+            },
+        },
+    ],
+)
+def test_excludes_a_whole_skeleton_unless_it_is_deployed(repo: Repository, files: dict[str, Any]) -> None:
+    repo.write({"new/kustomization.yaml": {"resources": ["agent.yaml"]}, **files})
+    assert init(repo)["sources"] == ["!new/agent.yaml", "!new/kustomization.yaml"]
+    assert "name: clerk" in repo.render()
+    repo.write({"kagent-render.yaml": None, "flux.yaml": flux("./new")})
+    assert "sources" not in init(repo)
+
+
+@pytest.mark.parametrize("mistake", ["tools: 3", "tools: a: b"])
+def test_names_a_mistake_instead_of_excluding_the_agent(repo: Repository, mistake: str) -> None:
+    agent = AGENT.replace("Help.", "Be {{ .AgentName }}.\n    stream: true").replace("tools: []", mistake)
+    repo.write({"base/agents.yaml": OLD_AGENTS, "porter.yaml": agent.replace("clerk", "porter")})
+    message = run("init", cwd=repo.path).err
+    ((reason, path),) = repo.findings()
+    assert f"  {path}: {reason}\n" in message
+
+
+def test_refuses_a_directory_that_has_only_templates(repo: Repository) -> None:
+    repo.write({"new/agent.yaml": TEMPLATES["jinja.yaml"]})
+    assert "`agent.yaml`" in refuse(repo, "new")
+
+
+def test_every_environment_renders_beside_a_template_and_a_broken_build(repo: Repository) -> None:
+    for name in ("prod", "test"):
+        repo.write({f"{name}/kustomization.yaml": overlay(patches=[patch("model", name)])})
+    repo.write(
+        {
+            "environments/prod/new.yaml": TEMPLATES["jinja.yaml"],
+            "other/model.yaml": MODEL.replace("name: model", "name: other"),
+            "other/kustomization.yaml": {"resources": ["model.yaml", "https://example.com/base"]},
+        }
+    )
+    assert run("init", cwd=repo.path).status == 0
+    for name in ("prod", "test"):
+        assert f"model: {name}" in repo.render(root=f"environments/{name}")
+
+
+def write_wrapper(repo: Repository, objects: str = OLD_AGENTS, *, is_packaged: bool = True) -> None:
+    """Replace the base with the chart `platform`, which depends on a chart that is named like kagent's."""
+    helm, chart = find_program("helm"), {"apiVersion": "v2", "name": "kagent", "version": "1.0.0"}
+    dependency = {"name": "kagent", "version": "1.0.0", "repository": "oci://example.com/charts"}
+    model = "{{ .Release.Name }}-{{ .Values.size }}"
+    shutil.rmtree(repo.path / "base")
+    repo.write(
+        {
+            "platform/Chart.yaml": chart | {"name": "platform", "dependencies": [dependency]},
+            "platform/values.yaml": {"kagent": {"size": "small"}},
+            "platform/charts/kagent/Chart.yaml": chart,
+            "platform/charts/kagent/README.md": "Install each CustomResourceDefinition first.",
+            "platform/charts/kagent/templates/all.yaml": objects.replace("gpt-5-mini", model),
+        }
+    )
+    if is_packaged:
+        subprocess.run([helm, "package", "kagent"], cwd=repo.path / "platform/charts", check=True)
+        shutil.rmtree(repo.path / "platform/charts/kagent")
+
+
+@pytest.mark.parametrize("is_packaged", [True, False])
+def test_finds_kagents_chart_in_a_wrapper(repo: Repository, is_packaged: bool) -> None:
+    write_wrapper(repo, is_packaged=is_packaged)
+    assert init(repo)["entrypoints"] == [{"helm": {"chart": "platform"}}]
+    assert "model: platform-small" in repo.render("--strict")
+
+
+def test_project_can_be_in_the_wrapper(repo: Repository) -> None:
+    write_wrapper(repo)
+    init(repo, "platform")
+    assert "model: platform-small" in repo.render(root="platform")
+    assert repo.run("check").status == 0
+
+
+def test_unlisted_wrapper_is_reported(repo: Repository) -> None:
+    write_wrapper(repo)
+    repo.write({"kagent-render.yaml": config(target="kagent/v0"), "agents.yaml": OLD_AGENTS})
+    assert repo.findings("warning") == [("AgentNotCompiled", "platform/charts/kagent-1.0.0.tgz")]
+    repo.write({"kagent-render.yaml": config(target="kagent/v0", sources=["!platform"])})
+    assert repo.findings("warning") == []
+
+
+def test_chart_without_agents_decides_the_target(repo: Repository) -> None:
+    write_wrapper(repo, MODEL)
+    assert init(repo)["target"] == "kagent/v0"
+    repo.render()
+
+
+def test_wrapper_without_its_dependency_is_refused(repo: Repository) -> None:
+    write_wrapper(repo)
+    repo.write({".gitignore": "*.tgz"})
+    assert "platform/Chart.yaml" in refuse(repo, ".")
+
+
+def test_each_release_of_a_chart_keeps_its_name_namespace_and_values(repo: Repository) -> None:
+    write_wrapper(repo)
+    for name in ("prod", "test"):
+        helm = {"releaseName": "ai", "valueFiles": ["values.yaml", f"values-{name}.yaml"]}
+        repo.write({f"apps/{name}.yaml": application("platform", helm=helm)})
+        repo.write({f"platform/values-{name}.yaml": {"kagent": {"size": name}}})
+    assert "warning" not in run("init", cwd=repo.path).err
+    for name in ("prod", "test"):
+        assert f"model: ai-{name}" in repo.render(root=f"environments/{name}")
+        assert (repo.path / f"environments/{name}/rendered/argo").is_dir()
+
+
+def test_inline_values_of_a_wrapper_are_reported(repo: Repository) -> None:
+    write_wrapper(repo)
+    repo.write({"app.yaml": application("platform", helm={"valuesObject": {"kagent": {"size": "large"}}})})
+    assert "BuildUnsupported" in run("init", cwd=repo.path).err
+    assert repo.findings("warning") == [("BuildUnsupported", "app.yaml")]

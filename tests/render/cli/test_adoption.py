@@ -156,7 +156,7 @@ def test_init_writes_no_example_beside_agents_that_it_cannot_build(
     result = run("init", cwd=tmp_path)
     assert (result.status, list(tree(tmp_path))) == (2, [name])
     assert name in result.err
-    assert "kagent-render show" in result.err
+    assert "wrapper chart" in result.err
     assert run("init", "separate", cwd=tmp_path).status == 0
 
 
