@@ -51,14 +51,13 @@ _TOOL_LINE: Final = re.compile(r'(?P<server>[^"\[]+)/(?:\*|(?P<plain>[\w.:-]+)|(
 _SKILL_SOURCE: Final = frozenset({"oci", "git", "s3", "path"})
 _DESTINATION_FIELD: Final = re.compile(r"origin|authentication\.(header|prefix|(secretKeyRef|actorJwt)\.\w+)")
 _V0_SUB_AGENT: Final = ("agent.name", "agent.namespace", "agent.kind")
-_V0_IMPLIED: Final = (
+_V0_SERVER_MARKS: Final = (
     ("type", "McpServer"),
-    ("type", "Agent"),
     ("mcpServer.apiGroup", "kagent.dev"),
     ("mcpServer.apiGroup", ""),
-    ("agent.apiGroup", "kagent.dev"),
 )
-"""The fields of a kagent 0.x binding that only repeat what it is."""
+_V0_AGENT_MARKS: Final = (("type", "Agent"), ("agent.apiGroup", "kagent.dev"))
+"""These fields of a kagent 0.x binding only repeat that it binds a server, or an agent."""
 
 
 def parse_contents(lock: Lock | AgentLock) -> Contents:
@@ -261,9 +260,14 @@ class _AgentParser:
 
     def _parse_binding(self, path: str, definition: LockedObject, item: Entry) -> Binding | None:
         """Parse an entry of `tools`. If we cannot tell what it binds, it becomes one ordinary line."""
-        options = {name: value for name, value in item.items() if (name, value) not in _V0_IMPLIED}
+        server = self._find_server(item)
+        marks = _V0_SERVER_MARKS if server else _V0_AGENT_MARKS
+        options = {name: value for name, value in item.items() if (name, value) not in marks}
         tools: list[Tool] = []
-        if "agent" in item and (child := f"{path}/{item['agent']}".lstrip("/")) in self._lock.agents:
+        if server:
+            target, label = self._objects[_parse_key("servers", server)], server
+            tools = _take_tools(definition, server, options)
+        elif "agent" in item and (child := f"{path}/{item['agent']}".lstrip("/")) in self._lock.agents:
             # The sub-agent is a member with grants of its own, and its isolation decides its sandbox.
             target, label = self._get_definition(child), options.pop("agent")
             definition.add_consumed(f"tools[{label}]", str(target.key))
@@ -273,9 +277,6 @@ class _AgentParser:
             target, label = called, called.key.name
             definition.add_consumed(f"tools[{label}]", target.key.kind)
             options = {name: value for name, value in options.items() if name not in _V0_SUB_AGENT}
-        elif label := self._find_server(item):
-            target = self._objects[_parse_key("servers", label)]
-            tools = _take_tools(definition, label, options)
         else:
             definition.add("tools", item)
             return None
@@ -312,7 +313,7 @@ def _is_judged_elsewhere(name: str, entry: Entry, model: LockedObject | None) ->
     # kagent 0.x can also take a prompt from a Secret, whose text no lock shows.
     if name.startswith("declarative.systemMessageFrom."):
         return entry.get("declarative.systemMessageFrom.type") == "ConfigMap"
-    return name == "runsCode" or (name, entry[name]) == ("note", OWN_IMAGE_NOTE)
+    return name == "runsCode" or (name, entry[name]) in (("note", OWN_IMAGE_NOTE), ("type", "Declarative"))
 
 
 def _take_tools(definition: LockedObject, server: str, fields: dict[str, Any]) -> list[Tool]:

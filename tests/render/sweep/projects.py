@@ -31,6 +31,7 @@ class Outcome:
     diagnostics: list[Any]
     lock: list[str]
     others: list[str]
+    lock_files: list[Path]
 
 
 def make_package(source: ArtifactSource) -> Package:
@@ -149,12 +150,13 @@ def render_together(root: Path, api: str, projects: Sequence[dict[tuple[str, str
 
 
 def _read_outcome(root: Path, namespace: str, diagnostics: list[Any]) -> Outcome:
-    outcome = Outcome([], [], [])
+    outcome = Outcome([], [], [], [])
     for diagnostic in diagnostics:
         if (diagnostic["agent"] or diagnostic["object"] or {}).get("namespace") in (namespace, None):
             outcome.diagnostics.append(diagnostic)
     for file in sorted((root / "rendered" / namespace).rglob("*.yaml")):
         if file.name == "revision.lock.yaml":
+            outcome.lock_files.append(file)
             outcome.lock.extend(file.read_text().splitlines())
         else:
             outcome.others.append(file.read_text())

@@ -85,7 +85,7 @@ def compile_objects(objects: Objects) -> ProjectSnapshot:
     return replace(project)  # The two sides of a review must not share the objects that a snapshot caches.
 
 
-@lru_cache(maxsize=32)
+@lru_cache(maxsize=64)
 def _compile_text(text: str) -> ProjectSnapshot:
     with tempfile.TemporaryDirectory() as directory:
         write_objects(Path(directory), json.loads(text))

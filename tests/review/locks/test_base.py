@@ -1,0 +1,131 @@
+"""The base of a review is its committed locks, even if they are old, unusual or unreadable."""
+
+from __future__ import annotations
+
+import shutil
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kagent_render.compiler.lock.io import dump_lock, read_lock, seal_lock
+from kagent_render.compiler.lock.model import Lock
+from kagent_render.review.locks.gate import Comparison, Neighbours, find_risks
+from tests.git_repositories import commit_all
+from tests.review.locks.projects import SCENARIOS, Objects, compile_objects, patch, write_objects
+from tests.running import run
+
+CLERK = "rendered/shop/runtime/clerk"
+PROMPT = SCENARIOS["default: prompt"]
+
+
+def render(root: Path, objects: Objects) -> None:
+    write_objects(root, objects)
+    done = run("render", "--offline", "--allow-empty", cwd=root)
+    assert done.status == 0, done.err
+
+
+def review(root: Path) -> Any:
+    return run("diff", "--offline", "-o", "json", cwd=root).json
+
+
+def list_messages(root: Path) -> list[str]:
+    return [risk["message"] for risk in review(root)["risks"]]
+
+
+@pytest.mark.parametrize(("project", "is_risky"), [("default", True), ("v1", False)])
+def test_a_late_render_is_reviewed_where_the_output_is_what_runs(
+    tmp_path: Path, project: str, is_risky: bool
+) -> None:
+    scenario = SCENARIOS[f"{project}: removed approval"]
+    render(tmp_path, scenario.base)
+    write_objects(tmp_path, scenario.head)
+    commit_all(tmp_path)
+    render(tmp_path, scenario.head)
+    assert review(tmp_path)["risky"] is is_risky
+
+
+def test_a_prompt_edit_does_not_hide_a_host_that_a_new_release_adds(tmp_path: Path) -> None:
+    objects = SCENARIOS["default: trace collector"].head
+    render(tmp_path, objects)
+    path = tmp_path / CLERK / "revision.lock.yaml"
+    lock = read_lock(path.read_bytes(), "")
+    assert isinstance(lock, Lock)
+    spec = patch(lock.spec, {"sandboxes / reaches https://traces.example.net:443": None})
+    path.write_text(dump_lock(seal_lock(lock.pair, spec)))
+    commit_all(tmp_path)
+    render(tmp_path, patch(objects, PROMPT.edit))
+    assert list_messages(tmp_path) == ["can now reach traces.example.net"]
+
+
+def test_an_agent_whose_files_differ_is_not_unchanged(tmp_path: Path) -> None:
+    render(tmp_path, PROMPT.base)
+    path = tmp_path / CLERK / "actortemplates/_top.yaml"
+    path.write_text(path.read_text().replace("/bin/kagent-runtime", "/bin/earlier-runtime"))
+    commit_all(tmp_path)
+    render(tmp_path, PROMPT.base)
+    result = review(tmp_path)
+    (risk,) = result["risks"]
+    assert (risk["rule"], risk["object"], result["unchanged"]) == ("unreviewed", "Agent shop/clerk", 0)
+    assert "earlier-runtime" in str(risk["patches"])
+
+
+@pytest.mark.parametrize("is_copied", [False, True])
+def test_all_access_is_new_if_the_old_lock_is_unreadable(tmp_path: Path, is_copied: bool) -> None:
+    objects = SCENARIOS["default: new plain agent"].head
+    render(tmp_path, objects)
+    text = (tmp_path / CLERK / "revision.lock.yaml").read_text() if is_copied else "<<<<<<< HEAD\n"
+    (tmp_path / "rendered/shop/runtime/porter/revision.lock.yaml").write_text(text)
+    commit_all(tmp_path)
+    render(tmp_path, objects)
+    assert "the conversations go to api.openai.com" in list_messages(tmp_path)
+
+
+def test_an_agent_that_does_not_compile_is_not_called_removed(tmp_path: Path) -> None:
+    render(tmp_path, PROMPT.base)
+    commit_all(tmp_path)
+    (tmp_path / "ModelConfig-model.yaml").unlink()
+    result = review(tmp_path)
+    assert (result["risky"], result["agents"]) == (True, [])
+
+
+def test_a_project_may_move_but_an_agent_is_new_in_another_project(tmp_path: Path) -> None:
+    without_agent = patch(PROMPT.base, {"Agent/clerk": None})
+    render(tmp_path / "dev", PROMPT.base)
+    render(tmp_path / "production", without_agent)
+    commit_all(tmp_path)
+    (tmp_path / "dev").rename(tmp_path / "staging")
+    assert review(tmp_path)["verdict"] == "No lock changed: 1 agent unchanged"
+    shutil.rmtree(tmp_path / "staging")
+    render(tmp_path / "production", PROMPT.base)
+    assert "can now call list without approval (server till)" in list_messages(tmp_path)
+
+
+@pytest.mark.parametrize(
+    "edit",
+    [
+        {"format": 2},
+        {"newSection": {"mode": "on"}},
+        {"sandboxes / newField": True},
+        {"sandboxes / secrets": [{"env": "KEY", "secret": "root/key"}]},
+        {"sandboxes / reaches https://unexplained.example.com:443": {}},
+        {"sandboxes / reaches https://api.openai.com:443 authorization prefix": "Basic "},
+        {"agents / modelConfig.name": "absent"},
+        {"agents / tools": [{"till/refund": "needs nothing"}]},
+        {"agents / tools": [{"till/list": "allowed", "other/list": "allowed"}]},
+        {"agents / tools": [{"absent/list": "allowed"}]},
+        {"agents / tools": [{"agent": "absent"}]},
+        {"agents / tools": [{}]},
+        {"agents / skills a": {"oci": "x", "trusted": True}, "digests / skills.a": "sha256:1"},
+        {"agent egressPolicyRefs.absent": {}},
+        {"egressPolicies net destinations": [{"origin": "https://a.example.com", "methods": ["PUT"]}]},
+        {"servers till pinned list": "not JSON"},
+        {"servers till mode": "(in-prompt)"},
+    ],
+    ids=str,
+)
+def test_a_line_that_the_gate_does_not_understand_is_a_risk(edit: Objects) -> None:
+    (old,) = compile_objects(PROMPT.base).agents
+    new = replace(old, lock=replace(old.lock, spec=patch(old.lock.spec, edit)))
+    assert list(find_risks(Comparison(old, new, Neighbours([old]))))
