@@ -19,7 +19,7 @@ _AGENT = r"(AgentTemplate|Agent(\.template\.inline|\.declarative|\.byo)?)"
 _HARMLESS = (
     r".*\.description",
     rf"{_AGENT}\.(systemPrompt|systemMessage|(systemPromptFrom|promptTemplate|outputSchema|a2aConfig).*)",
-    r"Agent\.(declarative\.)?(version|iconUrl|documentationUrl|provider\..*|stream)",
+    r"Agent\.(declarative\.)?(version|iconUrl|documentationUrl|provider\..*|stream|systemMessageFrom\.key)",
     r".*\.compaction\.(\w+|summarizer\.promptTemplate)",
     r".*\.(replicas|imagePullPolicy|resources\.(limits|requests|cpu|memory)|\w*[tT]imeout(Seconds)?)",
     r"ModelConfig\.(model|stream|azureOpenAI\.azureDeployment|foundry\.deployment|ollama\.options)",
