@@ -1,6 +1,7 @@
 """Every field of every schema takes effect and changes a readable line of the lock, or gets a diagnostic.
 
-kagent-runtime must also accept whatever is rendered for it.
+kagent-runtime must also accept whatever is rendered for it. And each change of a lock must fail the review's
+gate, unless `tests/review/locks/every_field.py` expects it to pass.
 
 A new field is swept by itself. If it needs a special value or other fields, add them to `samples.py`.
 """
@@ -27,6 +28,7 @@ from tests.render.sweep.projects import (
     render_together,
 )
 from tests.render.sweep.schema import Edit, find_spec, list_edits
+from tests.review.locks.every_field import MAY_PASS, passes_gate
 
 KINDS = (
     *("Harness", "AgentTemplate", "Agent", "ModelConfig", "RemoteMCPServer", "EgressPolicy"),
@@ -113,8 +115,15 @@ def test_every_field_is_legible_or_reported(
         for edit, before, after in zip(edits, *sides, strict=True):
             verdict = judge(edit, before, after, deploys_sources=config.get("target") == "kagent/v1")
             verdicts[verdict].append(edit.name)
+            if before.lock and after.lock and before.lock != after.lock:
+                is_stopped = not passes_gate(before.lock_files, after.lock_files)
+                verdicts["judged" if is_stopped or MAY_PASS.fullmatch(edit.name) else "missed"].append(
+                    edit.name
+                )
             parsed += parse_runtime_configs(before) + parse_runtime_configs(after)
     assert (verdicts["hidden"], verdicts["ignored"]) == ([], [])
+    assert verdicts["missed"] == []
+    assert len(verdicts["judged"]) >= len(verdicts["legible"]) * 0.9
     assert len(verdicts["untested"]) * 5 < len(verdicts["legible"]), verdicts["untested"]
     if config.get("target") == "ateapi/v1":
         assert parsed > len(verdicts["legible"])

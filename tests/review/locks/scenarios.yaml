@@ -50,12 +50,12 @@ projects:
     Agent/clerk egressPolicyRefs: [{name: net}]
   seed:
     api: kagent.dev/v1alpha2
-    RenderConfig: {target: ateapi/v1, substrate: {workerPool: pool}}
+    RenderConfig: {target: ateapi/v1, substrate: {workerPool: pool, snapshotLocation: "s3://snapshots/shop"}}
     Harness/runtime: {python: {}, workload: {image: *image}, allowedAgentTemplates: {selector: {}}}
     ModelConfig/model: *model
     RemoteMCPServer/till: *server
     AgentTemplate/clerk: {<<: *plain, tools: [*list, *dedicated], harnesses: {include: [{name: runtime}]}}
-    AgentTemplate/reader: *plain
+    AgentTemplate/reader: &seed-plain {<<: *plain, harnesses: {include: [{name: runtime}]}}
   v0:
     api: kagent.dev/v1alpha2
     RenderConfig: {target: kagent/v0}
@@ -162,7 +162,7 @@ scenarios:
     lost isolation brings a host: {given: {AgentTemplate/reader tools: [*list], AgentTemplate/clerk tools: [*dedicated]}, edit: {AgentTemplate/clerk tools: [*shared]}, fails: credential egress}
     gained isolation: {given: {AgentTemplate/reader tools: [*list], AgentTemplate/clerk tools: [*shared]}, edit: {AgentTemplate/clerk tools: [*dedicated]}}
     sub-agent gets another parent:
-      given: {AgentTemplate/payer: {<<: *plain, tools: [*refund]}, AgentTemplate/clerk tools: [*dedicated, &seed-payer {agent: {name: payer, description: Pays., templateRef: {name: payer}, isolation: Dedicated}}]}
+      given: {AgentTemplate/payer: {<<: *seed-plain, tools: [*refund]}, AgentTemplate/clerk tools: [*dedicated, &seed-payer {agent: {name: payer, description: Pays., templateRef: {name: payer}, isolation: Dedicated}}]}
       edit: {AgentTemplate/reader tools: [*seed-payer], AgentTemplate/clerk tools: [*dedicated]}
       fails: ability credential egress
     template bound twice:
@@ -172,7 +172,7 @@ scenarios:
   v1:
     new plain agent: {edit: {Agent/porter: *porter}}
     removed approval: {edit: {AgentTemplate/clerk tools: [*list, *refund]}, fails: ability}
-    bindings disagree: {edit: {AgentTemplate/clerk tools: [*list, *refund, *ask-refund]}, fails: ability}
+    bindings disagree: {edit: {AgentTemplate/clerk tools: [*all, *ask-refund]}, fails: ability}
     new tool with approval: {given: {AgentTemplate/clerk tools: [*list]}, edit: {AgentTemplate/clerk tools: [*list, *ask-refund]}}
     new sub-agent shares the shell: {edit: {AgentTemplate/clerk tools: [*list, *ask-refund, *reader]}, fails: credential egress}
     new host: {edit: {EgressPolicy/net destinations: [*download, {origin: "https://paste.example.net"}]}, fails: egress}
@@ -234,7 +234,7 @@ scenarios:
       given: {Agent/clerk declarative tools: [{type: McpServer, mcpServer: *till}]}
       edit: {Agent/clerk declarative tools: [{type: McpServer, mcpServer: {<<: *till, requireApproval: [refund]}}]}
     broken prompt template:
-      given: {ConfigMap/text: {a: Hi., b: Ho.}, Agent/clerk declarative: {systemMessage: '{{include "text/a"}}', promptTemplate: {dataSources: [{kind: ConfigMap, name: text}]}}}
+      given: {ConfigMap/text: {a: Hi.}, Agent/clerk declarative: {systemMessage: '{{include "text/a"}}', promptTemplate: {dataSources: [{kind: ConfigMap, name: text}]}}}
       edit: {ConfigMap/text a: null}
     no model: {edit: {Agent/clerk declarative modelConfig: null}, fails: unreviewed}
     prompt from a config map: {edit: {ConfigMap/text: {a: Hi.}, Agent/clerk declarative: {systemMessage: null, systemMessageFrom: {type: ConfigMap, name: text, key: a}}}}
