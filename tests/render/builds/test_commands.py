@@ -30,7 +30,7 @@ OUTER = "cluster/kustomization.yaml"
 @pytest.fixture(autouse=True)
 def _rendered(repo: Repository) -> None:
     repo.write(
-        {"kagent-render.yaml": None, "prod/kagent-render.yaml": config(), OVERLAY: overlay(namespace="prod")}
+        {"kagent-render.yaml": None, "prod/kagent-render.yaml": config(target="kagent/v1"), OVERLAY: overlay(namespace="prod")}
     )
     repo.render()
     repo.commit()
