@@ -50,8 +50,8 @@ _HARMLESS: Final[_Table] = {
         *("a2aConfig.**", "version", "iconUrl", "documentationUrl", "provider.*"),
         # Labels only help to find an agent. For those of kagent 0.x, see `_is_descriptive_label`.
         "labels.*",
-        # kagent 0.x. The type `BYO` is judged as the ability to run code.
-        *("type", "declarative", "stream", *_POD_TUNING),
+        # The tuning of kagent 0.x. `declarative` has a line of its own only while it is empty.
+        *("declarative", "stream", *_POD_TUNING),
         *(f"context.compaction.{name}" for name in _COMPACTION),
     ),
     "ModelConfig": (
