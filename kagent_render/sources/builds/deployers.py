@@ -315,13 +315,17 @@ def _merge_images(existing: object, added: object) -> list[Any]:
     return merged
 
 
+def _is_chart_template(checkout: Checkout, path: str) -> bool:
+    """Return whether a file needs Helm. A plain manifest is applied even from a chart's `templates`."""
+    return checkout.find_chart(path) is not None and not checkout.documents(path)
+
+
 def list_resources(checkout: Checkout, deployer: Deployer, directory: str, paths: Iterable[str]) -> list[str]:
     """List the resources that Flux or Argo CD applies from a directory that has no kustomization.
 
     `paths` has the directory's files. The results are relative to the directory.
     """
-    # The files of a Helm chart are templates, not manifests.
-    names = [path[len(directory) :].lstrip("/") for path in paths if checkout.find_chart(path) is None]
+    names = [path[len(directory) :].lstrip("/") for path in paths if not _is_chart_template(checkout, path)]
     if deployer.kind == "flux":
         return _list_flux_resources(names)
 

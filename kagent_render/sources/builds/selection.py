@@ -198,6 +198,7 @@ class _ProjectBuild:
         """Return whether to leave a path out of builds.
 
         The rendered output is always left out. So are nested projects, unless `spec.entrypoints` is set.
+        Their kustomize Components are kept, because those patch the agents of whoever includes them.
         """
         project_path = self._checkout.project_path
         directories = (
@@ -209,6 +210,13 @@ class _ProjectBuild:
             self._config.entrypoints is None
             and path not in self._files
             and any(map(self._is_project, directories))
+            and not self._is_component(path)
+        )
+
+    def _is_component(self, directory: str) -> bool:
+        file = self._checkout.find_kustomization(directory)
+        return file is not None and any(
+            found.ref.kind == "Component" for found in self._checkout.documents(file)
         )
 
     def _is_relevant(self, plan: BuildPlan) -> bool:

@@ -200,8 +200,9 @@ def test_plugin_works_by_itself(tmp_path: Path) -> None:
     assert "substrate" not in (started.err + (tmp_path / "kagent-render.yaml").read_text()).lower()
     rendered = run("render", "--offline", "--strict", cwd=tmp_path)
     assert rendered.status == 0
+    assert "the project lacks this PlatformAgent" in rendered.err
+    assert "note: not-in-project" in (tmp_path / LOCK).read_text()
     for text in (rendered.err, (tmp_path / LOCK).read_text()):
-        assert "the project lacks this PlatformAgent" in text
         assert "Unknown, because agentRef and the image were not checked" in text
     assert list_reasons(check(tmp_path), "info").count("PluginNotChecked") == 3
     assert generate(tmp_path) == [yaml.safe_load(STOCKOUT)]

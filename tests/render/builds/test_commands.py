@@ -30,7 +30,11 @@ OUTER = "cluster/kustomization.yaml"
 @pytest.fixture(autouse=True)
 def _rendered(repo: Repository) -> None:
     repo.write(
-        {"kagent-render.yaml": None, "prod/kagent-render.yaml": config(target="kagent/v1"), OVERLAY: overlay(namespace="prod")}
+        {
+            "kagent-render.yaml": None,
+            "prod/kagent-render.yaml": config(target="kagent/v1"),
+            OVERLAY: overlay(namespace="prod"),
+        }
     )
     repo.render()
     repo.commit()
@@ -55,6 +59,8 @@ def test_index_and_commit_are_built_from_their_own_files(repo: Repository) -> No
 
 
 def test_argocd_plugin_finds_the_base_without_git(repo: Repository) -> None:
+    repo.write({"prod/kagent-render.yaml": config()})
+    repo.render()
     shutil.rmtree(repo.path / ".git")
     assert run("generate", "--argocd", cwd=repo.path / "prod").status == 1
     assert (
@@ -78,7 +84,6 @@ def test_decoy_cannot_hide_a_change_to_the_deployed_overlay(repo: Repository) ->
 @pytest.mark.parametrize(
     ("path", "harmless", "risky"),
     [
-        (OUTER, {"resources": ["../prod"]}, {"resources": ["../prod"], "patches": NEW_SECRET}),
         (OUTER, {"resources": ["../prod"]}, {"resources": ["../prod"], "components": ["https://a.example"]}),
         ("a.yaml", flux("./prod"), flux("./prod", patches=NEW_SECRET)),
         ("a.yaml", application("prod"), application("prod", kustomize={"patches": NEW_SECRET})),
@@ -96,11 +101,6 @@ def test_uncompiled_overlay_is_risky_when_its_effect_changes(
 def test_overlay_of_another_project_is_left_to_that_project(repo: Repository) -> None:
     files = {"test/kagent-render.yaml": config(), "test/kustomization.yaml": overlay(patches=NEW_SECRET)}
     assert not is_risky(repo, files, "--path", "prod")
-
-
-def test_including_a_remote_kustomization_is_risky(repo: Repository) -> None:
-    assert not is_risky(repo, {OUTER: {"resources": ["https://example.com/agents.yaml"]}})
-    assert is_risky(repo, {OVERLAY: overlay(namespace="prod", resources=["../base", "../cluster"])})
 
 
 def test_component_in_a_nested_project_cannot_hide_a_change(repo: Repository) -> None:

@@ -345,7 +345,7 @@ LOCK_DAMAGE: dict[str, tuple[Any, str, int]] = {
         "LockInvalid",
         7,
     ),
-    "edited": (lambda text: text.replace("You are the helper", "You are the boss", 1), "LockInvalid", 87),
+    "edited": (lambda text: text.replace("You are the helper", "You are the boss", 1), "LockInvalid", 93),
     "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "LockInvalid", 8),
     "not a lock": (lambda text: "kind: Other\n", "LockInvalid", 1),
     "empty": (lambda text: "", "LockInvalid", 1),
