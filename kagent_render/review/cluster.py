@@ -108,8 +108,8 @@ def _list_expected_agents(side: Side) -> list[LockedAgent]:
     # A comparison of nothing would pass, and seem to vouch for the agents that kagent's controller runs.
     if not projects:
         raise RenderError(
-            f"`--cluster` compares rendered objects, but no valid project at `{side.options.path}` renders any",
-            "select a project whose target is `ateapi/v1` with `--path`, or create one with `kagent-render init`",
+            f"`--cluster` compares rendered objects, but no valid project at `{side.options.path}` has any",
+            "select a project whose target is `ateapi/v1` with `--path`, or run `kagent-render init`",
         )
     agents: dict[PairRef, LockedAgent] = {}
     for project in projects:

@@ -1,6 +1,6 @@
 """Report each edit of what deploys the output, the locked objects or kagent-apply.
 
-Whoever points an Argo CD Application at another branch replaces every agent, and changes no lock. So we watch:
+Whoever points an Argo CD Application at another branch replaces every agent, and changes no lock. We watch:
 
 - kagent-apply's workload, its ConfigMaps and its access policy;
 - each deployer that applies the output, a locked manifest, kagent-apply or another such deployer;
@@ -80,7 +80,7 @@ class _Watched(NamedTuple):
 
 def compare_deployers(change: RepositoryChange) -> Iterator[Finding]:
     """Yield a finding for each watched object that is added, edited or removed."""
-    if not change.delivery_files:
+    if not change.paths or not change.delivery_files:
         return
     outputs, manifests = set(), set[str]()
     for side in (change.base, change.head):
@@ -266,6 +266,9 @@ class _Delivery:
             return included is not None and not self._includes.follow([included]).isdisjoint(self._objects)
         if field == "replicas" or (field == "images" and not get_field(entry, "newName")):
             return False
+        # A finding would print the content of a Secret. Like any Secret, it is only listed as uncovered.
+        if field == "secretGenerator":
+            return False
         if field == "configMapGenerator" and str(get_field(entry, "name")) in self._config_maps:
             return True
         return (path, field) in self._modifying_fields or _mentions_server(entry)
@@ -329,7 +332,7 @@ def _drop_version(image: object) -> dict[str, Any]:
 
 
 def _list_safeguards(deployer: Document) -> frozenset[str]:
-    """Return the switches that are on and keep a cluster equal to Git. Without them, a removed agent runs on."""
+    """Return the switches that are on and keep a cluster equal to Git, so that a removed agent stops."""
     spec = get_field(deployer.value, "spec", "template", "spec") or deployer.value.get("spec")
     safeguards = {"prune"} if get_field(spec, "prune") is True else set()
     automated = get_field(spec, "syncPolicy", "automated")

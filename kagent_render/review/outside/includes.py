@@ -93,7 +93,7 @@ class Includes:
             return [kustomization] if kustomization else self._files_below[path]
         # A link to a directory below itself would lead to ever longer paths.
         target = self._checkout.follow_link(path)
-        if target in self._files.paths or target in self._files_below or target in self._outputs:
+        if target is not None and (target in self._files.paths or target in self._files_below):
             return [target]
         included = []
         if is_kustomization(path):

@@ -61,7 +61,7 @@ def _report_errors(change: RepositoryChange, project: ProjectSnapshot, first: Di
         file, line = project.opened.checkout.to_repository(first.source.path), first.source.line
     subject = f"the project `{path}`" if path else "the project"
     message = f"{subject} does not compile, so its review is incomplete: {format_sentence(first.message)}"
-    # Nobody can tell what an edit grants until the project compiles, so any further edit needs a new approval.
+    # Nobody can tell what an edit grants until the project compiles, so each edit needs a new approval.
     edits = [files.identify(changed) for changed in files.list_changes(change.base.files)]
     return Finding(Rule.UNREVIEWED, message, file, line, (path, edits))
 
@@ -139,7 +139,7 @@ def _has_rendered_object(side: Side, path: str) -> bool:
 
 
 def _list_patched_output(change: RepositoryChange) -> Iterator[Finding]:
-    """Report the kustomizations and deployers that modify rendered objects in a way that they did not before."""
+    """Report the kustomizations and deployers that modify rendered objects in a new way."""
     after = _read_kustomizations(change, change.head)
     if not after.has_transformations:
         return

@@ -91,7 +91,7 @@ class RepositoryChange:
 
 
 def read_text(side: Side, path: str) -> bytes:
-    """Return a file's content for a text search, in which no YAML escape hides a word. Empty if unreadable."""
+    """Return a file's content for a text search, with YAML's escapes decoded. Empty if unreadable."""
     return visible_text(side.files.checkout.peek(path))
 
 

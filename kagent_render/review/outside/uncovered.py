@@ -1,8 +1,8 @@
 """List the changed files that may concern agents, but that no lock covers.
 
 A tool server's role, a route or the values of kagent's chart can give an agent far more than any line of its
-lock. We do not judge those, but a review that stayed silent would seem to vouch for them. So we name each such
-file that mentions kagent, a locked server or a locked Secret. This is a text search, and fails nothing.
+lock. We do not judge those, but a review that stayed silent would seem to vouch for them. So we name each
+such file that mentions kagent, a locked server or a locked Secret. This is a text search, and fails nothing.
 """
 
 from __future__ import annotations

@@ -102,7 +102,7 @@ def _list_relocated_objects(
         text = read_text(change.head, path)
         kinds = gone.intersection(re.findall(r"kind\W+(\w+)", text.decode(errors="replace")))
         if kinds and mentions_primary_group(text):
-            message = f"a moved or removed {min(kinds)} may still be deployed from this file, which no project reads"
+            message = f"a moved or removed {min(kinds)} may be deployed from this unreviewed file"
             yield Finding(Rule.UNREVIEWED, message, path, 1, change.head.files.identify(path))
 
 

@@ -40,7 +40,7 @@ class DeployedFiles:
             return None
 
     def identify(self, path: str) -> tuple[str, str | None]:
-        """Return a path with the digest of its file, the target of its link or the commit of its submodule."""
+        """Return a path with its file's digest, its link's target or its submodule's commit."""
         if entry := self._skipped.get(path):
             return path, entry.target or entry.commit
         content = self.read(path)

@@ -66,8 +66,8 @@ def _load_projects(base: Side, head: Side, progress: Progress) -> None:
         _load_project(base, head, path, progress)
     # The base's skills are needed too, to show what changed in a skill that has no copy in the output.
     for side, other_agents in ((base, head.agents), (head, base.agents)):
-        for path, project in side.projects.items():
-            side.projects[path] = read_changed_skills(project, other_agents, side.options, progress)
+        for path, snapshot in side.projects.items():
+            side.projects[path] = read_changed_skills(snapshot, other_agents, side.options, progress)
 
 
 def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None:

@@ -66,7 +66,7 @@ def read_changed_skills(
 
 
 def _list_claims(agents: Sequence[LockedAgent]) -> set[_Claim]:
-    claims = set()
+    claims: set[_Claim] = set()
     for agent in agents:
         for artifact in agent.artifacts:
             source = identity_key(dict(artifact.source))

@@ -206,6 +206,7 @@ PASSES: dict[str, tuple[Json, Json]] = {
             replicas=[{"name": "server", "count": 2}],
         ),
     ),
+    "server's Secret": ({}, listed(secretGenerator=[{"name": "kagent-apply", "literals": ["a=b"]}])),
     "job": ({}, served("Job", args=["list"])),
     "client": ({}, served(image="bot", args=["http://kagent-apply"])),
     "dashboard": (READS_OPTIONS, config_map("dashboard", title="kagent-apply")),
