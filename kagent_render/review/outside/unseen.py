@@ -47,7 +47,10 @@ def list_unseen(change: RepositoryChange) -> Iterator[Finding]:
 
     # A doubt that the base has in just the same form must not stop unrelated work.
     known = {finding.id for finding in _list_doubts(change, base)}
-    yield from (finding for finding in _list_doubts(change, head) if finding.id not in known)
+    for finding in _list_doubts(change, head):
+        if finding.id not in known:
+            known.add(finding.id)  # Several warnings can be about one build.
+            yield finding
 
 
 def _list_abandoned_manifests(

@@ -106,7 +106,7 @@ def test_copy_does_not_stand_in_for_an_object_of_a_skipped_build(tmp_path: Path)
     project.write({"agents/docs/model.yaml": other})
     project.replace(MANIFESTS, "modelConfig: model", "modelConfig: other")
     project.run("render")
-    assert project.places() == [("unreviewed", hidden)]
+    assert project.places() == [("unreviewed", "agents/docs/model.yaml"), ("unreviewed", hidden)]
 
 
 @pytest.mark.parametrize("target", ["kagent/v0", "ateapi/v1"])
