@@ -167,20 +167,18 @@ def _list_skipped(side: Side, project: ProjectSnapshot) -> Iterator[Finding]:
 
 
 def _list_unbuilt_objects(side: Side, project: ProjectSnapshot, kustomization: str) -> Iterator[Finding]:
-    """Report the agents' objects that an entry point deploys through a kustomization that we cannot build."""
+    """Report the kagent objects that an entry point deploys through a kustomization that we cannot build."""
     includes = Includes(side.files, list_outputs(side).values())
     if kustomization not in includes.follow(filter(is_kustomization, list_read_files(side))):
         return  # It is an unused overlay.
-    locked, checkout = list_locked_names(project.agents), project.opened.checkout
+    checkout = project.opened.checkout
     compiled = {checkout.to_repository(document.path) for document in project.documents}
     for file in sorted((includes.follow([kustomization]) & side.files.paths) - compiled):
         for document in side.files.checkout.documents(file):
-            # If a lock has an object of this name, it took a copy from elsewhere, which may say anything.
-            is_locked = (document.ref.kind, document.ref.name) in locked
-            if is_locked or (is_input(document) and is_primary(document)):
+            if is_input(document) and is_primary(document):
                 subject = f"{document.ref.kind} `{document.ref.name}`"
                 message = (
                     f"{subject} is deployed by `{kustomization}`, which cannot be built, so no lock shows it"
                 )
-                identity = document.value, is_locked, side.files.identify(kustomization)
+                identity = document.value, side.files.identify(kustomization)
                 yield Finding(Rule.UNREVIEWED, message, file, document.position(("kind",)).line, identity)

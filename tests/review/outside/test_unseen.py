@@ -93,7 +93,7 @@ def test_unlisted_agent_is_removed_unless_a_deployer_applies_it(tmp_path: Path, 
 
 
 @pytest.mark.oracle
-def test_copy_does_not_stand_in_for_an_object_of_a_skipped_build(tmp_path: Path) -> None:
+def test_object_of_a_skipped_build_fails_when_it_changes(tmp_path: Path) -> None:
     web, hidden = "agents/web/kustomization.yaml", "agents/web/model.yaml"
     unbuildable = {"helmCharts": [{"name": "web"}]}
     project = Project.create(
@@ -103,10 +103,11 @@ def test_copy_does_not_stand_in_for_an_object_of_a_skipped_build(tmp_path: Path)
     project.write(
         {web: unbuildable | {"resources": ["model.yaml"]}, hidden: other.replace("openai", "admin")}
     )
-    project.write({"agents/docs/model.yaml": other})
-    project.replace(MANIFESTS, "modelConfig: model", "modelConfig: other")
-    project.run("render")
-    assert project.places() == [("unreviewed", "agents/docs/model.yaml"), ("unreviewed", hidden)]
+    assert project.places() == [("unreviewed", hidden)]
+    project.merge({})
+    assert project.risks() == []
+    project.replace(hidden, "admin", "root")
+    assert project.places() == [("unreviewed", hidden)]
 
 
 @pytest.mark.parametrize("target", ["kagent/v0", "ateapi/v1"])
