@@ -47,7 +47,10 @@ def list_unseen(change: RepositoryChange) -> Iterator[Finding]:
 
     # A doubt that the base has in just the same form must not stop unrelated work.
     known = {finding.id for finding in _list_doubts(change, base)}
-    yield from (finding for finding in _list_doubts(change, head) if finding.id not in known)
+    for finding in _list_doubts(change, head):
+        if finding.id not in known:
+            known.add(finding.id)  # Several warnings can be about one build.
+            yield finding
 
 
 def _list_abandoned_manifests(
@@ -102,7 +105,7 @@ def _list_relocated_objects(
         text = read_text(change.head, path)
         kinds = gone.intersection(re.findall(r"kind\W+(\w+)", text.decode(errors="replace")))
         if kinds and mentions_primary_group(text):
-            message = f"a moved or removed {min(kinds)} may still be deployed from this file, which no project reads"
+            message = f"a moved or removed {min(kinds)} may be deployed from this unreviewed file"
             yield Finding(Rule.UNREVIEWED, message, path, 1, change.head.files.identify(path))
 
 
@@ -164,20 +167,18 @@ def _list_skipped(side: Side, project: ProjectSnapshot) -> Iterator[Finding]:
 
 
 def _list_unbuilt_objects(side: Side, project: ProjectSnapshot, kustomization: str) -> Iterator[Finding]:
-    """Report the agents' objects that an entry point deploys through a kustomization that we cannot build."""
+    """Report the kagent objects that an entry point deploys through a kustomization that we cannot build."""
     includes = Includes(side.files, list_outputs(side).values())
     if kustomization not in includes.follow(filter(is_kustomization, list_read_files(side))):
         return  # It is an unused overlay.
-    locked, checkout = list_locked_names(project.agents), project.opened.checkout
+    checkout = project.opened.checkout
     compiled = {checkout.to_repository(document.path) for document in project.documents}
     for file in sorted((includes.follow([kustomization]) & side.files.paths) - compiled):
         for document in side.files.checkout.documents(file):
-            # If a lock has an object of this name, it took a copy from elsewhere, which may say anything.
-            is_locked = (document.ref.kind, document.ref.name) in locked
-            if is_locked or (is_input(document) and is_primary(document)):
+            if is_input(document) and is_primary(document):
                 subject = f"{document.ref.kind} `{document.ref.name}`"
                 message = (
                     f"{subject} is deployed by `{kustomization}`, which cannot be built, so no lock shows it"
                 )
-                identity = document.value, is_locked, side.files.identify(kustomization)
+                identity = document.value, side.files.identify(kustomization)
                 yield Finding(Rule.UNREVIEWED, message, file, document.position(("kind",)).line, identity)
