@@ -85,7 +85,7 @@ def test_secret_key_change_affects_only_lock(root: Path) -> None:
 
 
 def test_detects_edited_egress_policy(root: Path) -> None:
-    edit(root / LOCK, "https://api.openai.com:443:", "https://evil.example:443:")
+    edit(root / LOCK, "https://api.openai.com:443:\n", "https://evil.example:443:\n")
     done: Run = run("check", "--frozen", "-o", "json", cwd=root)
     assert [diagnostic["reason"] for diagnostic in done.errors] == ["LockInvalid"]
     assert run("generate", cwd=root).status == 1

@@ -1,5 +1,6 @@
 """Test what a lock says about the code that a sandbox can run, and about the causes of its access."""
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,9 @@ from kagent_render.compiler.resolve.approvals import (
     APPROVAL_REQUIRED,
 )
 from kagent_render.compiler.targets.base import RUNTIME_PROGRAM
+from kagent_render.manifests.hub import ArtifactSource, GitSource
+from kagent_render.manifests.packages.package import Package, PackageFile
+from tests.cached import EXAMPLE_PLUGIN, cache_package, read_package
 from tests.render.repository import Repository
 from tests.render.shop import IMAGE, SERVER, Shop, sub_agent
 
@@ -106,3 +110,27 @@ def test_only_an_enforced_approval_counts(is_requested: bool) -> None:
     assert ToolState(describe_approval(is_requested, APPROVAL_REQUIRED)).needs_approval
     assert not ToolState(describe_approval(is_requested, APPROVAL_AMBIGUOUS)).needs_approval
     assert not ToolState(describe_approval(False, APPROVAL_NOT_REQUIRED)).needs_approval
+
+
+@pytest.mark.usefixtures("fresh_cache")
+@pytest.mark.parametrize(("target", "expected"), [("kagent/v1", "unknown-program"), ("ateapi/v1", "")])
+def test_command_of_a_plugin_counts_if_the_runtime_starts_it(shop: Shop, target: str, expected: str) -> None:
+    origin = GitSource("https://git.example.com/plugin.git", "ab" * 20)
+    servers = PackageFile(json.dumps({"mcpServers": {"a": {"command": "run"}}}).encode())
+    cache_package(
+        ArtifactSource(origin), Package({**read_package(EXAMPLE_PLUGIN).files, "mcp.json": servers})
+    )
+    shop.config["target"] = target
+    shop.inline["plugins"] = [{"source": {"git": {"url": origin.url, "commit": origin.commit}}}]
+    assert read_lock(shop).sandboxes[0].runs_code == expected
+
+
+def test_variable_names_the_object_that_needs_it(shop: Shop) -> None:
+    variable = {"name": "TOKEN", "credentialRef": {"name": "desk", "key": "token"}}
+    shop.harness["env"] = [variable]
+    shop.harness["allowedAgentTemplates"] = {"selector": {}}
+    del shop.objects["Agent-clerk"]
+    shop.add_template("clerk", systemPrompt="Serve.")
+    for value in shop.objects.values():
+        value["apiVersion"] = "kagent.dev/v1alpha3"
+    assert read_lock(shop).sandboxes[0].needed_by["TOKEN"] == (("Harness", "runtime"),)
