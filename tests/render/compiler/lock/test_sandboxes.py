@@ -126,8 +126,15 @@ def test_command_of_a_plugin_counts_if_the_runtime_starts_it(shop: Shop, target:
 
 
 def test_variable_names_the_object_that_needs_it(shop: Shop) -> None:
-    variable = {"name": "TOKEN", "credentialRef": {"name": "desk", "key": "token"}}
-    shop.harness["env"] = [variable]
+    # An optional variable is listed under `secrets`, although the gateway sends it in a header.
+    reference = {
+        "name": "desk",
+        "key": "k",
+        "optional": True,
+        "url": "https://desk.example.com",
+        "header": "x-key",
+    }
+    shop.harness["env"] = [{"name": "TOKEN", "credentialRef": reference}]
     shop.harness["allowedAgentTemplates"] = {"selector": {}}
     del shop.objects["Agent-clerk"]
     shop.add_template("clerk", systemPrompt="Serve.")
