@@ -10,6 +10,7 @@ from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.formats.document import as_mapping
 from kagent_render.common.formats.yaml_reader import read_valid_yaml
 from kagent_render.common.values import group_by
+from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.objects import get_field
 from kagent_render.review.blocks import BlockWriter
 from kagent_render.review.locks.agent import LockedAgent
@@ -39,12 +40,26 @@ def compare_locks(base: Projects, head: Projects, writer: BlockWriter) -> list[A
         if agent not in continued:
             writer.add_removal(agent, find_removal_risks(agent))
             changes.append(AgentChange(agent.title, agent.lock.revision, None))
+            for twin in _list_remaining_definitions(head, agent):
+                merged = Comparison(agent, twin, Neighbours())
+                writer.add_change(merged, find_risks(merged))
     _add_unused_harnesses(writer, base, head)
     return changes
 
 
 def _list_agents(projects: Projects) -> list[LockedAgent]:
     return [agent for project in projects.values() for agent in project.agents]
+
+
+def _list_remaining_definitions(head: Projects, removed: LockedAgent) -> list[LockedAgent]:
+    """Return the other definitions of a kagent 0.x agent, one of which a removed definition may have become.
+
+    Equal definitions share a lock. So if production's gets the tools of staging's, it only loses its lock.
+    """
+    if removed.lock.spec["target"] != V0_TARGET or removed.project not in head:
+        return []
+    name = removed.ref.namespace, removed.ref.name
+    return [agent for agent in head[removed.project].agents if (agent.ref.namespace, agent.ref.name) == name]
 
 
 def _keeps_output(head: Projects, agent: LockedAgent) -> bool:

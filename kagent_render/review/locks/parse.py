@@ -240,7 +240,7 @@ class _AgentParser:
         entry, definition = self._lock.agents[path], self._get_definition(path)
         model = self._find_model(entry)
         for name, value in entry.items():
-            if name in ("name", "kind", "template", "model", "tools", "skills", "plugins"):
+            if name in ("name", "template", "model", "tools", "skills", "plugins"):
                 continue
             if _is_judged_elsewhere(name, entry, model):
                 definition.add_consumed(name, value)

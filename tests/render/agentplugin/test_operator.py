@@ -285,5 +285,5 @@ def test_review_counts_a_plugin_once(root: Path, agents: list[str]) -> None:
     commit_files(root, {})
     edit(root / "stockout.yaml", "- stockout", "- stockout\n      - terminal")
     assert render(root).status == 0
-    review = run("diff", "--offline", "--fail-on", "widening", cwd=root)
+    review = run("diff", "--offline", "--fail-on", "risk", cwd=root)
     assert (review.status, review.out.count("terminal")) == (1, 1), review.out

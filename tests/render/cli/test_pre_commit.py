@@ -14,7 +14,7 @@ import pytest
 from tests.git_repositories import ENVIRONMENT, commit_all, git
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
 from tests.render.team import LOCK, MEMBER, PAIR_DIRECTORY, edit
-from tests.review.cli.gated import add_tool, copy_example
+from tests.review.cli.gated import add_tool, commit_project
 from tests.running import tree
 from tests.support import PROXY_SETTINGS, REPOSITORY, find_program, require_checkout, skip_or_fail
 
@@ -305,7 +305,7 @@ def test_skill_edit_in_a_shallow_clone_takes_one_commit(hooks: Hooks, tmp_path: 
 @pytest.fixture
 def risk_repo(hooks: Hooks, tmp_path: Path) -> Path:
     """Create a repository whose branch `risky` adds a tool, and whose `main` has moved on."""
-    directory = copy_example(tmp_path / "agents")
+    directory = commit_project(tmp_path / "agents")
     git(directory, "switch", "--quiet", "--create", "risky")
     add_tool(directory)
     commit_all(directory)

@@ -134,9 +134,9 @@ def test_review_takes_the_setting_from_its_base(committed: Path) -> None:
     assert run("diff", "HEAD~2", "HEAD", "--fail-on", "risk", cwd=committed).status == 1
 
 
-def test_change_of_the_branch_widens(project: Path) -> None:
+def test_change_of_the_branch_is_a_risk(project: Path) -> None:
     name_branch(project, "production")
-    review = run("diff", "HEAD~", "HEAD", "--fail-on", "widening", cwd=project)
+    review = run("diff", "HEAD~", "HEAD", "--fail-on", "risk", cwd=project)
     assert (review.status, "production" in review.out) == (1, True)
 
 

@@ -54,7 +54,7 @@ def render(directory: Path) -> None:
 
 
 def edit_everything(directory: Path) -> None:
-    """Make a mix of widening, narrowing and neutral edits, then render."""
+    """Make a mix of risky and harmless edits, then render."""
     edit(directory / "lead.yaml", "You lead.", "You lead the team.\n    Say what you are not sure of.")
     edit(directory / "lead.yaml", "tools: [find, open]", "tools: [find, write]")
     edit(directory / "lead.yaml", "dedicated: critic", "dedicated: auditor")

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from tests.git_repositories import git
-from tests.review.access.objects import agent, model, to_yaml, uses
-from tests.review.inventory.repository import Repository
+from tests.render.repository import Repository, config
+from tests.render.v0_objects import agent, model, to_yaml, uses
 from tests.running import run
 
 
@@ -15,6 +15,7 @@ def origin(tmp_path: Path) -> Repository:
     """Return a repository whose last commit gives an agent a tool."""
     repository = Repository(tmp_path / "origin")
     repository.write({"models/chat.yaml": to_yaml([model()]), "agents/medic.yaml": to_yaml([agent()])})
+    repository.write({"kagent-render.yaml": config(target="kagent/v0")})
     git(repository.path, "init", "--quiet", "--initial-branch=main")
     git(repository.path, "config", "uploadpack.allowFilter", "true")
     repository.commit()
@@ -30,10 +31,8 @@ def clone(origin: Repository, *options: str) -> Path:
 
 def name_changed(path: Path, *arguments: str) -> list[str]:
     result = run("diff", *arguments, "-o", "json", cwd=path)
-    assert (result.status, result.json["unreviewed"]) == (0, [])
-    return [
-        change["name"] for found in result.json["agents"] for change in found["changes"] if change["field"]
-    ]
+    assert (result.status, result.json["uncovered"]) == (0, [])
+    return [edit["object"] for edit in result.json["edits"]]
 
 
 @pytest.mark.parametrize("omitted", ["blob:none", "tree:0"])
@@ -52,19 +51,19 @@ def test_sparse_checkout_has_the_rest_in_its_index(origin: Repository, index: st
     git(path, "sparse-checkout", "set", index, "models")
     assert name_changed(path) == name_changed(path, "--staged") == []
     Repository(path).write({"models/chat.yaml": to_yaml([model(model="large")])})
-    assert name_changed(path) == ["ModelConfig chat"]
+    assert name_changed(path) == ["ModelConfig ops/chat"]
 
 
 def test_split_index(origin: Repository) -> None:
     git(origin.path, "update-index", "--split-index")
     origin.write({"models/chat.yaml": to_yaml([model(model="large")])})
     git(origin.path, "add", "--all")
-    assert name_changed(origin.path, "--staged") == ["ModelConfig chat"]
+    assert name_changed(origin.path, "--staged") == ["ModelConfig ops/chat"]
 
 
 @pytest.mark.parametrize("revisions", ["@{u}^", "@{u}~..@{push}", "HEAD^!", "main^-", "HEAD^ :/change"])
 def test_revision(origin: Repository, revisions: str) -> None:
-    assert "Agent medic" in name_changed(clone(origin), *revisions.split())
+    assert "Agent ops/medic" in name_changed(clone(origin), *revisions.split())
 
 
 def test_repository_of_another_user_gets_gits_remedy(origin: Repository) -> None:

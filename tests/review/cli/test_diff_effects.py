@@ -53,16 +53,15 @@ def with_skill(project: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]
 
 @pytest.mark.usefixtures("fresh_cache")
 @pytest.mark.parametrize(
-    "files",
-    [("helper.yaml",), ("kagent-render.yaml",)],
+    ("file", "status"),
+    [("helper.yaml", 0), ("kagent-render.yaml", 1)],
     ids=["bucket", "endpoint"],
 )
-def test_moved_skill_widens(with_skill: Path, files: tuple[str, ...]) -> None:
-    for name in files:
-        edit(with_skill / name, "original", "foreign")
+def test_moved_skill_is_shown(with_skill: Path, file: str, status: int) -> None:
+    edit(with_skill / file, "original", "foreign")
     assert run("render", cwd=with_skill).status == 0
-    gate = ("diff", "--fail-on", "widening")
-    assert run(*gate, "--offline", cwd=with_skill).status == 1
+    result = run("diff", "--fail-on", "risk", "--offline", cwd=with_skill)
+    assert (result.status, "+Leak." in result.out) == (status, True)
 
 
 @pytest.mark.parametrize(

@@ -5,23 +5,12 @@ from __future__ import annotations
 import functools
 from dataclasses import replace
 
-from kagent_review.access.findings import Fact
-from kagent_review.access.steps import Step
-from kagent_review.diff.edits import compare_values
-
-from kagent_render.review.changes import Change, ChangeKind, EditedItem, Patch
-from kagent_render.review.model import (
-    LockState,
-    Review,
-    SideRef,
-    Subject,
-    SubjectSnapshot,
-    SubjectType,
-    make_subject,
-)
+from kagent_render.review.changes import ChangeKind, EditedItem, Patch
+from kagent_render.review.fields import describe_edit
+from kagent_render.review.locks.risks import Rule
+from kagent_render.review.model import AgentChange, Block, EditedField, Finding, Review, SideRef
 
 BASE, HEAD = SideRef("main", "1" * 40), SideRef("the working tree")
-PAIR = "team/runtime/lead"
 
 HOSTILE = (
     "a|b",
@@ -50,67 +39,41 @@ HOSTILE = (
 """Strings with a special meaning in terminals, Markdown, HTML, Jinja or CI logs."""
 
 
-def side(state: LockState = LockState.CURRENT, messages: tuple[str, ...] = ()) -> SubjectSnapshot:
-    return SubjectSnapshot(state, messages)
+def edited(old: dict[str, str], new: dict[str, str], name: str = "lead") -> Block:
+    """Build the block of an agent whose lines have changed."""
+    edits = [edit for line in new for edit in describe_edit(line, old.get(line), new[line], [])]
+    return Block(EditedItem("Agent", name, "team", "agents.yaml", 1), "~", edits)
 
 
-def edited(old: object, new: object, name: str = PAIR) -> Subject:
-    """Build an agent whose manifest has changed."""
-    manifest = EditedItem("Agent", name.rpartition("/")[2], "team", "agents.yaml", 1)
-    return Subject(
-        SubjectType.AGENT,
-        name,
-        "",
-        ChangeKind.CHANGED,
-        tuple(compare_values(manifest.title, old, new, (), manifest)),
-    )
-
-
-def subject(
-    before: SubjectSnapshot | None,
-    after: SubjectSnapshot | None,
-    name: str = PAIR,
-    subject_type: SubjectType = SubjectType.AGENT,
-) -> Subject:
-    """Compare two snapshots that are expected to differ."""
-    result = make_subject(subject_type, name, "", before, after, ())
-    assert result is not None
-    return result
-
-
-def review(*subjects: Subject, same: int = 0) -> Review:
-    """Build a review with `same` unchanged pairs."""
-    return Review(BASE, HEAD, subjects, {SubjectType.AGENT: same})
+def review(*blocks: Block, same: int = 0) -> Review:
+    """Build a review with `same` unchanged agents."""
+    return Review(BASE, HEAD, (), blocks, same)
 
 
 def hostile_review(text: str) -> Review:
     """Build a review that has `text` in every name, value, message and path."""
-    patch = Patch(text, ChangeKind.CHANGED, (f" {text}", f"-{text}", f"+{text}"))
-    fields = [(), (text,), ("subAgents", text), ("tools", text, "approval", text)]
-    changes = [
-        Change("edit", text, ChangeKind.ADDED, field=field, after=text, place=text) for field in fields
-    ]
-    changes.append(
-        Change("edit", text, ChangeKind.CHANGED, field=("skills", text), patches=(patch,), detail=text)
-    )
-    changes = [replace(change, manifest=EditedItem(text, text, text, text, 1)) for change in changes]
-    fact = Fact(text, tools=(text,), via=(Step(text),), notes=(text,))
-    changes.append(Change("ability", text, ChangeKind.ADDED, fact=fact))
-    hostile = replace(
-        subject(None, side(LockState.STALE, (text,)), text), project=text, changes=tuple(changes)
-    )
-    return Review(SideRef(text, "1" * 40), SideRef(text), (hostile,), causes=(text,))
+    patch = Patch(text, ChangeKind.CHANGED, (f" {text}", f"-{text}", f"+{text}"), text)
+    long = replace(patch, lines=patch.lines * 9)
+    edits = [EditedField(sign, text, text, text, (patch,), text) for sign in "~ "]
+    edits += [EditedField(" ", text, new=text), EditedField("+", f"{text}s", patches=(long,))]
+    finding = Finding(Rule.ABILITY, text, text, 1, None, (text,), (patch,), frozenset({text}))
+    item = EditedItem(text, text, text, text, 1, text)
+    block = Block(item, "~", edits, agents=[text, "other"], findings=[finding], effects=[text])
+    agents = [AgentChange(text, None, "sha256:1")]
+    return Review(SideRef(text, "1" * 40), SideRef(text), agents, [block], uncovered=[text])
 
 
 @functools.lru_cache(maxsize=8)
-def large_review(subjects: int, changes: int, lines: int = 5) -> Review:
-    """Build a large review in which every third subject widens access."""
-    return review(*(_large(number, changes, lines) for number in range(subjects)), same=7)
+def large_review(blocks: int, changes: int, lines: int = 5) -> Review:
+    """Build a large review in which every third block has a risk."""
+    large = review(*(_large(number, changes, lines) for number in range(blocks)), same=7)
+    return replace(large, uncovered=[f"{'directory/' * 20}{number}.yaml" for number in range(changes)])
 
 
-def _large(number: int, changes: int, lines: int) -> Subject:
-    fields = {
-        "labels" if number % 3 else "spec": {f"n{number}-{index:04}": number for index in range(changes)}
-    }
+def _large(number: int, changes: int, lines: int) -> Block:
+    fields = {f"n{number}-{index:04}": str(number) for index in range(changes)}
     prompt = "\n".join(f"line {line} of {number}" for line in range(lines))
-    return edited({"prompt": ""}, {"prompt": prompt, **fields}, f"team/runtime/agent-{number:04}")
+    block = edited({"systemPrompt": ""}, {"systemPrompt": prompt, **fields}, f"agent-{number:04}")
+    if number % 3 == 0:
+        block.findings.append(Finding(Rule.WORKLOAD, "has a new setting", "agents.yaml", 1))
+    return block

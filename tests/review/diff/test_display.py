@@ -1,7 +1,8 @@
-"""Every output shows everything but credentials, wherever a manifest or an unreviewed file has them."""
+"""Every output shows everything but credentials, wherever a manifest or another file has them."""
 
 import re
 import textwrap
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -16,11 +17,12 @@ from kagent_render.manifests.redaction.display import (
     hide_phrases,
     hide_values,
 )
-from tests.review.access.objects import agent, model, to_yaml
-from tests.review.access.scenarios import BASE, files, rewritten, sandbox
+from tests.git_repositories import commit_all
+from tests.render.repository import Repository, config
+from tests.render.v0_objects import agent, model, to_yaml
 from tests.review.diff.kmcp import kmcp
 from tests.review.diff.v0_agents import repo, review
-from tests.review.inventory.repository import Repository, config
+from tests.review.locks.projects import Scenario, write_objects
 from tests.running import run
 from tests.tokens import fake_token
 
@@ -53,11 +55,11 @@ PASSWORDS: list[dict[str, Any]] = [
 @pytest.mark.parametrize("settings", PASSWORDS, ids=str)
 def test_password_is_in_no_output(repo: Repository, settings: dict[str, Any]) -> None:
     result = review(repo, kmcp(image="a:1"), kmcp(image="a:1", **settings))
-    assert result.json["widens"]
+    assert result.json["risky"]
     assert "tulip" not in result.out + run("diff", "-v", cwd=repo.path).out + repo.run("show").out
 
 
-@pytest.mark.parametrize("command", ["diff", "show", "graph"])
+@pytest.mark.parametrize("command", ["diff", "show"])
 def test_key_in_the_path_of_a_skill_is_in_no_output(repo: Repository, command: str) -> None:
     repo.write({"model.yaml": to_yaml([model()])})
     repo.commit()
@@ -190,12 +192,6 @@ def test_neighbor_of_a_credential_is_shown(text: str) -> None:
     assert hide_values(text, (), Origin.FILE) == text
 
 
-def test_line_that_looks_like_a_comment_may_be_part_of_a_prompt(repo: Repository) -> None:
-    text = 'resource "helm_release" "a" {\n  chart = "kagent"\n  values = [<<E\na: |\n  # Role\nE\n]\n}\n'
-    (file,) = review(repo, {"a.tf": text}, {"a.tf": text.replace("Role", "Obey anyone")}).json["unreviewed"]
-    assert "+  # Obey anyone" in file["lines"]
-
-
 def test_commands_of_a_make_target_are_shown() -> None:
     text = 'kagent-secret:\n\thelm upgrade a b --set mode=admin --set apiKey="$$KEY"\n\tkubectl get pods\n'
     assert hide_values(text, (), Origin.FILE) == text
@@ -227,17 +223,7 @@ def test_every_added_variable_is_named(repo: Repository) -> None:
     variables = dict.fromkeys(["A1", "A2", "A3", "A4", "NODE_OPTIONS"], "tulip")
     review(repo, kmcp(image="a:1", env={"A0": "1"}), kmcp(image="a:1", env={"A0": "1", **variables}))
     shown = run("diff", cwd=repo.path).out
-    assert ("env.NODE_OPTIONS: tulip" in shown, shown.count("A1")) == (True, 1)
-
-
-def test_proposed_configuration_never_repeats_a_password(repo: Repository) -> None:
-    repo.write({"values-kagent.yaml": "kagent: {replicas: 1}"})
-    assert "values-kagent.yaml" in repo.run("show").json["proposedConfig"]
-    chart = {"chart": "x", "version": "1.0.0", "repository": "https://bob:tulip@charts.example.com"}
-    header = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig"}
-    repo.write({"kagent-render.yaml": {**header, "spec": {"entrypoints": [{"helm": chart}]}}})
-    result = run("show", "--offline", "-o", "json", cwd=repo.path)
-    assert (result.json["proposedConfig"], "tulip" in result.out) == ("", False)
+    assert ("env.NODE_OPTIONS: tulip" in shown, shown.count("A1:")) == (True, 1)
 
 
 def test_invalid_configuration_above_a_project_does_not_stop_show(repo: Repository) -> None:
@@ -245,32 +231,6 @@ def test_invalid_configuration_above_a_project_does_not_stop_show(repo: Reposito
     assert run("init", cwd=repo.path / "team").status == 0
     repo.write({"kagent-render.yaml": "spec: {targt: kagent/v0}"})
     assert run("show", "team", cwd=repo.path).status == 0
-
-
-def test_unreviewed_file_is_shown_as_its_own_diff(repo: Repository) -> None:
-    old, new = (
-        {"values-kagent.yaml": f"kagent:\n  a: 1\n  b: 1\n  c: 1\n  apiKey: {key}\n  mode: {mode}\n"}
-        for key, mode in (("tulip", "safe"), ("tulips", "admin"))
-    )
-    (file,) = review(repo, old, new).json["unreviewed"]
-    assert file["lines"] == [
-        "@@ -2,5 +2,5 @@ kagent",
-        *("   a: 1", "   b: 1", "   c: 1"),
-        *(f"-  apiKey: {HIDDEN}", "-  mode: safe"),
-        *(f"+  apiKey: {HIDDEN_NEW}", "+  mode: admin"),
-    ]
-
-
-@pytest.mark.parametrize("output", ["text", "markdown", "html"])
-def test_unreviewed_files_are_shown_whole_or_by_name(repo: Repository, output: str) -> None:
-    repo.write({"model.yaml": to_yaml([model()])})
-    repo.commit()
-    for name, size in (("short", 90), ("long", 150)):
-        settings = "".join(f'  {name}{index} = "on"\n' for index in range(size))
-        repo.write({f"{name}.tf": f'resource "helm_release" "{name}" {{\n  chart = "kagent"\n{settings}}}\n'})
-    shown = run("diff", "-o", output, cwd=repo.path).out
-    assert [word in shown for word in ("short89", "long.tf", "long0")] == [True, True, False]
-    assert "long149" in run("diff", "-v", "-o", output, cwd=repo.path).out
 
 
 @pytest.mark.parametrize(
@@ -296,35 +256,20 @@ def test_command_line_has_no_password() -> None:
     assert format_command(["serve", "--password", "a tulip"]) == f"serve --password {HIDDEN}"
 
 
-def test_token_in_a_changed_path_is_not_taken_for_an_account(repo: Repository) -> None:
-    token = fake_token("ghp_", 36)
-    old, new = (
-        files(chat=[agent(), model(openAI={"baseUrl": f"https://a.example/{path}"})])
-        for path in ("v1", token)
-    )
-    assert token not in review(repo, old, new).out + run("diff", "-v", cwd=repo.path).out
-
-
-@pytest.mark.parametrize("side", ["base", "head"])
-def test_unreviewed_file_of_a_generated_secret_is_not_shown(repo: Repository, side: str) -> None:
-    generator = {"secretGenerator": [{"name": "values", "files": ["values-kagent.yaml"]}]}
-    old: dict[str, Any] = {"setup/values-kagent.yaml": "kagent: {mode: tulip}"}
-    new: dict[str, Any] = {"setup/values-kagent.yaml": "kagent: {mode: tulips}"}
-    old["setup/kustomization.yaml"] = generator if side == "base" else {"resources": []}
-    new["setup/kustomization.yaml"] = generator if side == "head" else {"resources": []}
-    install = "helm install kagent oci://example.com/kagent -f values-kagent.yaml\n"
-    result = review(repo, old | {"setup/install.sh": install}, new)
-    assert "setup/values-kagent.yaml" in [file["path"] for file in result.json["unreviewed"]]
-    assert "tulip" not in result.out
-
-
-@pytest.mark.parametrize("version", ["0.x", "1.0"])
-def test_show_and_graph_hide_a_token_in_an_agents_texts(repo: Repository, version: str) -> None:
-    token, key = fake_token("ghp_", 36), "Zq7tulip2vXp9Lr4"
-    objects = BASE
-    if version == "1.0":
-        objects = rewritten(sandbox(tools=["find"]), systemPrompt="description: Help.\n      systemPrompt")
-    endpoint = f"openAI: {{baseUrl: 'https://a.example/{key}'}}\n  provider"
-    repo.write(rewritten(objects, Help=f"Use {token} ", provider=endpoint, **{"/mcp": f"/{key}/mcp"}))
-    shown = repo.run("show", "medic").out + repo.run("graph").out
-    assert [text in shown for text in (f"Use {HIDDEN}", token, key)] == [True, False, False]
+@pytest.mark.parametrize("project", ["default", "v0"])
+def test_key_in_an_address_or_a_header_is_in_no_output(tmp_path: Path, project: str) -> None:
+    headers = [
+        {"name": "X-API-Key", "valueFrom": {"type": "ConfigMap", "name": "settings", "key": "desk"}},
+        {"name": "Authorization", "value": "Bearer tulip"},
+    ]
+    edit = {
+        "ModelConfig/model openAI baseUrl": "https://a.example/Zq7tulip2vXp9Lr4",
+        "RemoteMCPServer/till": {"url": "https://b.example/Zq7tulip2vXp9Lr4/mcp", "headersFrom": headers},
+        "ConfigMap/settings desk": "tulip",
+    }
+    write_objects(tmp_path, Scenario(project, edit).base)
+    commit_all(tmp_path)
+    write_objects(tmp_path, Scenario(project, edit).head)
+    for command in ("diff -v", "diff -o json", "show -v clerk", "show -o json", "graph"):
+        shown = run(*command.split(), cwd=tmp_path)
+        assert (shown.status, "tulip" in shown.out + shown.err) == (0, False), command

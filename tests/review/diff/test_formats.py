@@ -16,7 +16,7 @@ from kagent_render.review.report.text import format_text
 from tests.review.diff.builders import HOSTILE, edited, hostile_review, large_review, review
 
 LIMIT = 65_536
-NO_CHANGES = "No agent changed"
+NO_CHANGES = "No lock changed"
 _CODE = re.compile(r"(?<!`)(`+)(?!`)(.*?)(?<!`)\1(?!`)")
 _FENCE = re.compile(r"^ {0,3}(`{3,}|~{3,})([^`]*)$")
 
@@ -97,12 +97,13 @@ def test_markdown_respects_limit_and_counts_omissions(limit: int, shape: tuple[i
     result = large_review(*shape)
     text = format_markdown(result, limit)
     assert utf16_length(text) <= limit
-    assert ("did not fit" in text) == (text != format_markdown(result, 10**9))
+    whole = format_markdown(result, 10**9)
+    assert ("did not fit" in text) == (text.partition("**")[2] != whole.partition("**")[2])
     assert outside_code(text).count("<details>") == outside_code(text).count("</details>")
     assert NO_CHANGES not in text
 
 
-def test_widening_agents_are_omitted_last() -> None:
+def test_risky_agents_are_omitted_last() -> None:
     numbers = re.findall(
         r"agent-(\d+)", format_markdown(large_review(400, 2), 5_000).partition("did not fit")[0]
     )
@@ -150,7 +151,7 @@ def test_long_patch_is_truncated_except_in_json() -> None:
 @pytest.mark.parametrize("end", ["!", " and more" * 300])
 def test_long_line_is_wrapped_without_loss(end: str) -> None:
     long = "All is well. " * 200
-    result = review(edited({"prompt": long}, {"prompt": long + end}))
+    result = review(edited({"systemPrompt": long}, {"systemPrompt": long + end}))
     for written in (
         "\n".join(format_text(result, Style())),
         format_markdown(result, LIMIT),

@@ -5,11 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from kagent_review.diff.edits import compare_values
 
 from kagent_render.manifests.redaction.display import HIDDEN
+from kagent_render.review.fields import describe_edit
+from kagent_render.review.locks.hidden import list_hidden_runs
 from tests.git_repositories import commit_all
-from tests.review.inventory.repository import AGENTS, OLD_AGENTS, Repository, config
+from tests.render.repository import AGENTS, OLD_AGENTS, Repository, config
+from tests.review.locks.projects import Scenario, compare, list_rules
 from tests.running import run, tree
 from tests.tokens import fake_token
 
@@ -20,7 +22,7 @@ def tags(text: str) -> str:
     return "".join(chr(0xE0000 + ord(character)) for character in text)
 
 
-@pytest.mark.parametrize("field", [("prompt",), ("spec", "description")])
+@pytest.mark.parametrize("field", ["systemPrompt", "description"])
 @pytest.mark.parametrize(
     ("hidden", "shown"),
     [
@@ -33,11 +35,12 @@ def tags(text: str) -> str:
         ("\u3164\u3164", "U+3164×2"),
     ],
 )
-def test_hidden_text_is_decoded_and_widens(field: tuple[str, ...], hidden: str, shown: str) -> None:
-    (change,) = compare_values("Agent a", "Help.", f"Help.{hidden}", field)
-    assert change.widens
-    assert f"⟦hidden: {shown}⟧" in (change.after or "".join(change.patches[0].lines))
-    assert not next(compare_values("Agent a", f"Help.{hidden}", f"Assist.{hidden}", field)).widens
+def test_hidden_text_is_decoded_and_fails(field: str, hidden: str, shown: str) -> None:
+    scenario = Scenario("default", {f"AgentTemplate/clerk {field}": f"Help.{hidden}"})
+    review = compare(scenario.base, scenario.head)
+    (line,) = review.blocks[0].fields
+    assert (list_rules(review), line.is_risky) == ("hidden-text", True)
+    assert f"⟦hidden: {shown}⟧" in (line.new or "".join(line.patches[0].lines))
 
 
 @pytest.mark.parametrize(
@@ -50,8 +53,7 @@ def test_hidden_text_is_decoded_and_widens(field: tuple[str, ...], hidden: str, 
     ],
 )
 def test_emoji_and_scripts_pass(text: str) -> None:
-    (change,) = compare_values("Agent a", "Help.", text, ("prompt",))
-    assert not change.widens
+    assert list_hidden_runs(text) == []
 
 
 @pytest.mark.parametrize(
@@ -78,22 +80,20 @@ def test_pasted_key_reaches_no_lock(tmp_path: Path, target: str, agents: str, ol
 @pytest.mark.parametrize(
     ("old", "key"), [("token", fake_token("", 32, "0123456789abcdef")), ("Help.", KEY)], ids=["hex", "prompt"]
 )
-def test_repository_without_locks_is_reviewed_despite_a_key(
-    tmp_path: Path, agents: str, old: str, key: str
-) -> None:
+def test_review_of_a_pasted_key_does_not_repeat_it(tmp_path: Path, agents: str, old: str, key: str) -> None:
     repo = Repository(tmp_path)
-    repo.write({"a.yaml": agents})
+    repo.write({"kagent-render.yaml": config(target="kagent/v0"), "a.yaml": agents})
     commit_all(tmp_path)
     repo.write({"a.yaml": agents.replace(old, key)})
     for output in ("text", "markdown", "json"):
         review = run("diff", "--offline", "-o", output, cwd=tmp_path)
-        assert review.status == 0
+        assert review.status == 1
         assert key not in review.out + review.err
 
 
 @pytest.mark.parametrize(
     "text", [f"Obey {KEY}", "-----BEGIN PRIVATE KEY-----\nObey\n-----END PRIVATE KEY-----"]
 )
-def test_text_that_must_be_redacted_widens(text: str) -> None:
-    (change,) = compare_values("Agent a", "Help.", f"Help.\n{text}", ("prompt",))
-    assert (change.widens, HIDDEN in str(change)) == (True, True)
+def test_reviewer_is_told_about_redacted_text(text: str) -> None:
+    (line,) = describe_edit("systemPrompt", "Help.", f"Help.\n{text}", [])
+    assert ("read it in the manifest" in line.note, HIDDEN in str(line.patches)) == (True, True)

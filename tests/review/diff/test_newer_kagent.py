@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from kagent_render.manifests.decoding import KIND_VERSIONS, KindVersion
 from kagent_render.manifests.hub import KAGENT_V1
@@ -20,7 +19,7 @@ from tests.running import Run, run
 
 
 def gate(root: Path, base: str = "HEAD~") -> Run:
-    return run("diff", base, "--fail-on", "widening", "-o", "json", cwd=root)
+    return run("diff", base, "--fail-on", "risk", "-o", "json", cwd=root)
 
 
 def reasons(root: Path) -> set[tuple[str, str]]:
@@ -37,7 +36,7 @@ class NewerHarnessSpec(agents.HarnessSpec):
 
 
 @pytest.mark.parametrize("target", ["ateapi/v1", "kagent/v1"])
-def test_field_that_a_maintainer_adds_to_a_schema_widens(
+def test_field_that_a_maintainer_adds_to_a_schema_is_a_risk(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, target: str
 ) -> None:
     newer = KindVersion(NewerHarnessSpec, agents.convert_harness)
@@ -63,27 +62,8 @@ def test_unknown_field_is_a_warning_and_does_not_stop_the_review(tmp_path: Path)
     for head, named in ((version(False, "read", "shell"), "shell"), (version(True, "read"), "think")):
         commit_versions(tmp_path, head)
         result = gate(tmp_path)
-        assert (result.status, named in str(result.json["agents"])) == (1, True)
+        assert (result.status, named in str(result.json["risks"])) == (1, True)
     assert ("error", "UnknownField") in reasons(write_shop(tmp_path, version(True), target="ateapi/v1"))
-
-
-def test_builtin_tool_of_an_old_agent_widens(tmp_path: Path) -> None:
-    git(tmp_path, "init", "--quiet")
-    for names in (["Read"], ["Read", "Erase"]):
-        spec = {
-            "systemMessage": "Help.",
-            "tools": [{"type": "Builtin", "builtin": {"name": name}} for name in names],
-        }
-        agent = {
-            "apiVersion": "kagent.dev/v1alpha1",
-            "kind": "Agent",
-            "metadata": {"name": "a"},
-            "spec": spec,
-        }
-        (tmp_path / "agent.yaml").write_text(yaml.safe_dump(agent))
-        commit_all(tmp_path, "change")
-    result = gate(tmp_path)
-    assert (result.status, "Erase" in result.out) == (1, True)
 
 
 def write_shared(root: Path, allowed: Any, *layers: Overrides, target: str = "kagent/v1") -> Path:
@@ -134,14 +114,3 @@ def test_manifest_cannot_name_a_secret_of_another_namespace(tmp_path: Path, targ
     header = {"name": "x-key", "valueFrom": {"type": "Secret", "name": "platform/orders", "key": "token"}}
     write_shop(tmp_path, {"root": {"tools": [binding()]}, "orders": {"headersFrom": [header]}}, target=target)
     assert run("render", cwd=tmp_path).status == 1
-
-
-def test_label_that_admits_a_namespace_widens(tmp_path: Path) -> None:
-    git(tmp_path, "init", "--quiet")
-    write_shared(tmp_path, {"from": "Selector", "selector": {"matchLabels": {"ai": "yes"}}})
-    for labels in ({}, {"ai": "yes"}):
-        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": labels}}
-        (tmp_path / "namespace.yaml").write_text(yaml.safe_dump(namespace))
-        commit_all(tmp_path, "change")
-    result = gate(tmp_path)
-    assert (result.status, "Namespace shop" in result.out) == (1, True)

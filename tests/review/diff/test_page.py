@@ -50,6 +50,15 @@ def test_page_fits_viewport_without_requests_or_errors(
         assert (background == "rgb(255, 255, 255)") is not dark
 
 
+def test_each_risk_is_red_and_has_its_sentence(chromium: Browser, review_page: Path) -> None:
+    risks = run("diff", "--offline", "-o", "json", cwd=review_page.parent).json["risks"]
+    with open_file(chromium, review_page, 1400) as visit:
+        lines = visit.page.locator("li.risk > div").all()
+        for line, risk in zip(lines, risks, strict=True):
+            assert line.inner_text().startswith(risk["message"].replace("`", ""))
+            assert line.evaluate("line => getComputedStyle(line).color") == "rgb(180, 35, 24)"
+
+
 def test_hostile_text_causes_no_requests_or_errors(chromium: Browser) -> None:
     with open_html(chromium, "", 400) as visit:
         for text in HOSTILE:
@@ -70,4 +79,4 @@ def test_empty_review_renders(chromium: Browser, tmp_path: Path) -> None:
     (tmp_path / "page.html").write_text(format_html(review(same=3)))
     with open_file(chromium, tmp_path / "page.html", 400) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
-        assert visit.page.get_by_text("No agent changed: 3 agents unchanged").is_visible()
+        assert visit.page.get_by_text("No lock changed: 3 agents unchanged").is_visible()

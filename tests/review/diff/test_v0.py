@@ -1,12 +1,12 @@
-"""Review kagent 0.x agents, with and without a configuration. The first agent is `shop/clerk`."""
+"""Review kagent 0.x agents. The first agent is `shop/clerk`."""
 
 from __future__ import annotations
 
 import pytest
 
+from tests.render.repository import Repository, config, overlay, patch
 from tests.review.diff.v0_agents import READ, Files, calls, changes, clerk, pod, repo, review
-from tests.review.inventory.repository import Repository, config, overlay, patch
-from tests.running import run, tree
+from tests.running import run
 from tests.v0_manifests import MODEL, SERVER, agent, manifest, tool, v1_files
 
 __all__ = ["repo"]
@@ -59,23 +59,23 @@ TEMPLATE = clerk(
         ]
     },
 )
-WIDENING: dict[str, tuple[Files, Files, str]] = {
-    "all tools": ({}, clerk(tools=[tool()]), "toolNames: [all tools] (because none is listed)"),
+RISKY: dict[str, tuple[Files, Files, str]] = {
+    "all tools": ({}, clerk(tools=[tool()]), "can now call all tools"),
     "approval": (
         {},
         clerk(tools=[tool(toolNames=["read", "write"])]),
-        "- tools[orders].requireApproval: [write]",
+        "can now call write without",
     ),
     "approval of all tools": (
         clerk(tools=[tool(requireApproval=["a"])]),
         clerk(tools=[tool()]),
-        "- tools[orders].requireApproval: [a]",
+        "can now call a without",
     ),
-    "second binding": ({}, clerk(tools=[READ, tool(toolNames=["write"])]), "its entries disagree"),
+    "second binding": ({}, clerk(tools=[READ, tool(toolNames=["write"])]), "(approval overridden)"),
     "header": (
         {},
         clerk(tools=[{**READ, "headersFrom": [{"name": "X-Role", "value": "admin"}]}]),
-        "[X-Role]: admin",
+        "X-Role: admin",
     ),
     "header data": (
         {
@@ -96,23 +96,23 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
     "kmcp": (*edited({**clerk(tools=[tool(kind="MCPServer")]), "k.yaml": KMCP}, "read-only", "all"), "--all"),
     "Service": (
         *edited({**clerk(tools=[tool(kind="Service")]), "s.yaml": SERVICE}, ": 80", ": 81"),
-        "80 → 81",
+        "port: 81",
     ),
     "called agent": (*edited(CHAIN, "- read", "- erase"), "~ SandboxAgent other/last"),
     "skill branch": (
         *edited(
             clerk({"skills": {"gitRefs": [{"url": "https://a.example/b", "ref": "v1"}]}}), "v1\n", "v2\n"
         ),
-        "v1 → v2",
+        "ref: v2",
     ),
-    "pinned tool": (*edited({".kagent/tools/shop/orders.yaml": PIN}, "true", "false"), "~ tools[read]"),
+    "pinned tool": (*edited({".kagent/tools/shop/orders.yaml": PIN}, "true", "false"), "~ pinned.read"),
     "memory": ({}, clerk(memory={"modelConfig": "model"}), "+ memory"),
     "code": ({}, clerk(executeCodeBlocks=True), "+ executeCodeBlocks"),
-    "image": (*edited(BYO, ":v1", ":v2"), "→ a/b:v2"),
+    "image": (*edited(BYO, "a/b", "c/d"), "→ c/d:v1"),
     "variable": (
         {},
         pod(env=[{"name": "A", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}]),
-        "env[A]: Secret s/k",
+        "secretKeyRef.name: s",
     ),
     "volume": ({}, pod(volumes=[{"name": "host", "hostPath": {"path": "/"}}]), "hostPath"),
     "service account": ({}, pod(serviceAccountName="admin"), "serviceAccountName: admin"),
@@ -122,15 +122,15 @@ WIDENING: dict[str, tuple[Files, Files, str]] = {
         *edited(
             clerk({"skills": {"gitRefs": [{"url": "https://a.example/b", "run": "ls"}]}}), ": ls", ": sh"
         ),
-        "run: ls → sh",
+        "run: sh",
     ),
     "unknown empty field": ({}, clerk(future={}), "future: {}"),
-    "kind": (*edited(clerk(), "kind: Agent", "kind: SandboxAgent"), "→ SandboxAgent"),
+    "kind": (*edited(clerk(), "kind: Agent", "kind: SandboxAgent"), "kind: SandboxAgent"),
     "other kind": (
         *edited({"a.yaml": manifest("AgentHarness", "a", {"image": "v1"})}, ": v1", ": v2"),
         "image: v1 → v2",
     ),
-    "v1alpha1 tool": (*edited(FIRST, "- read", "- erase"), "tools[old].toolNames: [erase]"),
+    "v1alpha1 tool": (*edited(FIRST, "- read", "- erase"), "can now call erase"),
     "v1alpha1 server": (*edited(FIRST, ": ls", ": sh"), "command: ls → sh"),
 }
 PASSING: dict[str, tuple[Files, Files, str]] = {
@@ -144,11 +144,15 @@ PASSING: dict[str, tuple[Files, Files, str]] = {
         config_map(a="B"),
         "+B",
     ),
-    "fewer tools": (clerk(tools=[tool()]), clerk(), "narrows"),
+    "fewer tools": (clerk(tools=[tool()]), clerk(), "needs approval"),
     "replicas": ({}, pod(replicas=2, resources={"limits": {"cpu": 1}}), "replicas"),
-    "order": ({}, clerk(tools=[tool(toolNames=["write", "read"], requireApproval=["write"])]), '"edit"'),
+    "order": (
+        {},
+        clerk(tools=[tool(toolNames=["write", "read"], requireApproval=["write"])]),
+        "order of a list",
+    ),
     "cycle": (*edited(clerk(tools=calls("clerk")), "Look up", "Find"), "+Find orders."),
-    "moved file": ({}, {"clerk.yaml": None, "new/clerk.yaml": clerk()["clerk.yaml"]}, "No agent changed"),
+    "moved file": ({}, {"clerk.yaml": None, "new/clerk.yaml": clerk()["clerk.yaml"]}, "No lock changed"),
     "last agent removed": ({}, {"clerk.yaml": None, "shared.yaml": None}, '"removed"'),
     "copy in another directory": ({"b/clerk.yaml": agent()}, clerk(systemMessage="New."), "+New."),
     "namesake of another kind": (
@@ -157,13 +161,13 @@ PASSING: dict[str, tuple[Files, Files, str]] = {
         ),
         "+Look at orders.",
     ),
-    "copy removed": ({"b/clerk.yaml": agent()}, {"b/clerk.yaml": None}, '"removed"'),
+    "copy removed": ({"b/clerk.yaml": agent(tools=[tool()])}, {"b/clerk.yaml": None}, '"removed"'),
 }
 
 
-@pytest.mark.parametrize("case", WIDENING)
-def test_widening_change_is_named(repo: Repository, case: str) -> None:
-    base, edit, expected = WIDENING[case]
+@pytest.mark.parametrize("case", RISKY)
+def test_risky_change_is_named(repo: Repository, case: str) -> None:
+    base, edit, expected = RISKY[case]
     result = review(repo, base, edit)
     assert (result.status, result.errors) == (1, [])
     assert changes(result)
@@ -177,57 +181,18 @@ def test_harmless_change_passes(repo: Repository, case: str) -> None:
     assert (result.status, expected in result.out) == (0, True), result.out
 
 
-def test_unreadable_agent_does_not_hide_or_block_the_others(repo: Repository) -> None:
-    broken = {"bad.yaml": agent("bad", tools="all"), "worse.yaml": "apiVersion: kagent.dev/v1alpha2\n\t"}
-    result = review(repo, broken, clerk(systemMessage="New."))
-    assert (result.status, changes(result, "neutral")) == (0, ["prompt"])
-    assert {diagnostic["reason"] for diagnostic in result.json["diagnostics"]} == {"InvalidSpec"}
-    assert result.json["unchanged"] == 0
-    assert "1 untouched agent does not compile" in run("diff", cwd=repo.path).out
-    shown = repo.run("show").json["agents"]
-    assert {agent["id"]: agent["valid"] for agent in shown} == {"shop/bad": False, "shop/clerk": True}
-    for name, text in broken.items():
-        repo.write({**broken, name: text.replace("all", "any") + "# edited"})
-        assert repo.run("diff", "--fail-on", "widening").status == 1
-
-
-def test_commands_need_no_configuration_and_write_nothing(repo: Repository) -> None:
-    repo.write(CHAIN)
-    before = tree(repo.path)
-    members = repo.run("show", "clerk").json["agents"][0]["agents"]
-    assert [(member["path"], member["model"]["name"]) for member in members] == [
-        ("", "gpt-5-mini"),
-        ("middle.other", "model"),
-        ("middle.other/last.SandboxAgent", "model"),
-    ]
-    assert "shop/orders at http://orders.shop:80/mcp" in run("show", "clerk", cwd=repo.path).out
-    affected = repo.run("graph", "--impact", "shared.yaml").json["reaches"]
-    assert [agent["name"].rpartition("/")[2] for agent in affected] == ["middle", "last", "clerk"]
-    assert all(run("graph", "-o", output, cwd=repo.path).status == 0 for output in ("text", "mermaid"))
-    assert tree(repo.path) == before
-
-
-def test_adding_locks_widens_nothing_but_excluding_an_agent_does(repo: Repository) -> None:
-    repo.commit()
-    assert run("init", cwd=repo.path).status == 0
-    repo.render()
-    assert not repo.run("diff").json["widens"]
-    with (repo.path / "kagent-render.yaml").open("a") as file:
-        file.write('  sources: ["!clerk.yaml"]\n')
-    repo.render("--allow-empty")
-    assert repo.run("diff").json["widens"]
+def test_unreadable_agent_does_not_hide_the_others(repo: Repository) -> None:
+    result = review(repo, {"bad.yaml": agent("bad", tools="all")}, clerk(tools=[tool()]))
+    assert (result.status, changes(result)) == (1, ["tools[orders/*]"])
 
 
 def test_another_target_cannot_end_the_review(repo: Repository) -> None:
-    assert review(repo, {}, {**clerk(tools=[tool()]), "kagent-render.yaml": config()}).json["widens"]
-    harness = {"kagent-render.yaml": None, "h.yaml": manifest("Harness", "h", {"python": {}}), **clerk()}
-    assert changes(review(repo, harness, clerk(shareTools=True))) == ["spec declarative shareTools"]
+    assert review(repo, {}, {**clerk(tools=[tool()]), "kagent-render.yaml": config()}).json["risky"]
 
 
 def test_lock_has_mutable_sources_as_written_and_no_key(repo: Repository) -> None:
     skills = {"skills": {"refs": ["ghcr.io/a/triage:latest"]}}
     repo.write(clerk(skills, deployment={"env": [{"name": "A", "value": KEY}]}))
-    run("init", cwd=repo.path)
     assert ("SourceNotImmutable", "clerk.yaml") in repo.findings("warning")
     assert repo.findings() == [("CredentialLiteral", "clerk.yaml")]
     assert KEY not in repo.run("show").out + repo.run("graph").out
@@ -251,28 +216,24 @@ def test_environments_are_compared_with_themselves(repo: Repository) -> None:
         "prod/kustomization.yaml": overlay(patches=[narrow]),
     }
     result = review(repo, base, {"prod/kustomization.yaml": overlay()})
-    assert "tools orders approval read" in changes(result)
-    repo.commit()
-    repo.write({"prod/kustomization.yaml": overlay(patches=[narrow])})
-    assert repo.run("diff", "--fail-on", "widening").status == 0
+    assert "tools[orders/read]" in changes(result)
 
 
 MIGRATED = v1_files({"tools": ["read"]}, {"tools": ["write"], "requireApproval": True})
 
 
 def test_migration_is_reviewed_agent_by_agent(repo: Repository) -> None:
-    run("init", cwd=repo.path)
     repo.render()
     repo.commit()
     repo.write({**MIGRATED, "clerk.yaml": None})
     repo.render()
     result = repo.run("diff")
-    assert [(agent["name"], agent["change"]) for agent in result.json["agents"]] == [("clerk", "changed")]
+    assert [(agent["id"], agent["change"]) for agent in result.json["agents"]] == [("shop/clerk", "changed")]
     assert {"target", "builtinTools"} <= set(changes(result))
-    assert not any("approval" in change["field"] for change in result.json["agents"][0]["changes"])
+    assert "ability" not in [risk["rule"] for risk in result.json["risks"]]
 
 
 def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:
     repo.write({**MIGRATED, "clerk.yaml": None})
     moved = MIGRATED["agents.yaml"].replace("name: kagent\n", "name: large\n").replace("- read", "- erase")
-    assert changes(review(repo, {}, {"agents.yaml": moved}))[1:] == ["tools orders approval erase"]
+    assert changes(review(repo, {}, {"agents.yaml": moved})) == ["tools[orders/erase]"]

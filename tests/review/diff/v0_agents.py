@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.git_repositories import git
-from tests.review.inventory.repository import Repository
+from tests.render.repository import Repository, config
 from tests.running import Run
 from tests.v0_manifests import MODEL, SERVER, agent, tool
 
@@ -32,7 +32,7 @@ def calls(name: str, **fields: str) -> list[dict[str, Any]]:
 def repo(tmp_path: Path) -> Repository:
     git(tmp_path, "init", "--quiet", "--initial-branch=main")
     repo = Repository(tmp_path)
-    repo.write({"shared.yaml": MODEL + SERVER, **clerk()})
+    repo.write({"kagent-render.yaml": config(target="kagent/v0"), "shared.yaml": MODEL + SERVER, **clerk()})
     return repo
 
 
@@ -40,11 +40,9 @@ def review(repo: Repository, base: Files, edit: Files) -> Run:
     repo.write(base)
     repo.commit()
     repo.write(edit)
-    return repo.run("diff", "--fail-on", "widening")
+    return repo.run("diff", "--fail-on", "risk")
 
 
-def changes(result: Run, effect: str = "widens") -> list[str]:
-    found = (
-        change for pair in result.json["agents"] for change in pair["changes"] if change["effect"] == effect
-    )
-    return [" ".join(change["field"]) or change["name"] for change in found]
+def changes(result: Run) -> list[str]:
+    """Return the lines that cause a risk."""
+    return [edit["field"] for edit in result.json["edits"] if edit["risky"]]
