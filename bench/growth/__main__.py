@@ -17,7 +17,6 @@ from bench.growth.pages import pages
 from bench.growth.questions import questions
 from bench.growth.renewals import renewals
 from bench.growth.results import Result, Size
-from bench.growth.review import bindings, routes, vendored
 from bench.growth.rollout import rollout
 from bench.growth.round_trips import round_trips
 from bench.growth.shared_skills import shared_skills
@@ -28,9 +27,6 @@ from bench.measure import temporary_directory
 
 BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "agents": agents,
-    "bindings": bindings,
-    "routes": routes,
-    "vendored": vendored,
     "shared-skills": shared_skills,
     "turns": turns,
     "questions": questions,

@@ -18,7 +18,6 @@ from bench.installation import CURRENT, Installation, install_revision
 from bench.measure import Cost, take_rounds, temporary_directory
 from bench.speed import load, renderer, service
 from bench.speed.first_reply import first_reply
-from bench.speed.flux import flux_review
 from bench.speed.wake import first_token
 from bench.speed.workload import CannotMeasureError, Timer, Workload
 
@@ -42,7 +41,6 @@ ROWS = (
     Row("check", "check, {size:,} agents", renderer.check, 1000),
     Row("render", "cold render, {size:,} agents", renderer.render, 1000),
     Row("diff", "diff after one edit, {size} agents", renderer.diff, 125),
-    Row("flux", "cold diff, {size} Flux builds", flux_review, 120),
     Row("create", "create an instance, on PostgreSQL", service.create, 100),
     Row("turn", "a short turn, on PostgreSQL", service.turn, 100),
     Row("latency", "a short turn, PostgreSQL 1 ms away", service.turn_with_latency, 100),

@@ -50,5 +50,4 @@ def create_project(root: Path, target: str = "ateapi/v1", binding: str = "") -> 
 
 def review(root: Path) -> list[dict[str, Any]]:
     assert run("render", cwd=root).status == 0
-    subjects = run("diff", "HEAD", "-o", "json", cwd=root).json["agents"]
-    return [change for subject in subjects for change in subject["changes"] if not change["ability"]]
+    return list(run("diff", "HEAD", "-o", "json", cwd=root).json["edits"])

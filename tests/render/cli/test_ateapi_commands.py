@@ -72,8 +72,8 @@ def test_edit_check_render_and_diff(root: Path) -> None:
     stale = run("check", "--frozen", "-o", "json", cwd=root)
     assert [diagnostic["reason"] for diagnostic in stale.errors] == ["LockStale"]
     assert run("render", "--offline", cwd=root).status == 0
-    found = run("diff", "-o", "json", cwd=root).json["agents"][0]["changes"]
-    assert {(change["field"][-1], change["effect"]) for change in found} == {("apiKeySecretKey", "widens")}
+    found = run("diff", "-o", "json", cwd=root).json["edits"]
+    assert {(change["field"], change["risky"]) for change in found} == {("apiKeySecretKey", True)}
 
 
 def test_secret_key_change_affects_only_lock(root: Path) -> None:

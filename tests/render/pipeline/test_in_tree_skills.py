@@ -56,8 +56,8 @@ def test_edit_is_stale_until_rendered_and_is_reviewed_once(root: Path) -> None:
     git(root, "commit", "-qam", "Edit without rendering")
     assert run("diff", "HEAD~", "HEAD", cwd=root / "team").out.count("+Second.") == 1
     _render_and_commit(root)
-    for gate, status in (("risk", 0), ("widening", 1)):
-        done = run("diff", "HEAD~2", "HEAD", "--offline", "--fail-on", gate, cwd=root)
+    for gate, status in (("--fail-on=risk", 0), ("--exit-code", 1)):
+        done = run("diff", "HEAD~2", "HEAD", "--offline", gate, cwd=root)
         assert (done.status, done.out.count("+Second.")) == (status, 1)
     edit(root / SKILL, "Second", "Second\U000e0041")
     assert run("diff", "--fail-on", "risk", cwd=root).status == 1
