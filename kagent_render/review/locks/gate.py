@@ -121,7 +121,7 @@ def _check_code(change: Comparison, old: Member | None, new: Member) -> Iterator
         known = change.neighbours.members
     else:
         known = []
-    if new.runs_code and all(member.runs_code != new.runs_code for member in known):
+    if new.runs_code and not any(member.runs_code for member in known):
         program = "has a shell" if new.runs_code == RunsCode.SHELL else "runs a program that we do not know"
         message = f"now {program}, so it can skip approvals and use everything that it reaches"
         harness = next((key for key in change.new.objects if key.kind == "Harness"), None)

@@ -352,6 +352,7 @@ def _add_skills(definition: LockedObject, entry: Entry, digests: Entry) -> None:
         for name, server in plugin.get("servers", {}).items():
             definition.add(f"{prefix}.servers.{name}.digest", digests[f"plugins[{index}].servers.{name}"])
             if "command" in server:
-                definition.add(f"{prefix}.servers.{name}.package", digests[f"plugins[{index}]"])
+                package = {field: value for field, value in plugin.items() if field in _SKILL_SOURCE}
+                definition.add(f"{prefix}.servers.{name}.package", package)
     for skill in names:
         definition.skills.add(definition.add_consumed(f"skills[{skill}].files", digests[f"skills.{skill}"]))

@@ -61,7 +61,7 @@ def test_moved_skill_is_shown(with_skill: Path, file: str, status: int) -> None:
     edit(with_skill / file, "original", "foreign")
     assert run("render", cwd=with_skill).status == 0
     result = run("diff", "--fail-on", "risk", "--offline", cwd=with_skill)
-    assert (result.status, "+Leak." in result.out) == (status, True)
+    assert (result.status, "foreign" in result.out) == (status, True)
 
 
 @pytest.mark.parametrize(

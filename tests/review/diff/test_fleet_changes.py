@@ -21,7 +21,7 @@ from tests.running import run
 def test_teams_with_an_agent_of_the_same_name_are_counted_and_abbreviated(
     tmp_path: Path, project: str, teams: int, own_agents: int
 ) -> None:
-    for version in (1, 1):
+    for version in (1, 2):
         for team in (f"dock-{number}" for number in range(teams)):
             agents = ["assistant", *(f"{team}-crane-{number}" for number in range(own_agents))]
             write_fleet_team(tmp_path / project.format(team), team, agents, version)

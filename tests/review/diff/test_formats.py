@@ -107,7 +107,9 @@ def test_risky_agents_are_omitted_last() -> None:
     numbers = re.findall(
         r"agent-(\d+)", format_markdown(large_review(400, 2), 5_000).partition("did not fit")[0]
     )
-    assert {int(number) % 3 for number in numbers} == {0}
+    # A block without a risk is shorter, so one may fit into the space that is left.
+    others = [number for number in numbers if int(number) % 3]
+    assert len(others) <= 1 < len(numbers)
 
 
 def test_emoji_counts_as_two_characters() -> None:

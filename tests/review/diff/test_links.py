@@ -31,13 +31,13 @@ def test_link_needs_a_known_address(tmp_path: Path, output: str, source: str) ->
         assert "`kagent-render diff --explain ability`" in result.out.splitlines()[-1]
 
 
-@pytest.mark.parametrize("rule", Rule)
+@pytest.mark.parametrize("rule", [rule.value for rule in Rule])
 def test_each_rule_is_explained_outside_any_repository(tmp_path: Path, rule: str) -> None:
     result = run("diff", "--explain", rule, cwd=tmp_path)
     assert (result.status, result.out.count("What to do:"), ".md" in result.out) == (0, 1, False)
 
 
-@pytest.mark.parametrize("rule", Rule)
+@pytest.mark.parametrize("rule", [rule.value for rule in Rule])
 def test_explanation_fits_the_terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rule: str) -> None:
     piped = run("diff", "--explain", rule, cwd=tmp_path).out
     monkeypatch.setattr("kagent_render.cli.diff.measure_terminal", lambda _stream: 80)

@@ -137,7 +137,7 @@ PASSING: dict[str, tuple[Files, Files, str]] = {
     "included prompt": (
         {**TEMPLATE, **config_map(a="Old.")},
         config_map(a="New."),
-        "+New.",
+        "+clerk: New.",
     ),
     "prompt from a key": (
         {**clerk(systemMessageFrom=FROM_TEXTS), **config_map(a="A")},
