@@ -267,6 +267,8 @@ def _skill_description(files: Mapping[str, bytes]) -> str:
     entries = re.findall(r"(?m)^description:.*(?:\n(?:[ \t].*|- .*|$))*", front_matter)
     entry = entries[-1] if entries else ""
     for candidate in (front_matter, entry):
-        with suppress(yaml.YAMLError, RecursionError, TypeError, KeyError, AttributeError):
+        with suppress(
+            yaml.YAMLError, RecursionError, ValueError, OverflowError, TypeError, KeyError, AttributeError
+        ):
             return " ".join(yaml.load(candidate, yaml.BaseLoader)["description"].split())  # noqa: S506 - only strings
     return " ".join(entry.partition(":")[2].split())

@@ -8,13 +8,14 @@ mounts and variables. Users add the Component to the overlay that deploys their 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Any, Final
 
 from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION, MANAGED_CONFIG_KEY
 from kagent_render.agentplugin.model import UPSTREAM, CompiledAgent, PluginVolume
 from kagent_render.common.formats.yaml_writer import ALLOWLIST_COMMENT, dump_yaml
 from kagent_render.compiler.output.plan import HEADER
-from kagent_render.compiler.targets.base import flux_annotations
+from kagent_render.compiler.targets.base import NO_SUBSTITUTION
 from kagent_render.manifests.hub import PluginEnvVar
 from kagent_render.manifests.objects import walk_keys_and_strings
 
@@ -108,9 +109,18 @@ def _escape_regex(name: str) -> str:
     return _REGEX_SPECIAL.sub(r"\\\g<0>", name)
 
 
+def _flux_annotations(texts: Iterable[str]) -> dict[str, str]:
+    """Return the annotation that stops Flux from rewriting `${...}` and `$$`, or {} if no text has them.
+
+    Our own objects always have it. A patch adds it only if necessary, because the patched object is the
+    user's, and may rely on Flux's variables.
+    """
+    return {NO_SUBSTITUTION: "disabled"} if any("${" in text or "$$" in text for text in texts) else {}
+
+
 def _config_map_patch(compiled: CompiledAgent) -> dict[str, Any]:
     """Build a patch that sets the generated keys of the ConfigMap `<agent>-config` and keeps other keys."""
-    annotations = flux_annotations(compiled.data.values())
+    annotations = _flux_annotations(compiled.data.values())
     return {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -130,7 +140,7 @@ def gateway_patch(compiled: CompiledAgent) -> dict[str, Any]:
     plugin cannot refer to the operator's variables.
     """
     template = {**_pod_metadata(compiled), **_pod_spec(compiled)}
-    annotations = flux_annotations(walk_keys_and_strings(template))
+    annotations = _flux_annotations(walk_keys_and_strings(template))
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",

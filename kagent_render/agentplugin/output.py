@@ -49,8 +49,8 @@ def pin_plugins(compiled: CompiledAgent) -> dict[str, dict[str, Any]]:
         spec = {name: written[name] for name in get_shape(AgentPluginSpec).fields if name in written}
         spec["image"] = pin_reference(plugin.image, compiled.images.get(plugin.image))
         metadata = {"namespace": plugin.namespace, "name": plugin.name, **plugin.metadata}
-        if needed := delivery_annotations({"metadata": metadata, "spec": spec}):
-            metadata["annotations"] = needed | metadata.get("annotations", {})
+        needed = delivery_annotations({"metadata": metadata, "spec": spec})
+        metadata["annotations"] = needed | metadata.get("annotations", {})
         objects[plugin_path(plugin.name)] = {
             "apiVersion": plugin.ref.api_version,
             "kind": plugin.ref.kind,

@@ -7,19 +7,24 @@ any other input, and the lock marks them as external.
 from __future__ import annotations
 
 import shlex
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
 from kagent_render.manifests.config import EntryPoint
+from kagent_render.manifests.syntax import NAME_HASH
 
 EXTERNAL_DIRECTORY: Final = ".kagent/external"
 
 ONLY_NAME_IS_LOCKED: Final = "; the lock records only the object's name, not its contents"
 """Ends the message about a missing object that does not stop its agent from being rendered."""
+
+DISABLE_HASH_HINT: Final = "set `options: {disableNameSuffixHash: true}` in its generator"
+"""How to refer to an object that kustomize generates. Its hashed name would change with every edit."""
 
 STAND_IN_PATH: Final = f"{EXTERNAL_DIRECTORY}/"
 """The `Document.path` given to a placeholder for a referenced object that has no manifest anywhere."""
@@ -37,6 +42,8 @@ CHART_OBJECTS: Final = {
     ),
 }
 """The names, by kind, of the objects that kagent's Helm chart installs in a release named `kagent`."""
+
+_USUAL_CHART_NAMESPACE: Final = "kagent"
 
 CHART_MODEL: Final = {
     "model": "gpt-4.1-mini",
@@ -94,12 +101,16 @@ def report_missing(
         get = shlex.join(["kubectl", "get", resource, name, "-n", namespace, "-o", "yaml"])
         file = shlex.quote(f"{EXTERNAL_DIRECTORY}/{namespace}.{name}.yaml")
         hint = f"to record it, run in the project directory: mkdir -p {EXTERNAL_DIRECTORY} && {get} > {file}"
+    elif similar and NAME_HASH.search(similar):
+        hint = f"if you mean the generated `{NAME_HASH.sub('', similar)}`, {DISABLE_HASH_HINT}"
     elif referrer.entrypoint and not similar:
         hint = (
             f"add the object to `{referrer.entrypoint}` or, if something else installs it, save a copy in"
-            f" `{EXTERNAL_DIRECTORY}/`; if kustomize adds a prefix, suffix or hash to the object's name,"
-            " write the final name here"
+            f" `{EXTERNAL_DIRECTORY}/`; if kustomize adds a prefix or suffix to the object's name,"
+            " write that here too"
         )
+        if kind == "ConfigMap":
+            hint += f"; if kustomize generates it, give it this namespace and {DISABLE_HASH_HINT}"
     elif similar:
         hint = f"did you mean `{similar}`?"
     else:
@@ -107,12 +118,47 @@ def report_missing(
     return referrer.diagnostic(reason, field, message, hint=hint)
 
 
-def tolerate_missing(error: Diagnostic, kind: str, name: str) -> Diagnostic:
+class MissingObject(NamedTuple):
+    """An object that an agent refers to, and that the project does not define."""
+
+    kind: str
+    namespace: str
+    name: str
+
+    @classmethod
+    def named_by(cls, referrer: Document, kind: str, reference: str) -> MissingObject:
+        """Resolve a reference, which is either `NAMESPACE/NAME` or a name in the referrer's namespace."""
+        namespace, _, name = reference.rpartition("/")
+        return cls(kind, namespace or referrer.ref.namespace or "", name)
+
+    @property
+    def is_in_chart(self) -> bool:
+        """Whether kagent's Helm chart installs an object of this kind and name."""
+        return self.name in CHART_OBJECTS.get(self.kind, ())
+
+
+def guess_chart_namespace(missing: Iterable[MissingObject]) -> str:
+    """Return where kagent's chart is installed: in `kagent`, or else where its objects are used the most."""
+    uses = Counter(wanted.namespace for wanted in missing if wanted.is_in_chart)
+    if not uses or _USUAL_CHART_NAMESPACE in uses:
+        return _USUAL_CHART_NAMESPACE
+    return min(uses, key=lambda namespace: (-uses[namespace], namespace))
+
+
+def tolerate_missing(error: Diagnostic, missing: MissingObject, chart_namespace: str) -> Diagnostic:
     """Downgrade the result of `report_missing` for an agent that kagent's controller runs.
 
-    Using the objects of kagent's chart is normal, so that is only a note, and a hook stays silent.
+    Using the objects of kagent's chart is normal, so that is only a note, and a hook stays silent. However,
+    the chart installs them in one namespace, and an agent that expects them in a second one cannot start.
     """
-    severity = Severity.INFO if name.rpartition("/")[2] in CHART_OBJECTS.get(kind, ()) else Severity.WARNING
+    if missing.is_in_chart and missing.namespace != chart_namespace:
+        error = replace(
+            error,
+            message=f"{error.message}, but only in its own namespace, which seems to be `{chart_namespace}`",
+            hint=f"commit a manifest for it in `{missing.namespace}`; or, if it exists there, {error.hint}",
+        )
+    is_expected = missing.is_in_chart and missing.namespace == chart_namespace
+    severity = Severity.INFO if is_expected else Severity.WARNING
     return replace(error, message=error.message + ONLY_NAME_IS_LOCKED, severity=severity)
 
 

@@ -9,18 +9,13 @@ password or names a token server (its *realm*). `authorize` answers it, and the 
 
 from __future__ import annotations
 
-import functools
 import io
-import os
 import re
-import ssl
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from http.cookiejar import DefaultCookiePolicy
-from pathlib import Path
 from typing import Any, Final
 
-import certifi
 import oras.auth
 from oras.auth.utils import parse_auth_header
 from requests import PreparedRequest, Response, Session, exceptions
@@ -29,12 +24,12 @@ from requests.utils import get_environ_proxies, select_proxy
 from urllib3.exceptions import HTTPError
 from urllib3.exceptions import TimeoutError as Urllib3Timeout
 
+from kagent_render.artifacts.certificates import BundleError, load_download_context
 from kagent_render.artifacts.oci.credentials import Login
 from kagent_render.artifacts.oci.manifest import MANIFEST_TYPES
 from kagent_render.common.diagnostics.redaction import redact_url
 from kagent_render.common.net import (
     Timeouts,
-    create_tls_context,
     is_certificate_error,
     is_transient_status,
     read_limited,
@@ -51,8 +46,6 @@ _MAX_TOKEN_RESPONSE_BYTES: Final = 1 << 18
 _TOKEN: Final = re.compile(r"[\x21-\x7e]+")
 """Matches visible ASCII characters only, so that a token cannot add lines to a request's headers."""
 
-_OPENSSL_VARIABLES: Final = ("SSL_CERT_FILE", "SSL_CERT_DIR")
-_BUNDLE_VARIABLES: Final = ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
 
 _NETWORK_HINT = "check the reference, the network and `artifacts.oci` in `kagent-render.yaml`"
 
@@ -235,8 +228,10 @@ class _GuardedAdapter(HTTPAdapter):
     def __init__(self, endpoint: RegistryEndpoint, timeouts: Timeouts) -> None:
         self._endpoint = endpoint
         self._timeout = timeouts.connect, timeouts.read
-        variables = (*_OPENSSL_VARIABLES, *_BUNDLE_VARIABLES)
-        self._context = _tls_context(**{name: os.environ.get(name, "") for name in variables})
+        try:
+            self._context = load_download_context()
+        except BundleError as error:
+            raise fetch_error(error.message, error.hint) from None
         super().__init__()
 
     def send(self, request: PreparedRequest, stream: bool = False, *_: Any, **options: Any) -> Response:
@@ -266,28 +261,6 @@ class _GuardedAdapter(HTTPAdapter):
 
     def cert_verify(self, *args: Any) -> None:
         """Do nothing, so that `requests` does not add its own CA bundle. Certificates are still verified."""
-
-
-@functools.lru_cache(maxsize=8)
-def _tls_context(**environment: str) -> ssl.SSLContext:
-    """Create a TLS context that trusts the system CAs and any CA files that environment variables name.
-
-    `environment` holds those variables and is the cache key for the result. Include the variables that only
-    OpenSSL reads, such as `SSL_CERT_FILE`, or a change to them would go unnoticed.
-    """
-    context = create_tls_context()
-    paths = ssl.get_default_verify_paths()
-    if not (paths.cafile or paths.capath):
-        context.load_verify_locations(certifi.where())
-    for name in _BUNDLE_VARIABLES:
-        if bundle := environment[name]:
-            try:
-                context.load_verify_locations(**{"capath" if Path(bundle).is_dir() else "cafile": bundle})
-            except OSError:
-                raise fetch_error(
-                    f"cannot load CA certificates from `{name}`", "set it to a PEM file, or unset it"
-                ) from None
-    return context
 
 
 @contextmanager

@@ -88,14 +88,16 @@ def suggest_field(key: str, known: Collection[str]) -> str | None:
 
 
 def unknown_field_hint(key: str, known: Collection[str]) -> str:
-    """Return a hint for fixing an unknown field."""
+    """Return a hint for fixing an unknown field. It never advises removal, which would lose the value."""
     if key in ("true", "false"):
         return "quote the key: YAML 1.1 reads a bare `y`, `n`, `yes`, `no`, `on` or `off` as a boolean"
     if name := suggest(key, known, ignore_case=True):
         return f"did you mean `{name}`?"
     if len(known) == 1:
         return f"only `{next(iter(known))}` is supported here"
-    return "remove the field"
+    if not known:
+        return "no field is supported here"
+    return f"the valid fields here are {join_words([f'`{name}`' for name in known], 'and')}"
 
 
 def find_first_differing_line(expected: bytes, actual: bytes) -> int:

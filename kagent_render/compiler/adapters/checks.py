@@ -7,7 +7,6 @@ call these functions to report it.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
@@ -23,9 +22,6 @@ from kagent_render.manifests.hub import (
     SecretKeyRef,
 )
 from kagent_render.manifests.providers import PROVIDERS
-
-_HEADER_NAME = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
-_HEADER_VALUE = re.compile(r"(?:[!-~](?:[ -~\t]*[!-~])?)?")
 
 _SERVED_PATH = "/mcp"
 
@@ -52,16 +48,6 @@ def check_providers(
         )
 
 
-def is_header_name(text: str) -> bool:
-    """Return whether `text` is a valid header name (RFC 9110 §5.6.2)."""
-    return _HEADER_NAME.fullmatch(text) is not None
-
-
-def is_header_value(text: str) -> bool:
-    """Return whether `text` is printable ASCII without leading or trailing whitespace."""
-    return _HEADER_VALUE.fullmatch(text) is not None
-
-
 def check_model_headers(model: ModelConfig, program: str, reserved: Collection[str]) -> Iterator[Diagnostic]:
     """Report the `defaultHeaders` that `program` would drop or change.
 
@@ -73,9 +59,6 @@ def check_model_headers(model: ModelConfig, program: str, reserved: Collection[s
             message, hint = f"{program} sends a repeated header only once", "remove the duplicate"
         elif name.lower() in reserved:
             message, hint = f"this header is reserved by {program}", "remove the header"
-        elif not is_header_name(name) or not is_header_value(value):
-            message = "the header has an invalid name or value"
-            hint = "use printable ASCII without leading or trailing whitespace"
         else:
             seen.add(name.lower())
             continue

@@ -15,10 +15,12 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.compiler.adapters.base import INVOKE_PREFIX
 from kagent_render.compiler.model.bundle import AgentConfiguration, OutputSchema
 from kagent_render.compiler.model.connections import Provider, uses_ollama_cloud
 from kagent_render.compiler.resolve.output_schema import walk_schemas
+from kagent_render.manifests.headers import is_header_value
 from kagent_render.manifests.providers import PROVIDERS
 
 _Problem = tuple[FieldPath, str, str]
@@ -71,6 +73,27 @@ def check_runtime_limits(agent: AgentConfiguration, engine: str) -> Iterator[Dia
             f"kagent-runtime does not support {feature}",
             hint=hint,
         )
+    yield from _check_header_values(agent)
+
+
+def _check_header_values(agent: AgentConfiguration) -> Iterator[Diagnostic]:
+    """Report values such as `Zürich`, which HTTP tolerates but the engines' clients refuse or change."""
+    model = agent.provider.model
+    values: list[tuple[Document, FieldPath, object]] = []
+    for name, value in as_mapping(model.spec.get("defaultHeaders")).items():
+        values.append((model.document, ("spec", "defaultHeaders", name), value))
+    for tool in agent.mcp_tools:
+        for index, (_, value) in enumerate(tool.server.headers):
+            values.append((tool.server.server.document, ("spec", "headersFrom", index), value))
+    for document, field, value in values:
+        if isinstance(value, str) and not is_header_value(value):
+            yield document.diagnostic(
+                Reason.CAPABILITY_UNSUPPORTED,
+                field,
+                "kagent-runtime cannot send this header's value",
+                hint="use printable ASCII without leading or trailing whitespace",
+                sensitive=True,
+            )
 
 
 def _pattern_problems(output: OutputSchema) -> Iterator[_Problem]:

@@ -20,7 +20,13 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.formats.document import Document
-from kagent_render.manifests.external import STAND_IN_PATH, report_missing, tolerate_missing
+from kagent_render.manifests.external import (
+    STAND_IN_PATH,
+    MissingObject,
+    guess_chart_namespace,
+    report_missing,
+    tolerate_missing,
+)
 from kagent_render.manifests.hub import (
     KAGENT_V1,
     AgentBinding,
@@ -62,7 +68,7 @@ class OutgoingReference(NamedTuple):
 def add_stand_ins(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Add a stand-in for each missing object. Return all objects, and a warning per missing reference."""
     tables: dict[str, dict[Any, Any]] = {table: dict(getattr(index, table)) for table, _ in _KINDS.values()}
-    warnings = []
+    errors: list[tuple[Diagnostic, MissingObject]] = []
     for referrer, field, kind, name in find_references(index):
         attribute, reason = _KINDS[kind]
         # The two kinds of MCP server share one table, so its keys begin with the kind.
@@ -75,7 +81,9 @@ def add_stand_ins(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
             tables[attribute][*scope, name] = create_stand_in(kind, name, referrer.document, index)
         similar = suggest_sorted_name(name, sorted(key[-1] for key in known if key[:-1] == scope))
         error = report_missing(referrer.document, reason, ("spec", *field), kind, name, similar=similar)
-        warnings.append(tolerate_missing(error, kind, name))
+        errors.append((error, MissingObject.named_by(referrer.document, kind, name)))
+    chart_namespace = guess_chart_namespace(missing for _, missing in errors)
+    warnings = [tolerate_missing(error, missing, chart_namespace) for error, missing in errors]
     return replace(index, **tables), warnings  # type: ignore[arg-type]
 
 

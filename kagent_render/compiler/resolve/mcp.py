@@ -16,6 +16,7 @@ from kagent_render.common.urls import URL_RULE
 from kagent_render.compiler.model.connections import ResolvedServer
 from kagent_render.compiler.model.env import EnvVar, Provenance
 from kagent_render.compiler.model.origins import url_origin
+from kagent_render.manifests.headers import check_header
 from kagent_render.manifests.hub import ConfigMapKeyRef, McpServer, SecretKeyRef
 
 CREDENTIAL_PREFIX = "KAGENT_CREDENTIAL"
@@ -32,12 +33,14 @@ def resolve_server(
     diagnostics = list(_check_server(server))
     headers: list[tuple[str, str | SecretKeyRef]] = []
     for index, header in enumerate(server.headers):
-        if not isinstance(header.value, ConfigMapKeyRef):
-            headers.append((header.name, header.value))
-        elif isinstance(found := config_map_value(header.value, server, index), str):
-            headers.append((header.name, found))
-        else:
-            diagnostics.append(found)
+        source = header.value
+        value = config_map_value(source, server, index) if isinstance(source, ConfigMapKeyRef) else source
+        if isinstance(value, Diagnostic):
+            diagnostics.append(value)
+            continue
+        headers.append((header.name, value))
+        if isinstance(value, str):
+            diagnostics += check_header(server.document, ("spec", "headersFrom", index), header.name, value)
     if any(diagnostic.is_error for diagnostic in diagnostics):
         return None, diagnostics
     return ResolvedServer(server, tuple(headers), url_origin(server.url)), diagnostics

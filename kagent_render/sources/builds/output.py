@@ -1,7 +1,8 @@
 """Obtain the objects that one kustomization builds, each with the file that it came from.
 
-Running kustomize is slow, and many kustomizations only list files. For those, we read the files ourselves.
-For any other, such as one with `patches` or with Flux variables, the steps are:
+Running kustomize is slow, and many kustomizations only list files. For those, we read the files ourselves,
+provided that they pass our strict reader. For any other, such as one with `patches` or with Flux variables,
+the steps are:
 
 1. Run kustomize, which prints the YAML of each object.
 2. Substitute the Flux variables in that text, and parse the objects that we need.
@@ -19,16 +20,30 @@ from kagent_render.common.diagnostics.model import Diagnostic, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document
-from kagent_render.common.formats.yaml_reader import read_valid_yaml
+from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.values import fingerprint
-from kagent_render.manifests.objects import get_field, get_list, is_collected, is_primary, walk_fields
+from kagent_render.manifests.objects import (
+    as_yaml,
+    get_field,
+    get_list,
+    is_collected,
+    is_primary,
+    walk_fields,
+)
+from kagent_render.manifests.syntax import NAME_HASH
 from kagent_render.sources.builds.built import SourceTrace, build_warning, parse_built
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.kustomize import BuildPlan
 from kagent_render.sources.builds.kustomize_build import KustomizeBuild, check_images
-from kagent_render.sources.builds.secrets import NAME_HASH
+from kagent_render.sources.builds.renamed import check_renamed_secrets
 from kagent_render.sources.builds.substitution import Variables, list_variables, mark_emptied, read_markers
-from kagent_render.sources.files.parsing import may_contain_input, may_contain_variable, mentions_deployer
+from kagent_render.sources.files.parsing import (
+    find_opaque_content,
+    may_contain_input,
+    may_contain_variable,
+    mentions_deployer,
+    visible_text,
+)
 
 
 class BuildOutputReader:
@@ -60,11 +75,9 @@ class BuildOutputReader:
             return self._build(candidate, written, variables, label)
         if candidate.kind == "argocd" and plan.scanned:  # Argo CD applies plain files without kustomize.
             return written
-        # If a key appears twice, as after a missing `---`, we would read the last value, whereas kustomize
-        # fails.
-        if self._finder.for_inventory and any(map(self._may_have_duplicate_key, plan.resources)):
+        if any(map(self._needs_kustomize, plan.resources)):
             return self._build(candidate, written, variables, label)
-        return [document for document in written if not _is_local_config(document)]
+        return written
 
     def is_needed(self, document: Document) -> bool:
         """Return whether the caller wants objects of this kind. The review's inventory wants all kinds."""
@@ -88,12 +101,22 @@ class BuildOutputReader:
         )
         return [*self._finder.parse(path).documents, *deployers]
 
-    def _may_have_duplicate_key(self, path: str) -> bool:
-        data, documents = self._checkout.peek(path), self._checkout.documents(path)
-        # Parsing again is slow, so of other applications' files we only count the objects.
-        if any(map(is_primary, documents)):
-            return not _is_strict_yaml(data)
-        return 0 < len(documents) < data.count(b"\nkind: ")
+    def _needs_kustomize(self, path: str) -> bool:
+        """Return whether kustomize may find other objects in a file than we would.
+
+        The strict reader refuses what YAML libraries disagree about, such as a repeated key, or a `<<` that
+        follows a key which it also sets.
+        """
+        data = self._checkout.peek(path)
+        is_needed = self._every_kind or may_contain_input(data) or mentions_deployer(data)
+        # kustomize cannot read an encrypted file either, and that file has a diagnostic of its own.
+        if not is_needed or find_opaque_content(data):
+            return False
+        # Whether this annotation makes kustomize drop an object depends on how its value is spelled.
+        if b"config.kubernetes.io/local-config" in visible_text(data):
+            return True
+        was_read_strictly = not self._finder.for_inventory and self._finder.parse(path).documents
+        return not was_read_strictly and not _is_strict_yaml(as_yaml(path, data))
 
     def _build(
         self, candidate: Candidate, written: Sequence[Document], variables: Variables | None, label: str
@@ -135,6 +158,7 @@ class BuildOutputReader:
         self._diagnostics += check_images(
             self._checkout, plan, list(filter(is_primary, documents)), build.texts
         )
+        self._diagnostics += check_renamed_secrets(plan, written, documents)
         return _mark_hashed_secrets(plan, documents)
 
     def _index_sources(
@@ -223,15 +247,11 @@ def _list_files_of_kind(written: Sequence[Document], kind: str) -> list[str]:
 
 @lru_cache(maxsize=4096)
 def _is_strict_yaml(data: bytes) -> bool:
-    return bool(read_valid_yaml(data, strict=True))
-
-
-def _is_local_config(document: Document) -> bool:
-    """Return whether kustomize leaves an object out of its output."""
-    return get_field(document.value, "metadata", "annotations", "config.kubernetes.io/local-config") not in (
-        None,
-        "false",
-    )
+    try:
+        read_yaml(data)
+    except YAMLInvalidError:
+        return False
+    return True
 
 
 def _mark_hashed_secrets(plan: BuildPlan, documents: list[Document]) -> list[Document]:

@@ -25,9 +25,17 @@ from kagent_render.compiler.controller.v0.model import CallNode, Use
 from kagent_render.manifests import v0
 from kagent_render.manifests.annotations import check_annotations
 from kagent_render.manifests.decoding import check_outer_fields, check_readable, check_variables
-from kagent_render.manifests.external import report_missing, tolerate_missing
+from kagent_render.manifests.external import MissingObject, report_missing, tolerate_missing
+from kagent_render.manifests.headers import check_header
 from kagent_render.manifests.misplaced import find_homes, format_move_hint
-from kagent_render.manifests.objects import admits_other_namespaces, check_tool_list, get_field, get_list
+from kagent_render.manifests.objects import (
+    admits_other_namespaces,
+    check_tool_list,
+    get_field,
+    get_list,
+    walk_fields,
+)
+from kagent_render.manifests.prompt_hints import check_prompt, suggest_prompt_field
 from kagent_render.manifests.redaction.credentials import contains_credential
 from kagent_render.manifests.v0_fields import SPEC_FIELDS, find_unknown_fields, list_known_fields
 
@@ -41,6 +49,7 @@ def check_types(agent: Document) -> Iterator[Diagnostic]:
         if expected:
             message = f"`{v0.format_pattern(agent.source_field(field))}` must be {expected}"
             hint = "correct the manifest; the Kubernetes API server would also reject it"
+            hint = suggest_prompt_field(agent, field) or hint
             yield agent.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint, sensitive=True)
 
 
@@ -49,15 +58,17 @@ def check_fields(agent: Document) -> Iterator[Diagnostic]:
     known = SPEC_FIELDS.get((agent.ref.api_version, agent.ref.kind))
     yield from check_outer_fields(agent, known or (), Severity.WARNING)
     yield from _as_warnings(check_annotations(agent))
+    yield from check_prompt(agent)
     for field, valid in find_unknown_fields(agent.value.get("spec"), known, ("spec",)):
         key = str(field[-1])
         homes = find_homes(agent.value, field, partial(list_known_fields, known or {}))
         homes = [agent.source_field(home) for home in homes]
+        hint = suggest_prompt_field(agent, field) or unknown_field_hint(key, valid)
         yield agent.diagnostic(
             Reason.UNKNOWN_FIELD,
             field,
             f"unknown field `{key}`",
-            hint=format_move_hint(homes) if homes else unknown_field_hint(key, valid),
+            hint=format_move_hint(homes) if homes else hint,
             severity=Severity.ERROR if homes else Severity.WARNING,
             sensitive=contains_credential(key, get_field(agent.value, *field)),
         )
@@ -65,7 +76,7 @@ def check_fields(agent: Document) -> Iterator[Diagnostic]:
         yield from check_tool_list(agent, (*v0.DECLARATIVE, "tools", index, "mcpServer", "toolNames"))
 
 
-def check_dependencies(agent: Document, uses: Sequence[Use]) -> Iterator[Diagnostic]:
+def check_dependencies(agent: Document, uses: Sequence[Use], chart_namespace: str) -> Iterator[Diagnostic]:
     """Warn about unpinned sources, tools that a pinned server lacks, and missing objects and variables."""
     for field in _find_unpinned_sources(agent):
         yield warn(
@@ -89,8 +100,30 @@ def check_dependencies(agent: Document, uses: Sequence[Use]) -> Iterator[Diagnos
             missing = report_missing(
                 use.referrer, reason, use.field, use.kind, name, namespace=namespace or None
             )
-            yield tolerate_missing(missing, use.kind, name)
+            yield tolerate_missing(
+                missing, MissingObject.named_by(agent, use.kind, use.name), chart_namespace
+            )
     yield from _as_warnings(check_variables(agent))
+    yield from _as_warnings(_check_headers(agent, uses))
+
+
+def _check_headers(agent: Document, uses: Sequence[Use]) -> Iterator[Diagnostic]:
+    """Report the headers of an agent's tools, models and servers that cannot be sent."""
+    stored = {}  # The values that come from ConfigMaps, by the entry of `headersFrom` that reads them.
+    owners = [agent]
+    for use in uses:
+        if use.nearest and use.kind == "ConfigMap":
+            stored[use.referrer, use.field[:-2]] = next(iter(use.data(use.nearest).values()), "")
+        elif use.nearest and not use.is_agent and use.nearest not in owners:
+            owners.append(use.nearest)
+    for owner in owners:
+        for field, text in walk_fields(owner.value.get("spec"), ("spec",)):
+            entry = field[:-1]
+            if entry == ("spec", "defaultHeaders"):
+                yield from check_header(owner, field, str(field[-1]), text)
+            elif entry[-2:-1] == ("headersFrom",) and field[-1] == "name":
+                value = get_field(owner.value, *entry, "value") or stored.get((owner, entry), "")
+                yield from check_header(owner, entry, text, str(value))
 
 
 def _find_unpinned_sources(agent: Document) -> Iterator[FieldPath]:

@@ -1,0 +1,117 @@
+"""Recognize a prompt that is written where kagent does not read it, and say how to keep it.
+
+Other frameworks take `instructions: Be kind.` or `systemPromptFile: writer.md`. The general hints for an
+unknown field would lose such a prompt. For example, "did you mean `systemPrompt`?" leads to a valid agent
+whose whole prompt is `writer.md`. No field reads a file, but kustomize can put one into a ConfigMap.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, format_field
+from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.wording import suggest
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.objects import get_field, is_foreign_agent, walk_fields
+
+_FILE_NAME: Final = re.compile(
+    r"""
+    (?: @ | file:(?://)? | [$({<\ ]* (?: cat | file | readFile | \.Files\.Get ) [:(\ ]+ ["']? )?
+    (?P<path> [\w~./\\-]+ \. (?: md | mdx | markdown | txt | rst | prompt | tmpl | tpl | j2 | jinja2? )
+            | \.{1,2}/ [\w./-]+
+            | [\w./-]+ / [\w./-]+ \. [a-z]{2,8} )
+    ["')}>\ ]*
+    """,
+    re.VERBOSE | re.IGNORECASE,
+)
+"""Matches `prompt.md` or `./prompt`, and attempts to read it, such as `@prompt.md` or `$(cat prompt.md)`."""
+_MAX_FILE_NAME_LENGTH: Final = 200
+_PROMPT_KEY: Final = re.compile(r"(?i)prompt|instruction|^system(_?message|$)|^(persona|preamble|backstory)")
+_FILE_KEY: Final = re.compile(r"(?i)(file|filename|path)s?$")
+_TYPO_SIMILARITY: Final = 0.9
+
+
+def check_prompt(document: Document) -> Iterator[Diagnostic]:
+    """Warn if an agent's whole prompt is the name of a file."""
+    prompt = _locate_prompt(document)
+    if prompt and (path := _read_file_name(get_field(document.value, *prompt))):
+        yield document.diagnostic(
+            Reason.PROMPT_IS_FILE_NAME,
+            prompt,
+            f"`{prompt[-1]}` does not read a file, so the model would get only the file's name",
+            hint=_format_recipe(document, prompt, path),
+            severity=Severity.WARNING,
+        )
+
+
+def suggest_prompt_field(document: Document, field: FieldPath) -> str | None:
+    """Return a hint for an invalid `field` that holds a prompt or names its file, or else None."""
+    prompt = _locate_prompt(document)
+    if prompt is None:
+        return None
+    # Look only at the fields beside or above the prompt. A skill has Markdown files too.
+    keys = [step for step in field if step not in prompt[:-1]]
+    if not keys or not _PROMPT_KEY.search(str(keys[0])) or "dataSources" in keys:
+        return None
+    written = field[: field.index(keys[0]) + 1]
+    value = get_field(document.value, *written)
+    for inner, text in walk_fields(value, written):
+        path = _read_file_name(text)
+        # The key of a ConfigMap is often the name of a file.
+        if inner[-1] != "key" and (path or _FILE_KEY.search(str(inner[-1]))):
+            return _format_recipe(document, prompt, path or "FILE")
+
+    # The general hints are right for a typing mistake, and for a valid field with the wrong content.
+    name = str(prompt[-1])
+    is_text = isinstance(value, str | list)
+    valid = [name, f"{name}From"] if is_text else [name, f"{name}From", "promptTemplate"]
+    if written[:-1] == prompt[:-1] and suggest(
+        str(keys[0]), valid, cutoff=_TYPO_SIMILARITY, ignore_case=True
+    ):
+        return None
+    place = format_field(document.source_field(prompt))
+    if is_text and not str(keys[0]).endswith(("From", "Ref", "ConfigMap")):
+        return f"move the text into `{place}`"
+    return f"put the text in `{place}`, or name a ConfigMap with `{_format_reference(prompt, 'NAME', 'KEY')}`"
+
+
+def _locate_prompt(document: Document) -> FieldPath | None:
+    """Return where an object has its prompt, or None if its kind has none."""
+    ref = document.ref
+    if is_foreign_agent(ref.group, ref.kind):
+        return ("spec", "declarative", "systemMessage")
+    if ref.kind == "Agent":
+        return ("spec", "template", "inline", "systemPrompt")
+    return ("spec", "systemPrompt") if ref.kind == "AgentTemplate" else None
+
+
+def _read_file_name(value: object) -> str | None:
+    if not isinstance(value, str) or len(value) > _MAX_FILE_NAME_LENGTH:
+        return None
+    match = _FILE_NAME.fullmatch(value.strip())
+    return posixpath.normpath(match["path"].replace("\\", "/")) if match else None
+
+
+def _format_reference(prompt: FieldPath, name: str, key: str) -> str:
+    # kagent 0.x can also read a prompt from a Secret, so it needs the type.
+    source_type = "type: ConfigMap, " if prompt[-1] == "systemMessage" else ""
+    return f"{prompt[-1]}From: {{{source_type}name: {name}, key: {key}}}"
+
+
+def _format_recipe(document: Document, prompt: FieldPath, path: str) -> str:
+    """Return the steps of "Keep a prompt in a Markdown file" in `docs/guides/harnesses.md`."""
+    name = f"{document.ref.name or 'agent'}-prompt"
+    reference = _format_reference(prompt, name, posixpath.basename(path))
+    generator = (
+        f"{{name: {name}, namespace: {document.ref.namespace or 'NAMESPACE'}, files: [{path}],"
+        " options: {disableNameSuffixHash: true}}"
+    )
+    return (
+        f"paste the file's text below `{prompt[-1]}: |`; or, to keep the file, write `{reference}` instead,"
+        " and add a `kustomization.yaml` in or above the file's directory, with your manifests in"
+        f" `resources` and with `configMapGenerator: [{generator}]`"
+    )
