@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from bench.growth.agents import agents
+from bench.growth.awkward_text import awkward_text
 from bench.growth.fleet import fleet
 from bench.growth.forks import forks
 from bench.growth.history import history
@@ -31,6 +32,7 @@ BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "bindings": bindings,
     "routes": routes,
     "vendored": vendored,
+    "awkward-text": awkward_text,
     "shared-skills": shared_skills,
     "turns": turns,
     "questions": questions,

@@ -63,7 +63,7 @@ class Reason(StrEnum):
     TOOL_LIST_EMPTY = "ToolListEmpty"
     PROMPT_IS_FILE_NAME = "PromptIsFileName"
     VALUE_AMBIGUOUS = "ValueAmbiguous"
-    SECRET_RENAMED = "SecretRenamed"
+    SECRET_RENAMED = "SecretRenamed"  # noqa: S105 - not a password
     SKILL_PIN_OUTDATED = "SkillPinOutdated"
     SKILL_FIELD_IGNORED = "SkillFieldIgnored"
     SKILL_COMMIT_NOT_MERGED = "SkillCommitNotMerged"

@@ -54,7 +54,7 @@ def check_model_headers(model: ModelConfig, program: str, reserved: Collection[s
     `reserved` lists, in lowercase, the headers that the program sets itself.
     """
     seen: set[str] = set()
-    for name, value in (model.spec.get("defaultHeaders") or {}).items():
+    for name in model.spec.get("defaultHeaders") or {}:
         if name.lower() in seen:
             message, hint = f"{program} sends a repeated header only once", "remove the duplicate"
         elif name.lower() in reserved:

@@ -237,6 +237,22 @@ def test_trusts_aws_ca_bundle(
         assert S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK)).files
 
 
+@pytest.mark.parametrize("variable", ["SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
+def test_trusts_the_same_cas_as_registries(
+    credentials: pytest.MonkeyPatch, tmp_path: Path, variable: str
+) -> None:
+    authority = trustme.CA()
+    authority.cert_pem.write_to_path(tmp_path / "ca.pem")
+    credentials.setenv(variable, str(tmp_path / "ca.pem"))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+    with serving(response(), context) as server:
+        assert S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK)).files
+    authority.issue_cert("other.example.com").configure_cert(context)
+    with serving(response(), context) as server, pytest.raises(ArtifactError, match="not trusted"):
+        S3Fetcher().fetch(origin_at(server), [""], FetchContext(timeouts=QUICK))
+
+
 def test_credential_lookup_times_out(
     credentials: pytest.MonkeyPatch, server: ScriptedServer, tmp_path: Path, snapshot: SnapshotAssertion
 ) -> None:
