@@ -3,6 +3,8 @@ kind: PreparedRevision
 metadata:
   namespace: agent-team
   name: incident-researcher-python-runtime
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   format: 1
   target: ateapi/v1

@@ -56,7 +56,7 @@ spec:
       digest: sha256:3333333333333333333333333333333333333333333333333333333333333333
       note: the image was pinned without being inspected
   digests:
-    plugins/pubsubadapter.yaml: sha256:0260e7a097debfe101e299b3c755b9fd979e7d14cd711a3cfcca8ab78f7af7cd
-    plugins/runbooks.yaml: sha256:cbf2be9affae91944a99ef7a23bc8d81db270e2fac77f30c9ec699b4efba3134
-    plugins/stockoutinvestigator.yaml: sha256:475fd4bdbd4c7a4ee8427f406326cba91722fc90718888858da960dc12c4d90e
-  revision: sha256:bb71ce89840617e76057ea88a7568b4ecdacdcdb37672c73d980fd2294837e7d
+    plugins/pubsubadapter.yaml: sha256:ec5ea0eb40fd78089e5bcf6ecd9099142c74c644ffd960f9dd4c96527d7831f7
+    plugins/runbooks.yaml: sha256:7b02388fb45ee33a9713567b69270a4e88ccda56f4b655779b588d9f52e600f1
+    plugins/stockoutinvestigator.yaml: sha256:2a493a7914b2788a71ab069d2a42c95a462bf09d2530729d54d0de36d9db638a
+  revision: sha256:725bcb1a54ab71f4ca40ce44fb3312b792bfbf3007c0015d7e64a37cb73f0e39

@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: assistant-python-runtime-3c939b9e23a3
   namespace: agent-team
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team

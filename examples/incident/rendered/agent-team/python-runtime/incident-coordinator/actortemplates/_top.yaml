@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: incident-coordinator-python-runtime-65d793830fb8
   namespace: agent-team
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team

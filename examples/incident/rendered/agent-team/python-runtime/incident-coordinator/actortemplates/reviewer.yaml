@@ -4,6 +4,7 @@ metadata:
   name: incident-coordinator-python-runtime-reviewer-2360fc63c7cb
   namespace: agent-team
   annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
     render.kagent.dev/binding-path: reviewer
 spec:
   metadata:

@@ -3,6 +3,8 @@ kind: PreparedSkill
 metadata:
   namespace: agent-team
   name: code-review-6d077a319044
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   name: code-review
   plugin:

@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: incident-researcher-python-runtime-cfe73d96e6af
   namespace: agent-team
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team

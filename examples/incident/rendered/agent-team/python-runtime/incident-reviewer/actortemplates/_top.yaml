@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: incident-reviewer-python-runtime-e12582d404e5
   namespace: agent-team
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team

@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: assistant-python-runtime-9b31a68a744d
   namespace: agent-team
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team

@@ -4,6 +4,7 @@ metadata:
   name: assistant-python-runtime-writer-fc27aa47dd2c
   namespace: agent-team
   annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
     render.kagent.dev/binding-path: writer
 spec:
   metadata:

@@ -3,6 +3,8 @@ kind: PreparedSkill
 metadata:
   namespace: agent-team
   name: triage-d25682f43f03
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   name: triage
   files:

@@ -3,6 +3,8 @@ kind: AgentPlugin
 metadata:
   namespace: kubeagents-system
   name: runbooks
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   agentRef: platform-agent
   image: registry.example.com/plugins/runbooks:1.4.0@sha256:1111111111111111111111111111111111111111111111111111111111111111

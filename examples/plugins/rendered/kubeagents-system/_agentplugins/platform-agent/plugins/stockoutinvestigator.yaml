@@ -3,6 +3,8 @@ kind: AgentPlugin
 metadata:
   namespace: kubeagents-system
   name: stockoutinvestigator
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   agentRef: platform-agent
   image: registry.example.com/plugins/stockout-investigator:0.9.2@sha256:3333333333333333333333333333333333333333333333333333333333333333

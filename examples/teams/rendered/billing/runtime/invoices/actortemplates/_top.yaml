@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: invoices-runtime-1948d74937e2
   namespace: billing
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: billing

@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: helpdesk-runtime-d4ef76bb93c6
   namespace: support
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: support

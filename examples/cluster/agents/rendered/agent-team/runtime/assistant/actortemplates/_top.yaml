@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: assistant-runtime-5013e0689aeb
   namespace: agent-team
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team

@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: clerk-runtime-902e953d383e
   namespace: shop-production
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: shop-production

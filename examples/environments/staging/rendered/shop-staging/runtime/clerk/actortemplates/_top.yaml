@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: clerk-runtime-bac28fd1d730
   namespace: shop-staging
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: shop-staging

@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: release-manager-runtime-6a0c5969cb42
   namespace: release-team
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: release-team

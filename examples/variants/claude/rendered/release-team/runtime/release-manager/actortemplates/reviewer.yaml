@@ -4,6 +4,7 @@ metadata:
   name: release-manager-runtime-reviewer-3fa83368bfc9
   namespace: release-team
   annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
     render.kagent.dev/binding-path: reviewer
 spec:
   metadata:

@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: release-manager-runtime-4ab052a3e1a0
   namespace: release-team
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: release-team

@@ -4,6 +4,7 @@ metadata:
   name: release-manager-runtime-reviewer-d7c943b7e925
   namespace: release-team
   annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
     render.kagent.dev/binding-path: reviewer
 spec:
   metadata:

@@ -3,6 +3,8 @@ kind: PreparedActorTemplate
 metadata:
   name: release-manager-runtime-d17d2d0d9582
   namespace: release-team
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: release-team

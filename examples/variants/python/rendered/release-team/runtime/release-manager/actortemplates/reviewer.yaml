@@ -4,6 +4,7 @@ metadata:
   name: release-manager-runtime-reviewer-8dd66e4c5d5d
   namespace: release-team
   annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
     render.kagent.dev/binding-path: reviewer
 spec:
   metadata:
