@@ -43,7 +43,9 @@ def find_homes(
     if parent:
         above.append(parent[:-2] if isinstance(parent[-1], int) else parent[:-1])
 
-    for candidates in (used, above, unused):
+    # A binding's stray `tools` belongs in `mcp`. Moving it up would replace the template's own `tools`.
+    vacant_above = [path for path in above if get_field(value, *path, key) is None]
+    for candidates in (used, vacant_above, unused, above):
         if homes := [path for path in candidates if key in list_fields(path)]:
             return homes
     return []

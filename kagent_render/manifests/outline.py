@@ -26,7 +26,8 @@ _ALWAYS_SHOWN: Final = frozenset(
         # Without these, a selector admits every template, and a binding allows every tool of its server.
         "matchLabels",
         "tools",
-        # Without these, their parent is valid but does nothing.
+        # Without these, their parent passes the schema but is of no use.
+        "name",
         "include",
         "dataSources",
         "image",
@@ -54,6 +55,14 @@ def format_outline(model: type[StrictModel], path: FieldPath, written: Any = Non
     if forms == ["{}"] and node.model is not None and (optional := get_shape(node.model).fields):
         return f"{outline}, with any of {format_choices(list(optional))} inside"
     return outline
+
+
+def outline_if_needed(model: type[StrictModel], path: FieldPath, written: Any) -> str | None:
+    """Return the outline of a field, unless `written` could be moved there as it is."""
+    node = find_field_shape(model, path)
+    if node is None or written is None or has_structure(node, written):
+        return None
+    return format_outline(model, path, written)
 
 
 def has_structure(node: FieldShape, value: Any) -> bool:
