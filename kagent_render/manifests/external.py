@@ -137,12 +137,22 @@ class MissingObject(NamedTuple):
         return self.name in CHART_OBJECTS.get(self.kind, ())
 
 
-def guess_chart_namespace(missing: Iterable[MissingObject]) -> str:
-    """Return where kagent's chart is installed: in `kagent`, or else where its objects are used the most."""
+def guess_chart_namespace(missing: Iterable[MissingObject], defined: Iterable[Document]) -> str:
+    """Return the namespace in which kagent's chart is probably installed.
+
+    Of the namespaces that use its objects, we prefer `kagent`, then one from which the user has recorded such
+    an object, and then the one with the most references.
+    """
     uses = Counter(wanted.namespace for wanted in missing if wanted.is_in_chart)
-    if not uses or _USUAL_CHART_NAMESPACE in uses:
-        return _USUAL_CHART_NAMESPACE
-    return min(uses, key=lambda namespace: (-uses[namespace], namespace))
+    recorded = set()
+    for document in filter(is_external, defined):
+        if document.ref.name in CHART_OBJECTS.get(document.ref.kind, ()):
+            recorded.add(document.ref.namespace or "")
+    return max(
+        sorted(recorded.union(uses)),
+        key=lambda namespace: (namespace == _USUAL_CHART_NAMESPACE, namespace in recorded, uses[namespace]),
+        default=_USUAL_CHART_NAMESPACE,
+    )
 
 
 def tolerate_missing(error: Diagnostic, missing: MissingObject, chart_namespace: str) -> Diagnostic:

@@ -73,6 +73,9 @@ def suggest_prompt_field(document: Document, field: FieldPath) -> str | None:
         str(keys[0]), valid, cutoff=_TYPO_SIMILARITY, ignore_case=True
     ):
         return None
+    renamed = str(keys[0]).replace("systemMessage", "systemPrompt")  # kagent 0.x's name
+    if written[:-1] == prompt[:-1] and renamed == name:
+        return f"rename it to `{name}`"
     place = format_field(document.source_field(prompt))
     if is_text and not str(keys[0]).endswith(("From", "Ref", "ConfigMap")):
         return f"move the text into `{place}`"

@@ -18,6 +18,7 @@ from tests.docs.reason_examples import (
     read_entries,
     run_example,
 )
+from tests.support import find_program
 
 _ENTRIES = read_entries(PAGE)
 
@@ -35,6 +36,8 @@ def test_reasons_are_listed_under_their_condition(condition: Condition) -> None:
 @pytest.mark.usefixtures("fresh_cache")
 @pytest.mark.parametrize("reason", Reason, ids=str)
 def test_example_has_the_documented_severity(reason: Reason, tmp_path: Path) -> None:
+    if reason is Reason.SECRET_RENAMED:
+        find_program("kustomize")
     message = run_example(reason, tmp_path)
     assert reason in message
     if reason is not Reason.BLOCKED:  # a condition has no severity

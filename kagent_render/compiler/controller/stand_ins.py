@@ -82,7 +82,8 @@ def add_stand_ins(index: ObjectIndex) -> tuple[ObjectIndex, list[Diagnostic]]:
         similar = suggest_sorted_name(name, sorted(key[-1] for key in known if key[:-1] == scope))
         error = report_missing(referrer.document, reason, ("spec", *field), kind, name, similar=similar)
         errors.append((error, MissingObject.named_by(referrer.document, kind, name)))
-    chart_namespace = guess_chart_namespace(missing for _, missing in errors)
+    defined = [found.document for table in tables for found in getattr(index, table).values()]
+    chart_namespace = guess_chart_namespace((missing for _, missing in errors), defined)
     warnings = [tolerate_missing(error, missing, chart_namespace) for error, missing in errors]
     return replace(index, **tables), warnings  # type: ignore[arg-type]
 

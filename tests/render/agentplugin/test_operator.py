@@ -30,6 +30,9 @@ from tests.running import Run, run, tree
 from tests.support import find_program
 
 EVERY = ["lab/probe", "ops/investigator", "ops/stockout"]
+OPT_OUT = {"kustomize.toolkit.fluxcd.io/substitute": "disabled"}
+DEPLOYED = yaml.safe_load(STOCKOUT)
+DEPLOYED["metadata"]["annotations"] = OPT_OUT
 
 
 @pytest.fixture
@@ -66,7 +69,7 @@ def test_kustomize_and_generate_give_the_plugins_as_written(root: Path) -> None:
     objects = build(root / "rendered")
     assert objects == generate(root)
     assert (len(objects), list_names(objects)) == (3, EVERY)
-    assert yaml.safe_load(STOCKOUT) in objects
+    assert DEPLOYED in objects
     assert list_reasons(check(root, "--strict"), "error", "warning") == []
 
 
@@ -93,6 +96,7 @@ def test_authors_metadata_is_kept_and_the_servers_is_not(root: Path) -> None:
     assert stale["message"].endswith("annotations[argocd.argoproj.io/sync-wave], metadata.labels.team")
     assert render(root).status == 0
     output = yaml.safe_load((root / DIRECTORY / "plugins/stockout.yaml").read_text())
+    written["annotations"] |= OPT_OUT
     assert output["metadata"] == {"namespace": "ops", "name": "stockout", **written}
     assert "status" not in output
 
@@ -177,7 +181,7 @@ def test_plugins_are_deployed_on_a_target_that_only_has_locks(tmp_path: Path) ->
     assert run("init", "--target", "kagent/v1", cwd=tmp_path).status == 0
     (tmp_path / "stockout.yaml").write_text(STOCKOUT)
     assert render(tmp_path).status == 0
-    assert build(tmp_path / "rendered") == generate(tmp_path) == [yaml.safe_load(STOCKOUT)]
+    assert build(tmp_path / "rendered") == generate(tmp_path) == [DEPLOYED]
 
 
 def test_output_branch_gets_the_plugins(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -204,7 +208,7 @@ def test_plugin_works_by_itself(tmp_path: Path) -> None:
         assert "the project lacks this PlatformAgent" in text
         assert "Unknown, because agentRef and the image were not checked" in text
     assert list_reasons(check(tmp_path), "info").count("PluginNotChecked") == 3
-    assert generate(tmp_path) == [yaml.safe_load(STOCKOUT)]
+    assert generate(tmp_path) == [DEPLOYED]
     assert [run(command, "--offline", cwd=tmp_path).status for command in ("show", "graph")] == [0, 0]
 
 

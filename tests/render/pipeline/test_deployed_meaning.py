@@ -194,3 +194,12 @@ def test_chart_is_assumed_in_one_namespace(
         shop.objects[f"Agent-a{index}"]["metadata"]["namespace"] = namespace
     errors = shop.run("render", "--strict", "-o", "json").errors
     assert {error["object"]["namespace"] for error in errors} == reported
+
+
+def test_recorded_object_shows_where_the_chart_is(shop: Shop) -> None:
+    shop.config["target"] = "kagent/v1"
+    shop.inline["modelConfig"] = {"name": "default-model-config"}
+    assert list_problems(shop) == []
+    (shop.root / ".kagent/external").mkdir(parents=True)
+    (shop.root / ".kagent/external/model.yaml").write_text(model("{model: gpt}", "default-model-config"))
+    assert [reason for reason, _ in list_problems(shop)] == ["ModelConfigNotFound"]

@@ -59,7 +59,7 @@ def test_field_that_names_a_prompt_file_gets_the_recipe(field: str) -> None:
     assert {"configMapGenerator" in str(problem.hint) for problem in check_template(field)} == {True}
 
 
-@pytest.mark.parametrize("key", ["instructions", "prompt", "system", "systemMessage", "promptTemplate"])
+@pytest.mark.parametrize("key", ["instructions", "prompt", "system", "promptTemplate"])
 def test_prompt_under_another_name_is_moved(key: str) -> None:
     (problem,) = check_template(f"{key}: Be kind.")
     assert "`spec.systemPrompt`" in str(problem.hint)

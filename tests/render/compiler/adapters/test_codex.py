@@ -42,8 +42,8 @@ ERRORS = {
         (LEAD,), "{provider: Bedrock, model: openai.gpt-5, bedrock: {region: ca-west-1}}",
         "ProviderUnsupported", "ModelConfig/gpt", "spec.bedrock.region",
     ),
-    "model header with a control character": (
-        (LEAD,), openai(', defaultHeaders: {X-A: "a\\nb"}'),
+    "model header that is not ASCII": (
+        (LEAD,), openai(', defaultHeaders: {X-A: "é"}'),
         "CapabilityUnsupported", "ModelConfig/gpt", "spec.defaultHeaders.X-A",
     ),
     "framing model header": (
