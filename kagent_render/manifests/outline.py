@@ -11,7 +11,7 @@ It is built from the schema, and never has a value from the manifest, which coul
 from __future__ import annotations
 
 from collections.abc import Collection
-from itertools import islice, product
+from itertools import product
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import FieldPath
@@ -35,7 +35,6 @@ _ALWAYS_SHOWN: Final = frozenset(
     }
 )
 """The optional fields that an outline has even if the author has not written them."""
-_MAX_FORMS: Final = 3
 _PLACEHOLDERS: Final = {"oci": "IMAGE"}
 
 
@@ -106,4 +105,4 @@ def _list_object_forms(model: type[StrictModel], shown: Collection[str]) -> list
         # If the author has already chosen, as by writing `git`, the other alternatives would only distract.
         chosen = [key for key in alternatives if key in shown and key not in _ALWAYS_SHOWN]
         slots.append([entry for key in chosen or alternatives for entry in list_entries(key)])
-    return [f"{{{', '.join(entries)}}}" for entries in islice(product(*slots), _MAX_FORMS)]
+    return [f"{{{', '.join(entries)}}}" for entries in product(*slots)]

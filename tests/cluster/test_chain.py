@@ -122,6 +122,8 @@ def read_content(revision: Any) -> dict[str, Any]:
     container = read_container(revision.members[0].manifest)
     config: Any = parse_config(container.environment)
     digest = config.agent_plugins.skills[0].digest
+    files = _unpack(revision.skills[digest], digest)
+    assert files is not None
     return {
         "prompt": config.instruction,
         "description": config.description,
@@ -131,7 +133,7 @@ def read_content(revision: Any) -> dict[str, Any]:
         "model's headers": config.model.headers,
         "server's header": config.http_tools[0].params.headers["X-Region"],
         "schema": config.output.json_schema,
-        "skill": {path: data.decode() for path, data in _unpack(revision.skills[digest], digest).items()},
+        "skill": {path: data.decode() for path, data in files.items()},
     }
 
 

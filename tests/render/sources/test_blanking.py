@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 import yaml
 
+from kagent_render.manifests.syntax import NAME_HASH
 from kagent_render.sources.builds.secrets import (
-    NAME_HASH,
     blank_file,
     blank_secrets,
     blank_sources,
