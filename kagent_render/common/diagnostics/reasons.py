@@ -61,6 +61,9 @@ class Reason(StrEnum):
     CAPABILITY_RECORD_UNUSED = "CapabilityRecordUnused"
     TEMPLATE_UNUSED = "TemplateUnused"
     TOOL_LIST_EMPTY = "ToolListEmpty"
+    PROMPT_IS_FILE_NAME = "PromptIsFileName"
+    VALUE_AMBIGUOUS = "ValueAmbiguous"
+    SECRET_RENAMED = "SecretRenamed"  # noqa: S105 - not a password
     SKILL_PIN_OUTDATED = "SkillPinOutdated"
     SKILL_FIELD_IGNORED = "SkillFieldIgnored"
     SKILL_COMMIT_NOT_MERGED = "SkillCommitNotMerged"
