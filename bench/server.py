@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -28,13 +28,18 @@ class Server:
 
 @contextmanager
 def run_server(
-    directory: Path, shipped: ShippedSettings, store: str, *flags: str, installation: Installation = CURRENT
+    directory: Path,
+    shipped: ShippedSettings,
+    store: str,
+    *flags: str,
+    installation: Installation = CURRENT,
+    backend: Sequence[str] = ("--echo",),
 ) -> Iterator[Server]:
-    """Serve `FIRST_AGENT` with echo actors on the local backend. The state is kept in `directory/state`."""
+    """Serve `FIRST_AGENT`, by default with local echo actors. The state is kept in `directory/state`."""
     repository = Repository(directory, installation)
     if not repository.root.exists():
         commit_agents(repository, 1)
-    command = [str(installation.kagent_apply), "serve", *shipped.flags, f"--store={store}", "--echo"]
+    command = [str(installation.kagent_apply), "serve", *shipped.flags, f"--store={store}", *backend]
     command += [f"--repo={repository.root}", f"--state={directory / 'state'}", *flags]
     environment = user_environment()
     with subprocess.Popen(

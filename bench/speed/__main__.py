@@ -19,6 +19,7 @@ from bench.measure import Cost, take_rounds, temporary_directory
 from bench.speed import load, renderer, service
 from bench.speed.first_reply import first_reply
 from bench.speed.flux import flux_review
+from bench.speed.reply import reply
 from bench.speed.wake import first_token
 from bench.speed.workload import CannotMeasureError, Timer, Workload
 
@@ -46,6 +47,7 @@ ROWS = (
     Row("create", "create an instance, on PostgreSQL", service.create, 100),
     Row("turn", "a short turn, on PostgreSQL", service.turn, 100),
     Row("latency", "a short turn, PostgreSQL 1 ms away", service.turn_with_latency, 100),
+    Row("reply", "a wake and a ten-second reply", reply, 1),
     Row("event", "an event, {size} streams at 20/s", service.event, 200),
     Row("run", "run -m, until the reply", first_reply, 1),
     Row("wake", "first token after a pause, python", partial(first_token, "python"), 1),

@@ -16,7 +16,7 @@ from functools import partial
 from bench.measure import temporary_directory
 from bench.repository import FIRST_AGENT
 from bench.server import run_server
-from bench.speed.service import send_short_message
+from bench.speed.reply import STREAMS, measure_busy_replica
 from kagent_apply import Client
 from tests import postgresql
 from tests.apply.shipped import ShippedSettings
@@ -24,6 +24,7 @@ from tests.apply.shipped import ShippedSettings
 CALLS = 1000
 """The number of calls in each measurement, which leaves ten calls above the 99th percentile."""
 _CALLER_COUNTS = (1, 16)
+_TASKS = 4 * STREAMS
 
 Call = Callable[[], object]
 
@@ -38,20 +39,26 @@ class Load:
 
 
 def print_load(calls: int) -> None:
-    """Measure and print the creation of instances and short turns, with one caller and with many."""
+    """Measure and print the creation of instances, and the cost of a task on a busy replica."""
     print(f"\n{'one replica with the shipped settings':40}{'calls/s':>10}{'median':>10}{'99th':>10}")
-    for title, prepare in (("create an instance", _prepare_creation), ("a short turn", _prepare_turn)):
-        for caller_count in _CALLER_COUNTS:
-            with temporary_directory() as directory, postgresql.running(fsync=True) as database:
-                shipped = ShippedSettings(directory)
-                with (
-                    run_server(directory, shipped, database.fresh_database()) as server,
-                    shipped.client(server.address) as client,
-                ):
-                    load = measure_load([prepare(client) for _ in range(caller_count)], calls)
-            label = f"  {title}, {caller_count} at once"
-            latencies = f"{load.median_seconds * 1000:7.0f} ms{load.p99_seconds * 1000:7.0f} ms"
-            print(f"{label:40}{load.calls_per_second:10.0f}{latencies}", flush=True)
+    for caller_count in _CALLER_COUNTS:
+        with temporary_directory() as directory, postgresql.running(fsync=True) as database:
+            shipped = ShippedSettings(directory)
+            with (
+                run_server(directory, shipped, database.fresh_database()) as server,
+                shipped.client(server.address) as client,
+            ):
+                load = measure_load([_prepare_creation(client)] * caller_count, calls)
+        label = f"  create an instance, {caller_count} at once"
+        latencies = f"{load.median_seconds * 1000:7.0f} ms{load.p99_seconds * 1000:7.0f} ms"
+        print(f"{label:40}{load.calls_per_second:10.0f}{latencies}", flush=True)
+
+    # The agents and callers of a saturated replica would need more processors than the replica itself, so
+    # its capacity is derived from its CPU time.
+    with temporary_directory() as directory:
+        cpu_seconds = measure_busy_replica(directory, min(calls, _TASKS))
+    label = f"  wake, stream and pause, {STREAMS} at once"
+    print(f"{label:40}{1 / cpu_seconds:10.0f}  for each core, at {cpu_seconds * 1000:.0f} ms of CPU time")
 
 
 def measure_load(callers: Sequence[Call], calls: int) -> Load:
@@ -82,10 +89,3 @@ def _time_each_call(call: Call, count: int) -> list[float]:
 def _prepare_creation(client: Client) -> Call:
     namespace, harness, template = FIRST_AGENT
     return partial(client.create, namespace, harness=harness, template=template)
-
-
-def _prepare_turn(client: Client) -> Call:
-    # An instance runs one task at a time, so each caller needs its own.
-    namespace, harness, template = FIRST_AGENT
-    instance = client.create(namespace, harness=harness, template=template)
-    return partial(send_short_message, client, namespace, instance.id)

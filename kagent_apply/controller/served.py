@@ -33,7 +33,9 @@ class ServedRevisions:
     def find(self, agent: AgentName) -> PreparedRevision | None:
         """Return the revision that another replica serves, with its skills. Raises StoreError."""
         served = self._store.list_served(agent) if self._is_watched(agent) else []
-        return self._store.revision(*served[0], with_skills=True) if served else None
+        revision = self._store.revision(*served[0], with_skills=True) if served else None
+        # A withdrawn revision stays recorded until its successor is ready.
+        return None if revision is None or self._store.is_withdrawn(revision) else revision
 
     def record(self, ready: Sequence[PreparedRevision]) -> None:
         """Keep the `ready` revisions in place of their agents' earlier ones. Failures are logged."""

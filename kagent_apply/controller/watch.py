@@ -1,8 +1,8 @@
 """Keep a copy of a resource's objects in memory, by listing them once and then watching for changes.
 
 One rule handles every failure: a copy is used only while its watch is alive. If the resource version expires,
-or a broken or silent connection cannot be replaced at once, the watch ends, and the next read lists again. A
-server that may list but not watch therefore still works, by polling.
+or the connection breaks or goes silent, the watch ends, and the next read lists again. A server that may
+list but not watch therefore still works, by polling.
 """
 
 from __future__ import annotations
@@ -138,24 +138,19 @@ class _Watch:
                 self.on_change()
 
     def _follow(self) -> None:
-        resource_version, may_reconnect = self.listing.resource_version, False
+        resource_version = self.listing.resource_version
         while self.is_alive:
             started = time.monotonic()
-            try:
-                for event in self.api.watch(self.listing, resource_version):
-                    # A bookmark has only a version. Without those, a quiet resource's version would expire.
-                    resource_version = event.resource_version
-                    if event.value is not None:
-                        self._apply(event.value, is_deleted=event.is_deletion)
-            except KubernetesError as error:
-                if error.status or not may_reconnect:
-                    raise
-                # An overloaded API server can end a watch too late. A new list would add to its load.
-                may_reconnect = False
-                continue
-            may_reconnect = True
+            for event in self.api.watch(self.listing, resource_version):
+                # A bookmark has only a version. Without those, a quiet resource's version would expire.
+                resource_version = event.resource_version
+                if event.value is not None:
+                    self._apply(event.value, is_deleted=event.is_deletion)
             if time.monotonic() - started < _MIN_WATCH_SECONDS:
                 raise KubernetesError("the API server closed the watch at once")
+            # After etcd was restored, our version lies in the future. A watch from there is accepted, but
+            # stays silent. No connection has to break for that, if a load balancer drains the old servers.
+            self.api.check_version(self.listing, resource_version)
 
     def _apply(self, value: Object, *, is_deleted: bool) -> None:
         objects, key = self.listing.objects, object_key(value)

@@ -76,6 +76,12 @@ def task_finished() -> ConversationError:
     return ConversationError(RpcReason.TASK_FINISHED, "the task has already finished", hint)
 
 
+def revision_withdrawn() -> ConversationError:
+    """Build the error for an answer to a withdrawn revision, or a message that a withdrawal has overtaken."""
+    hint = "send a new message, which moves the conversation to the agent's current revision"
+    return ConversationError(RpcReason.REVISION_WITHDRAWN, "the agent's revision was withdrawn", hint)
+
+
 def server_stopping() -> ConversationError:
     """Build the error that tells a client to retry because this replica is shutting down."""
     return ConversationError(RpcReason.SERVER_STOPPING, "the server is shutting down", "retry the request")

@@ -25,6 +25,7 @@ from sqlalchemy import (
     case,
     delete,
     exists,
+    func,
     insert,
     or_,
     select,
@@ -45,6 +46,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.model.requests import Page
 from kagent_apply.store.interface import LeaseRequest, TaskOpenError
 from kagent_apply.store.schema import (
+    AGENT_EPOCH,
     CHECKPOINT,
     HAS_OPERATION,
     INSTANCE,
@@ -105,7 +107,27 @@ RELEASE_OPERATIONS: Final = (
     .values({"holder": None, "held_until": Now()})
 )
 
-SELECT_INSTANCE: Final = select(INSTANCE, (INSTANCE.c.held_until <= Now()).label("expired"))
+IS_WITHDRAWN: Final = (
+    select(func.max(AGENT_EPOCH.c.epoch))
+    .where(
+        PREPARED_REVISION.c.key == INSTANCE.c.revision_key,
+        AGENT_EPOCH.c.namespace == PREPARED_REVISION.c.namespace,
+        AGENT_EPOCH.c.harness == PREPARED_REVISION.c.harness,
+        AGENT_EPOCH.c.agent_template == PREPARED_REVISION.c.agent_template,
+        AGENT_EPOCH.c.epoch > PREPARED_REVISION.c.epoch,
+    )
+    .correlate(INSTANCE)
+    .scalar_subquery()
+    .is_not(None)
+)
+"""An SQL condition for the instances whose agent has had a higher epoch than their revision's.
+
+It is part of the statements that a task runs anyway, so it costs no round trip.
+"""
+
+SELECT_INSTANCE: Final = select(
+    INSTANCE, (INSTANCE.c.held_until <= Now()).label("expired"), IS_WITHDRAWN.label("withdrawn")
+)
 """Selects the columns that `read_instance` expects."""
 
 

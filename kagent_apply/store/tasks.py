@@ -48,7 +48,7 @@ from kagent_apply.model.instance import (
 from kagent_apply.store.database import Database
 from kagent_apply.store.history import IN_HISTORY, PREVIOUS_TASK
 from kagent_apply.store.interface import LeaseRequest, TaskOpenError
-from kagent_apply.store.queries import SELECT_INSTANCE, InsertIfAbsent, mark_used
+from kagent_apply.store.queries import IS_WITHDRAWN, SELECT_INSTANCE, InsertIfAbsent, mark_used
 from kagent_apply.store.schema import (
     INSTANCE,
     IS_ACTIVE,
@@ -87,6 +87,7 @@ class Stop(StrEnum):
     DRAINED = "drained"
     DEADLINE = "deadline"
     RESTORED = "restored"
+    WITHDRAWN = "withdrawn"
 
 
 class Conflict(Enum):
@@ -98,6 +99,7 @@ class Conflict(Enum):
     PARENT_ENDED = auto()
     UPDATED = auto()
     REFUSED = auto()
+    WITHDRAWN = auto()
 
 
 class Status(NamedTuple):
@@ -205,6 +207,13 @@ _OF_MEMBER: Final = _OF_INSTANCE & (TASK.c.path == bindparam("member"))
 _THE_INSTANCE: Final = INSTANCE.c.id == bindparam("instance_id")
 _OPERATION: Final = select(INSTANCE.c.operation).where(_THE_INSTANCE).scalar_subquery()
 _MUST_DRAIN: Final = ~_WAITING | (Operation.DELETE.value == _OPERATION)
+_OF_WITHDRAWN_REVISION: Final = (
+    select(INSTANCE.c.id)
+    .where(INSTANCE.c.id == TASK.c.instance, IS_WITHDRAWN)
+    .correlate(TASK)
+    .scalar_subquery()
+    .is_not(None)
+)
 _LEASE_END: Final = Now() + bindparam("seconds", type_=SECONDS)
 _SUSPENDING: Final = func.coalesce(INSTANCE.c.suspending_until, 0) > Now()
 
@@ -243,7 +252,7 @@ _INSERT: Final = InsertIfAbsent(
 )
 _MARK_ACTIVE: Final = update(INSTANCE).where(_THE_INSTANCE).values(active_at=Now())
 _UPDATE_HELD: Final = update(TASK).where(_BY_KEY, _HELD)
-_DISPATCH: Final = _UPDATE_HELD.values(
+_DISPATCH: Final = _UPDATE_HELD.where(~_OF_WITHDRAWN_REVISION).values(
     held_until=_LEASE_END,
     deadline=func.coalesce(TASK.c.deadline, Now() + bindparam("timeout", type_=SECONDS)),
 )
@@ -283,9 +292,12 @@ _LAST_NUMBERS: Final = select(
 ).where(_IN_KEYS)
 # What each replica polls for: requests to stop, and leases to renew or take over.
 _ACTIVE_HERE: Final = IS_ACTIVE & (TASK.c.holder == bindparam("owner"))
-_STOPPING: Final = select(TASK.c.key, TASK.c.stop).where(
-    _ACTIVE_HERE, or_(TASK.c.stop.is_not(None), TASK.c.deadline <= Now())
+_STOP_REASON: Final = case(
+    (TASK.c.stop.is_not(None), TASK.c.stop),
+    (_OF_WITHDRAWN_REVISION, Stop.WITHDRAWN.value),
+    (TASK.c.deadline <= Now(), Stop.DEADLINE.value),
 )
+_STOPPING: Final = select(TASK.c.key, _STOP_REASON).where(_ACTIVE_HERE, _STOP_REASON.is_not(None))
 _RENEWAL_DUE: Final = (TASK.c.holder == bindparam("owner")) & or_(
     TASK.c.held_until <= Now() + bindparam("remaining", type_=SECONDS), _IN_KEYS
 )
@@ -464,7 +476,7 @@ class TaskStore:
 
         `token_digest` is stored to authenticate the actor's calls to sub-agents during the task. Unless the
         task already has a deadline, it must end or pause within `timeout` seconds. Return False if this
-        replica no longer holds the task's lease.
+        replica no longer holds the task's lease, or if the task's revision was withdrawn.
         """
         values = {"owner": lease.holder, "seconds": lease.seconds, "token_digest": token_digest}
         return self._write(_DISPATCH, task_key=key, timeout=timeout, **values)
@@ -538,18 +550,20 @@ class TaskStore:
 
     def answer(
         self, instance_id: str, event: Event, status: Status, lease: LeaseRequest
-    ) -> bool | LifecycleStatus:
+    ) -> bool | Conflict | LifecycleStatus:
         """Store the user's answer to a waiting task as an event, and acquire the task's lease.
 
         Return False if another answer or a cancellation came first. If the instance is not accepting
-        messages, return its status.
+        messages, return its status. If its revision was withdrawn, return `Conflict.WITHDRAWN`.
         """
 
-        def write(connection: Connection) -> bool | LifecycleStatus:
+        def write(connection: Connection) -> bool | Conflict | LifecycleStatus:
             instance = {"instance_id": instance_id}
             row = connection.execute(_LOCK_INSTANCE, instance).mappings().one()
             if not admits_messages(lifecycle := read_instance(row).status):
                 return lifecycle
+            if row["withdrawn"]:
+                return Conflict.WITHDRAWN
             taken = select(TASK_EVENT.c.task).filter_by(task=event.task, number=event.number).exists()
             statement = (
                 update(TASK)
@@ -602,8 +616,8 @@ class TaskStore:
         return not rows
 
     def stopping(self, holder: str) -> dict[int, Stop]:
-        """Return the tasks leased by the replica `holder` that were asked to stop or have timed out."""
-        return {key: Stop(stop or Stop.DEADLINE) for key, stop in self._read(_STOPPING, owner=holder)}
+        """Return the tasks leased by the replica `holder` that must stop, each with the reason."""
+        return {key: Stop(stop) for key, stop in self._read(_STOPPING, owner=holder)}
 
     def acquire(self, lease: LeaseRequest, due: Sequence[int] = ()) -> Sequence[int]:
         """Renew this replica's expiring task leases and take over expired ones. Return the tasks' keys.
@@ -650,6 +664,13 @@ class TaskStore:
             Now() - idle_seconds >= _USED_AT,
             Now() - approval_seconds >= func.coalesce(_ASKED_AT, 0),
         ).order_by(_ASKED_AT.is_not(None), "used_at")
+        return self._read_idle(query)
+
+    def list_idle_withdrawn(self) -> list[IdleInstance]:
+        """List the instances of withdrawn revisions that have no running task, but may hold workers."""
+        return self._read_idle(_IDLE.where(~_SUSPENDING, IS_WITHDRAWN))
+
+    def _read_idle(self, query: Executable) -> list[IdleInstance]:
         rows = self.database.read(lambda connection: connection.execute(query).mappings().all())
         return [IdleInstance(row["id"], read_agent(row), row["revision"], row["used_at"]) for row in rows]
 
@@ -742,6 +763,8 @@ def _find_obstacle(
         return status
     if new.revision not in ("", row["revision"]):
         return Conflict.UPDATED
+    if row["withdrawn"]:
+        return Conflict.WITHDRAWN
     parent = {"instance_id": new.instance, "parent": new.parent}
     if new.parent and not connection.execute(_LOCK_PARENT, parent).first():
         return Conflict.PARENT_ENDED

@@ -85,10 +85,23 @@ def test_quiet_watch_continues_from_its_bookmark(
     # The watch gets no event for another namespace, so only a bookmark can advance its version.
     cluster.apply([{**_template(""), "metadata": {"namespace": "other", "name": "unseen"}}])
     until(lambda: len({call.args[1] for call in watcher.api.watch.call_args_list}) > 1)
-    watcher.link.cut()  # One broken connection costs no list either.
     cluster.apply([_template("new")])
     until(lambda: watcher.read() == {"new": 1})
     assert watcher.api.list.call_count == 1
+    watcher.link.cut()  # The next connection could lead to a restored cluster.
+    until(lambda: watcher.read() == {"new": 1} and watcher.api.list.call_count > 1)
+
+
+def test_version_from_before_a_restore_leads_to_a_new_list(
+    cluster: Cluster, watcher: Watcher, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("kagent_apply.controller.client._WATCH_SECONDS", 2)
+    cluster.apply([_template("removed")])
+    future = replace(watcher.direct.list(PREPARED_TEMPLATES), resource_version="999999999")
+    with patch.object(watcher.api, "list", return_value=future):
+        assert watcher.read() == {"removed": 1}
+    cluster.delete([_template("removed")])
+    until(lambda: watcher.read() == {})
 
 
 def test_expired_version_leads_to_a_new_list(cluster: Cluster, watcher: Watcher) -> None:

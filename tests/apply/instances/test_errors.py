@@ -199,6 +199,7 @@ RPC_REASONS = {
     RpcReason.VERSION_NOT_SUPPORTED,
     RpcReason.INPUT_REQUIRED,
     RpcReason.UPDATE_REFUSED,
+    RpcReason.REVISION_WITHDRAWN,
     *(
         RpcReason.INVALID_REQUEST,
         RpcReason.MALFORMED_REQUEST,

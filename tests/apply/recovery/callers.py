@@ -109,9 +109,9 @@ class History:
         instance = self._create("CreateAgentInstance", via, harness=HARNESS, agent_template=template)
         return self.conversations.setdefault(instance, Conversation(instance, has_sub_agent))
 
-    def fork(self, original: Conversation) -> Conversation:
-        checkpoint = self._create("CreateCheckpoint", None, agent_instance_id=original.id)
-        instance = self._create("ForkAgentInstance", None, checkpoint_id=checkpoint)
+    def fork(self, original: Conversation, via: Replica | None = None) -> Conversation:
+        checkpoint = self._create("CreateCheckpoint", via, agent_instance_id=original.id)
+        instance = self._create("ForkAgentInstance", via, checkpoint_id=checkpoint)
         self._delete("DeleteCheckpoint", checkpoint_id=checkpoint)
         fork = Conversation(instance, original.has_sub_agent, original.turns.copy())
         return self.conversations.setdefault(instance, fork)

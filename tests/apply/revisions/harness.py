@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.revisions.epochs import Epochs
 from kagent_apply.revisions.index import RevisionIndex
 from kagent_apply.revisions.reader import CommitReader
 from kagent_apply.revisions.status import NotServed
@@ -41,8 +42,11 @@ def lock_of(name: str) -> str:
 
 
 @functools.cache
-def edition(number: int, example: Path = EXAMPLE) -> Mapping[str, bytes]:
-    """Render an example with `number` in its prompts, so that each edition has distinct revisions."""
+def edition(number: int, example: Path = EXAMPLE, *, epoch: int = 0) -> Mapping[str, bytes]:
+    """Render an example with `number` in its prompts, so that each edition has distinct revisions.
+
+    An `epoch` is put on the Harness.
+    """
     with tempfile.TemporaryDirectory() as location:
         root = Path(location) / "agents"
         files = tree(example)
@@ -52,6 +56,11 @@ def edition(number: int, example: Path = EXAMPLE) -> Mapping[str, bytes]:
                 (root / path).write_bytes(data.replace(b" available evidence.", b" evidence, %d." % number))
         for source in (root / "agents").iterdir():
             text = source.read_text().replace("Review the", f"Review, {number}, the")
+            if epoch:
+                header = "kind: Harness\nmetadata:\n"
+                text = text.replace(
+                    header, f"{header}  annotations: {{render.kagent.dev/epoch: '{epoch}'}}\n"
+                )
             source.write_text(text.replace("Coordinate the", f"Coordinate, {number}, the"))
         done = run("render", "--offline", ".", cwd=root)
         assert done.status == 0, done.err
@@ -150,10 +159,12 @@ class IndexHarness:
     cache: Path
     substrate: Substrate = field(default_factory=Substrate)
     clock: Clock = field(default_factory=Clock)
+    epochs: Epochs = field(default_factory=Epochs)
 
     def __post_init__(self) -> None:
         cache = RevisionCache(self.cache)
-        self.index = RevisionIndex(CommitReader(self.repository), self.substrate, cache, clock=self.clock)
+        reader = CommitReader(self.repository, epochs=self.epochs)
+        self.index = RevisionIndex(reader, self.substrate, cache, clock=self.clock, epochs=self.epochs)
 
     def refresh(self) -> IndexHarness:
         self.index.refresh()

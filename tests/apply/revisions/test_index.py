@@ -224,6 +224,9 @@ def test_each_change_is_logged_once(tmp_path: Path, caplog: pytest.LogCaptureFix
     commit = upstream.commit(edition(1))
     running.refresh()
     assert _take_log(caplog, commit) == [loaded, "INFO agent recovered"]
+    commit = upstream.commit({**edition(1), "agents/unrendered.yaml": b""})
+    running.refresh().refresh()
+    assert _take_log(caplog, commit) == [loaded, "INFO the commit changed no lock"]
     commit = upstream.commit(edition(2))
     running.refresh()
     assert _take_log(caplog, commit) == [loaded, *["INFO serving new revision"] * 3]

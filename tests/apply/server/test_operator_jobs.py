@@ -38,12 +38,6 @@ class Team:
     bob: Client
 
     def run_recipe(self, title: str, **variables: str) -> None:
-        with self.start_recipe(title, **variables) as recipe:
-            recipe.communicate()
-        assert recipe.returncode == 0
-
-    def start_recipe(self, title: str, **variables: str) -> subprocess.Popen[str]:
-        """Start a recipe whose `sleep` prints "asleep", and lasts until it can read a line."""
         find_program("jq")
         (block,) = code_blocks(sections(read_page("docs/guides/operating.md"), 2)[title], "sh")
         variables |= {
@@ -52,9 +46,8 @@ class Team:
             "KAGENT_APPLY_TOKEN_FILE": str(self.pool.directory / "token0"),
             "KAGENT_APPLY_NAMESPACE": NAMESPACE,
         }
-        command = ["sh", "-euc", "sleep() { echo asleep; read -r line; }\n" + block.text]
-        return subprocess.Popen(
-            command, env=os.environ | variables, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        subprocess.run(
+            ["sh", "-euc", block.text], env=os.environ | variables, stdout=subprocess.DEVNULL, check=True
         )
 
 
@@ -114,36 +107,6 @@ def test_operator_ends_things_without_reading_or_approving(team: Team) -> None:
     with closing(open_store(f"sqlite:///{team.pool.directory}/store")) as store:
         assert store.find_idle(last_use)
         assert not store.find_idle(tasks[0].status.timestamp.ToDatetime(UTC))
-
-
-def test_recipe_retires_a_revision(team: Team) -> None:
-    instance, checkpoint, _ = _converse(team.ann, "one")
-    old = team.ann.get(NAMESPACE, instance).prepared_revision
-    team.pool.deploy_new_revision(team.operator)
-    current, kept, waiting = _converse(team.bob, "one")
-    team.run_recipe("Retire a revision", REVISION=old.removeprefix("sha256:")[:12])
-    assert team.ann.get(NAMESPACE, instance).prepared_revision != old
-    assert _code(team.ann.fork, checkpoint) == "NOT_FOUND"
-    assert not team.pool.assistant.calls
-    assert team.bob.get_checkpoint(NAMESPACE, kept)
-    assert team.bob.get_task(NAMESPACE, current, waiting).status.state == TASK_STATE_INPUT_REQUIRED
-
-
-@pytest.mark.parametrize("first_token", [token(0), "expired"], ids=["still served", "request fails"])
-def test_recipe_waits_until_the_revision_is_replaced(team: Team, first_token: str) -> None:
-    instance, checkpoint, _ = _converse(team.ann, "one")
-    old = team.ann.get(NAMESPACE, instance).prepared_revision
-    (token_file := team.pool.directory / "token0").write_text(first_token)
-    with team.start_recipe("Retire a revision", REVISION=old) as recipe:
-        assert recipe.stdout is not None
-        assert "asleep\n" in recipe.stdout
-        assert team.ann.get_checkpoint(NAMESPACE, checkpoint)
-        token_file.write_text(token(0))
-        team.pool.deploy_new_revision(team.operator)
-        recipe.communicate("\n")
-    assert recipe.returncode == 0
-    assert team.ann.get(NAMESPACE, instance).prepared_revision != old
-    assert _code(team.ann.fork, checkpoint) == "NOT_FOUND"
 
 
 def test_recipe_erases_one_caller(team: Team) -> None:

@@ -102,8 +102,10 @@ def test_instance(store: SqlStore) -> None:
     assert store.reserve(new, revision(), LEASE)
     stored = store.instance(name(new))
     assert stored is not None
-    # The store chooses these two itself. Unlike `==`, `asdict` includes fields that have `compare=False`.
-    assert asdict(stored) == asdict(replace(new, version=stored.version, used_at=stored.used_at))
+    # The store chooses these three itself. Unlike `==`, `asdict` includes fields that have `compare=False`.
+    assert asdict(stored) == asdict(
+        replace(new, version=stored.version, used_at=stored.used_at, withdrawn=False)
+    )
 
 
 def test_every_column_that_can_change_is_updated() -> None:

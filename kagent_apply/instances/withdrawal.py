@@ -1,0 +1,38 @@
+"""Finish a withdrawal: cancel the approvals that still wait, and stop the sandboxes of withdrawn revisions.
+
+The store refuses new work as soon as it has an agent's higher epoch (see `store/epochs.py`). This job ends
+what is left. Every replica runs it, so it also finishes a withdrawal whose replica has died.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Final
+
+from kagent_apply.common.background import FailureLog, PeriodicJob
+from kagent_apply.common.isolation import Item, ItemRunner, log_failures
+from kagent_apply.instances.idle import IdleSuspender
+from kagent_apply.revisions.epochs import Epochs
+from kagent_apply.store.epochs import EpochStore
+
+_INTERVAL_SECONDS: Final = 1.0
+_FAILURE: Final = "cannot finish withdrawing a revision; will retry"
+
+
+class Withdrawals:
+    """Ends the tasks and sandboxes of withdrawn revisions while its `job` runs."""
+
+    def __init__(self, epochs: Epochs, store: EpochStore, idle: IdleSuspender) -> None:
+        self._epochs, self._store, self._idle = epochs, store, idle
+        self._runner = ItemRunner(log_failures(_FAILURE))
+        self.job = PeriodicJob(self._enforce, _INTERVAL_SECONDS, FailureLog(_FAILURE))
+
+    def _enforce(self) -> None:
+        # Most installations never withdraw anything, and need not pay for two queries a second.
+        if not self._epochs.has_withdrawals:
+            return
+        self._epochs.retry()
+        self._idle.pause_withdrawn()
+        for agent, epoch in self._store.list_unfinished().items():
+            item = Item(agent.namespace, f"{agent.harness}/{agent.agent_template}")
+            self._runner.run(item, partial(self._store.cancel_tasks, agent, epoch))
