@@ -8,17 +8,28 @@ in the store instead. See "Withdrawal" in docs/design/conversations.md.
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import asdict
-from typing import Final
+from typing import Final, Protocol
 
 from kagent_apply.common.background import FailureLog
 from kagent_apply.model.instance import AgentName, PreparedRevision
 from kagent_apply.revisions.status import LOGGER
-from kagent_apply.store.epochs import EpochStore
 from kagent_render.manifests.annotations import EPOCH_ANNOTATION
 
 _FAILURES: Final = FailureLog("cannot read or store which revisions are withdrawn; will retry")
+
+
+class SharedEpochs(Protocol):
+    """The part of `EpochStore` through which replicas share epochs. Methods may raise StoreError."""
+
+    def list_highest(self) -> dict[AgentName, int]:
+        """Return the highest epoch of each agent that has ever had one."""
+        ...
+
+    def record(self, epochs: Mapping[AgentName, int]) -> list[AgentName]:
+        """Store epochs, and return the agents for which they are new."""
+        ...
 
 
 class Epochs:
@@ -27,7 +38,7 @@ class Epochs:
     Without a `store`, it knows only the revisions that it is given. The constructor may raise StoreError.
     """
 
-    def __init__(self, store: EpochStore | None = None) -> None:
+    def __init__(self, store: SharedEpochs | None = None) -> None:
         self._store = store
         self._lock = threading.Lock()
         self._highest: dict[AgentName, int] = store.list_highest() if store else {}
@@ -67,7 +78,7 @@ class Epochs:
         if self._needs_retry:
             self.sync()
 
-    def _exchange(self, store: EpochStore) -> None:
+    def _exchange(self, store: SharedEpochs) -> None:
         stored = store.list_highest()
         for agent, epoch in stored.items():
             self._raise(agent, epoch)

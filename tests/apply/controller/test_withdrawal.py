@@ -116,21 +116,26 @@ def test_withdrawal_holds_while_a_replica_dies(cluster: Cluster, history: Histor
         for caller in callers:
             caller.result()
 
-    # Neither a revert nor a restart brings the revision back.
-    assert wait_for(lambda: all(cluster.reason(name) == "Ready" for name in PAIRS))
-    cluster.apply(objects(edition(1)))
-    assert wait_for(lambda: cluster.reason("researcher") == "RevisionWithdrawn")
-    assert "at least epoch 1" in cluster.conditions("researcher")["Ready"]["message"]
-    doomed.start()
-    repaired = {revision(name, repair) for name in PAIRS}
-    for conversation in history.fork(idle), early_fork, asking, busy, tree, history.create(doomed):
-        assert history.wait(history.begin(conversation, "say", 0, doomed)) == "COMPLETED"
-        assert _get(history, conversation).prepared_revision in repaired
+    _revert_and_restart(cluster, history, [history.fork(idle), early_fork, asking, busy, tree])
 
-    # Nor does the agent's removal.
+    # The agent's removal does not bring the revision back either.
     cluster.clear()
     with survivor.connect(60) as client:
         assert wait_for(lambda: not client.list_revisions().pairs)
     with pytest.raises(grpc.RpcError, match=r"was withdrawn.*has no revision"):
         history.begin(idle, "say", 0, survivor)
     assert check(history) == []
+
+
+def _revert_and_restart(cluster: Cluster, history: History, conversations: list[Conversation]) -> None:
+    """Revert the repair and restart the dead replica, which must still move conversations to the repair."""
+    doomed, repair = history.installation.replicas[0], edition(2, epoch=1)
+    assert wait_for(lambda: all(cluster.reason(name) == "Ready" for name in PAIRS))
+    cluster.apply(objects(edition(1)))
+    assert wait_for(lambda: cluster.reason("researcher") == "RevisionWithdrawn")
+    assert "at least epoch 1" in cluster.conditions("researcher")["Ready"]["message"]
+    doomed.start()
+    repaired = {revision(name, repair) for name in PAIRS}
+    for conversation in *conversations, history.create(doomed):
+        assert history.wait(history.begin(conversation, "say", 0, doomed)) == "COMPLETED"
+        assert _get(history, conversation).prepared_revision in repaired
