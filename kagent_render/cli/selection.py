@@ -1,43 +1,43 @@
-"""Select the agents that the arguments of `show` and `graph` name."""
+"""Print what `show` and `graph` have in common: the headings of projects, and their errors."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
-from pathlib import Path
+import sys
+from collections.abc import Callable, Iterable, Sequence
+from typing import NoReturn
+
+import click
 
 from kagent_render.cli.options import CliOptions
-from kagent_render.cli.progress import show_progress
-from kagent_render.common.diagnostics.text import printable
-from kagent_render.common.errors import RenderError
-from kagent_render.pipeline.projects import open_projects
-from kagent_render.pipeline.results import ProjectReport
-from kagent_render.review.locks.agent import LockedAgent
-from kagent_render.review.sides.snapshot import load_snapshot
+from kagent_render.cli.report import print_diagnostics
+from kagent_render.common.console import use_color
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.pipeline.results import exit_code_for
+from kagent_render.review.show.selection import Selection
 
 
-def select_agents(
-    options: CliOptions, arguments: Sequence[str]
-) -> tuple[dict[LockedAgent, str], list[ProjectReport]]:
-    """Return the agents with the states of their locks, and the errors of their projects.
+def print_projects(
+    projects: Sequence[Selection],
+    options: CliOptions,
+    format_blocks: Callable[[Selection, Style], Iterable[Iterable[str]]],
+) -> None:
+    """Print the blocks of lines for each project, under a heading if there are several projects."""
+    style = Style(use_color(options.color_mode, sys.stdout), verbose=options.verbose)
+    sections = []
+    for project in projects:
+        if project.agents and (text := "\n\n".join(map("\n".join, format_blocks(project, style)))):
+            heading = style.bold(f"# {printable(project.title)}")
+            sections.append(f"{heading}\n{text}" if len(projects) > 1 else text)
+    if sections:
+        click.echo("\n\n".join(sections), color=style.colour)
 
-    Raises:
-        RenderError: An argument is neither an agent nor a directory.
-    """
-    directories = [text for text in arguments if Path(text).is_dir()]
-    agents, reports = {}, []
-    with show_progress(options) as progress:
-        for directory in directories or ["."]:
-            for opened in open_projects(replace(options, path=Path(directory))):
-                project = load_snapshot(opened, options, progress, sources_only=bool(opened.output_branch))
-                drift = project.compilation.drift.by_agent if project.compilation else {}
-                agents |= {agent: "stale" if drift[agent.ref] else "current" for agent in project.agents}
-                found = (project.compilation or opened).diagnostics
-                reports.append(ProjectReport(opened, [item for item in found if item.is_error]))
-    selected = {}
-    for name in arguments:
-        matches = [agent for agent in agents if name in (agent.ref.name, agent.name, str(agent.ref))]
-        if not matches and name not in directories and not any(report.diagnostics for report in reports):
-            raise RenderError(f"no agent is named `{printable(name)}`", "run `kagent-render show` for a list")
-        selected |= {agent: agents[agent] for agent in matches}
-    return selected or agents, reports
+
+def report_and_exit(projects: Sequence[Selection], options: CliOptions) -> NoReturn:
+    """Print the projects' errors, unless the JSON has them, and exit with the status that they call for."""
+    reports = [project.report for project in projects]
+    if options.format != "json":
+        for report in reports:
+            print_diagnostics(report, options)
+        if all(report.ok for report in reports) and not any(project.agents for project in projects):
+            click.echo("no agents found; run `kagent-render check -v` for details", err=True)
+    sys.exit(exit_code_for(diagnostic for report in reports for diagnostic in report.diagnostics))

@@ -1,5 +1,4 @@
-"""Show what each agent depends on, for the `graph` command and the diagrams of `show`.
+"""Draw agents from their locks, and find the users of an object, for the `graph` command.
 
-`overview.py` lists an agent's sub-agents, and `dependencies.py` builds a tree of what each of them uses.
-`impact.py` searches those trees for one object, while `diagram.py` and `sandboxes.py` draw them.
+`sandboxes.py` decides what is in the picture, and `diagram.py` writes it. `impact.py` answers `--impact`.
 """

@@ -1,4 +1,4 @@
-"""Draw a project's agents and their dependencies as Mermaid and Graphviz diagrams.
+"""Draw boxes and arrows as Mermaid and Graphviz diagrams.
 
 Callers first fill a `Diagram`, which is independent of the format, and then pass it to `format_mermaid`,
 `format_dot` or `draw_svg`. Names come from manifests, so each format escapes them for its own syntax.
@@ -19,27 +19,17 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.values import group_by
 
-
-@dataclass(frozen=True, slots=True)
-class _Look:
-    """How to draw one kind of vertex. In `mermaid_brackets`, `%s` stands for the label."""
-
-    color: str
-    dot_shape: str
-    mermaid_brackets: str
-
-
-SHAPES: Final = {
-    "tree": _Look("#8c959f", "box", "[%s]"),
-    "pod": _Look("#8c959f", "box", "[%s]"),
-    "sandbox": _Look("#4493f8", "box", "[%s]"),
-    "member": _Look("#4493f8", "box", "(%s)"),
-    "host": _Look("#d29922", "box", "[%s]"),
+COLORS: Final = {
+    "tree": "#8c959f",
+    "pod": "#8c959f",
+    "sandbox": "#4493f8",
+    "member": "#4493f8",
+    "host": "#d29922",
 }
-
+"""The colour of each shape of vertex."""
 
 _GRAPHVIZ_HINT: Final = "install Graphviz from https://graphviz.org/download/, or use `-o mermaid`"
-_BLUE: Final = SHAPES["sandbox"].color
+_BLUE: Final = COLORS["sandbox"]
 _OPACITY: Final = "1a"
 """The alpha value of a fill, in hex. Fills are 10% opaque, so that they suit light and dark backgrounds."""
 _FONT: Final = 'fontname="Helvetica", fontsize=11, fontcolor="#1f2328"'
@@ -65,6 +55,10 @@ class Vertex:
     shape: str
     children: list[Vertex] = field(default_factory=list)
 
+    def add_lines(self, *texts: str) -> None:
+        """Add untrusted texts, apart from empty ones."""
+        self.lines += [printable(text) for text in texts if text]
+
 
 @dataclass(frozen=True, slots=True)
 class Arrow:
@@ -77,13 +71,9 @@ class Arrow:
 
 @dataclass
 class Diagram:
-    """A diagram to write as Mermaid or DOT.
+    """A diagram to write as Mermaid or DOT."""
 
-    Attributes:
-        links: The arrows between nested boxes.
-    """
-
-    vertices: dict[object, Vertex] = field(default_factory=dict)
+    vertices: dict[str, Vertex] = field(default_factory=dict)
     links: list[Arrow] = field(default_factory=list)
 
     @property
@@ -93,8 +83,9 @@ class Diagram:
         return [vertex for vertex in self.vertices.values() if vertex not in nested]
 
     def add_box(self, frame: Vertex | None, shape: str, *texts: str) -> Vertex:
-        """Add a vertex that nothing shares, inside a `frame`."""
-        box = Vertex(f"n{len(self.vertices)}", [printable(text) for text in texts if text], shape)
+        """Add a vertex with some lines of text, inside a `frame`."""
+        box = Vertex(f"n{len(self.vertices)}", [], shape)
+        box.add_lines(*texts)
         self.vertices[box.id] = box
         if frame:
             frame.children.append(box)
@@ -113,14 +104,14 @@ def format_dot(diagram: Diagram) -> str:
 
 def _write_dot_vertex(vertex: Vertex, diagram: Diagram) -> list[str]:
     """Return the DOT lines for a node, or for a frame with all that is inside it."""
-    color = SHAPES[vertex.shape].color
+    color = COLORS[vertex.shape]
     title, *notes = list(map(_escape_dot, vertex.lines)) or [" "]
     rows = "".join(f'<tr><td align="left">{text}</td></tr>' for text in (f"<b>{title}</b>", *notes))
     look = f'label=<<table border="0" cellspacing="0" cellpadding="1">{rows}</table>>'
     look += f', color="{color}", fillcolor="{color}{_OPACITY}"'
     if not vertex.children:
         style = "filled,rounded" if vertex.shape == "member" else "filled"
-        return [f'{vertex.id} [{look}, shape={SHAPES[vertex.shape].dot_shape}, style="{style}"]']
+        return [f'{vertex.id} [{look}, shape=box, style="{style}"]']
     width = 2 if vertex.shape == "sandbox" else 1
     lines = [f'graph [{look}, style="filled,rounded", penwidth={width}, labeljust=l, margin=12]']
     for child in vertex.children:
@@ -179,7 +170,7 @@ def format_mermaid(diagram: Diagram) -> str:
             lines.append(f"{vertex.id}title ~~~ {vertex.children[0].children[0].id}")
     # A frame that an arrow leaves loses its class, unless it gets it after the arrows.
     for shape, vertices in group_by(diagram.vertices.values(), lambda vertex: vertex.shape).items():
-        lines.append(f"classDef {shape} fill:{SHAPES[shape].color}{_OPACITY},stroke:{SHAPES[shape].color}")
+        lines.append(f"classDef {shape} fill:{COLORS[shape]}{_OPACITY},stroke:{COLORS[shape]}")
         lines.append(f"class {','.join(vertex.id for vertex in vertices)} {shape}")
     return _MERMAID_HEADER + "\n  ".join(lines) + "\n"
 
@@ -189,7 +180,7 @@ def _write_mermaid_vertex(vertex: Vertex) -> list[str]:
     title, *notes = list(map(_escape_mermaid, vertex.lines)) or [" "]
     label = '"' + "<br/>".join([f"<b>{title}</b>", *notes]) + '"'
     if not vertex.children:
-        return [vertex.id + SHAPES[vertex.shape].mermaid_brackets % label]
+        return [f"{vertex.id}({label})" if vertex.shape == "member" else f"{vertex.id}[{label}]"]
     lines = ["direction LR"]
     for child in vertex.children:
         lines += _write_mermaid_vertex(child)

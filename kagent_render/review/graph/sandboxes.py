@@ -7,85 +7,152 @@ hosts start at a sandbox's border, because all agents inside share its hosts and
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
 
 from kagent_render.common.diagnostics.text import Style
-from kagent_render.common.diagnostics.wording import plural
+from kagent_render.common.diagnostics.wording import format_list, plural
 from kagent_render.common.urls import parse_url
-from kagent_render.common.values import group_by
-from kagent_render.compiler.lock.model import Lock, LockedSandbox
+from kagent_render.review.fields import format_name
 from kagent_render.review.graph.diagram import Arrow, Diagram, Vertex
-from kagent_render.review.locks.agent import LockedAgent
-from kagent_render.review.locks.rules import format_host
+from kagent_render.review.locks.contents import Member, ObjectKey
+from kagent_render.review.locks.sandboxes import format_host, list_grants
+from kagent_render.review.show.description import Json, describe_agent, display, find_origins
+from kagent_render.review.show.selection import ShownAgent
+from kagent_render.review.show.text import RUNS_CODE
+
+_POD: Final = ("pod", "Pod, not a sandbox")
+_UNKNOWN_HOST: Final = "an address that is not in the lock"
+"""Stands for the origin of a server that only the cluster defines, such as one from kagent's chart."""
 
 
-def drop_nested(agents: Sequence[LockedAgent]) -> list[LockedAgent]:
-    """Leave out the agents that another one shows as its sub-agents."""
+def drop_nested(agents: Sequence[ShownAgent]) -> dict[ShownAgent, list[str]]:
+    """Leave out the agents that another one shows as sub-agents. Return the rest, each with those names."""
+    members = {agent: _identify_members(agent) for agent in agents}
+    roots = {keys[0]: agent for agent, keys in members.items() if keys}
+    kept: dict[ShownAgent, list[str]] = {agent: [] for agent in agents}
+    for agent, keys in members.items():
+        for nested in filter(None, map(roots.get, dict.fromkeys(keys[1:]))):
+            # Agents of kagent 0.x can call each other, and one of them must stay.
+            if agent in kept and nested is not agent:
+                kept.pop(nested, None)
+                kept[agent].append(nested.result.ref.name)
+    return kept
 
-    def identify(agent: LockedAgent, path: str) -> object:
-        return agent.project, str(agent.ref).rpartition("/")[0], agent.find_owner(path)
 
-    members = [(agent, key[1:]) for agent in agents for key in agent.lock.spec.get("agents", ())]
-    nested = {identify(agent, path) for agent, path in members if path}
-    return [agent for agent in agents if identify(agent, "") not in nested]
+def _identify_members(agent: ShownAgent) -> list[tuple[str, ObjectKey]]:
+    """Return keys that are the same for a template on one Harness, whether it is a root or a sub-agent."""
+    if agent.locked is None:
+        return []
+    namespace_and_harness = str(agent.result.ref).rpartition("/")[0]
+    return [
+        (namespace_and_harness, member.definition.key) for member in agent.locked.contents.members.values()
+    ]
 
 
-def add_sandboxes(diagram: Diagram, agent: LockedAgent, *, is_brief: bool = False) -> Vertex:
-    """Add and return the frame of an agent. If `is_brief`, draw no hosts."""
-    lock = agent.lock
-    if not isinstance(lock, Lock):
-        tree = diagram.add_box(None, "tree", agent.title, "run by the kube-agents operator")
-        pod = diagram.add_box(tree, "pod", "Pod, not a sandbox")
-        root = diagram.add_box(pod, "member", agent.ref.name, "PlatformAgent")
-        for name in lock.plugins:
-            diagram.links.append(Arrow(root, diagram.add_box(pod, "member", name, "AgentPlugin")))
+def add_agent(diagram: Diagram, shown: ShownAgent, served_alone: Sequence[str], *, is_brief: bool) -> Vertex:
+    """Add and return the frame of an agent. If `is_brief`, draw no hosts or Secrets."""
+    if shown.locked is None:
+        return diagram.add_box(None, "tree", shown.name, f"✗ {shown.problem} (does not compile)")
+    agent = describe_agent(shown)
+    if agent["kind"] == "PlatformAgent":
+        return _add_platform_agent(diagram, agent, is_brief=is_brief)
+    runner = f"Harness {agent['harness']}" if agent["runtime"] else "run by kagent 0.x"
+    note = f"also served alone: {format_list(served_alone, 3)}" if served_alone else ""
+    tree = diagram.add_box(None, "tree", shown.name, runner, note)
+    frames = _add_members(diagram, tree, agent)
+    if is_brief:
         return tree
-    tree = diagram.add_box(None, "tree", agent.title, f"Harness {lock.pair.harness}")
-    frames = {sandbox.path: diagram.add_box(tree, "sandbox", "sandbox") for sandbox in lock.sandboxes}
-    members: dict[str, Vertex] = {}
-    for path, entry in lock.agents.items():
-        parent, _, name = path.rpartition("/")
-        role = f"{'Dedicated' if path in frames else 'Shared'} sub-agent “{name}”" if path else "root agent"
-        model = lock.spec.get("models", {}).get(entry.get("modelConfig.name"), {}).get("model", "unknown")
-        texts = agent.find_owner(path)[1], role, f"model {model}"
-        members[path] = diagram.add_box(frames[lock.find_sandbox(path)], "member", *texts)
-        if path:
-            label = "invoke" if path in frames else ""
-            diagram.links.append(Arrow(members[parent], frames.get(path, members[path]), label))
     hosts: dict[tuple[str, ...], Vertex] = {}
-    for sandbox in () if is_brief else lock.sandboxes:
-        if agent.runs_code(sandbox):
-            members[sandbox.path].lines.append("runs code, which bypasses approvals")
-        for lines in _describe_hosts(agent, lock, sandbox):
-            hosts[lines] = hosts.get(lines) or diagram.add_box(tree, "host", *lines)
-            diagram.links.append(Arrow(frames[sandbox.path], hosts[lines], "may call"))
+    for sandbox in agent["sandboxes"]:
+        frame = frames[sandbox["path"]]
+        top = frame.children[0]
+        top.add_lines(RUNS_CODE.get(sandbox["runsCode"], ""), *_describe_readable(sandbox["secrets"]))
+        for lines in _describe_hosts(agent, shown.locked.contents.members, sandbox["path"]):
+            # Sandboxes share a host's box only if they have the same tools and credentials there.
+            if lines not in hosts:
+                hosts[lines] = diagram.add_box(tree, "host", *lines)
+            diagram.links.append(Arrow(frame, hosts[lines], "may call"))
     return tree
 
 
-def _describe_hosts(agent: LockedAgent, lock: Lock, sandbox: LockedSandbox) -> Iterator[tuple[str, ...]]:
-    """Yield the lines for each host of a sandbox: its name, its MCP servers and its credentials."""
-    hosts = {origin: [format_host(origin)] for origin in sandbox.reaches}
-    own = [tool for tool in agent.tools if lock.find_sandbox(tool.path) == sandbox.path]
-    for (path, server), tools in group_by(own, lambda tool: (tool.path, tool.server)).items():
-        url = parse_url(agent.objects[server].get("url", ""))
-        lines = hosts.setdefault(
-            url.origin if url else "", [url.origin if url else "an address that is not in the lock"]
-        )
-        total = "all tools" if any(tool.name == "*" for tool in tools) else plural(len(tools), "tool")
-        lines.append(f"MCP server {server[1]} for {agent.find_owner(path)[1]}:")
-        lines.append(f"{total}, {sum(tool.needs_approval for tool in tools) or 'none'} with approval")
-    for origin, lines in hosts.items():
-        headers = sandbox.reaches.get(origin, {}).values()
-        sent = [f"Secret {found['secret']}" if "secret" in found else "its token" for found in headers]
-        yield *lines, f"is sent {', '.join(sent) or 'no Secret'}"
+def _add_platform_agent(diagram: Diagram, agent: Json, *, is_brief: bool) -> Vertex:
+    tree = diagram.add_box(None, "tree", agent["id"], "run by the kube-agents operator")
+    pod = diagram.add_box(tree, *_POD)
+    secrets = [] if is_brief else _describe_readable(agent["secrets"])
+    root = diagram.add_box(pod, "member", agent["name"], "PlatformAgent", *secrets)
+    for plugin in agent["plugins"]:
+        box = diagram.add_box(pod, "member", plugin["name"], "AgentPlugin", plugin["status"])
+        diagram.links.append(Arrow(root, box))
+    return tree
 
 
-def format_sandboxes(locked: LockedAgent, style: Style, *, is_brief: bool) -> Iterator[str]:
+def _add_members(diagram: Diagram, tree: Vertex, agent: Json) -> dict[str, Vertex]:
+    """Add the sandboxes with the agents inside, and return the frame of each sandbox by its path."""
+    look = ("sandbox", "sandbox") if agent["runtime"] else _POD
+    frames = {sandbox["path"]: diagram.add_box(tree, *look) for sandbox in agent["sandboxes"]}
+    boxes: dict[str, Vertex] = {}
+    for member in agent["agents"]:
+        path = member["path"]
+        parent, _, name = path.rpartition("/")
+        role = f"{member['isolation']} sub-agent “{name}”" if path else "root agent"
+        model = f"model {member['model']['name']}" if member["model"] else ""
+        boxes[path] = diagram.add_box(frames[member["sandbox"]], "member", member["template"], role, model)
+        if path and path in frames:
+            diagram.links.append(Arrow(boxes[parent], frames[path], "invoke"))
+        elif path:
+            diagram.links.append(Arrow(boxes[parent], boxes[path]))
+    return frames
+
+
+def _describe_readable(secrets: Sequence[Json]) -> list[str]:
+    """Name the Secrets that an agent gets itself, as opposed to those that the egress gateway sends."""
+    return [f"reads Secret {secret['name']}/{secret['key']}" for secret in secrets if not secret["headers"]]
+
+
+def _describe_hosts(agent: Json, members: Mapping[str, Member], path: str) -> Iterator[tuple[str, ...]]:
+    """Yield the lines for each host of the sandbox at `path`: its name, MCP servers and credentials."""
+    # The arrow `invoke` stands for the address of kagent-apply.
+    grants = [grant for grant in list_grants(members[path].sandbox) if not grant.is_own_server]
+    credentials: dict[str, set[str]] = {grant.origin: set() for grant in grants if grant.origin}
+    for grant in grants:
+        if grant.header:
+            credentials[grant.origin].add(
+                f"Secret {format_name(grant.secret)}" if grant.secret else "the sandbox's token"
+            )
+    servers: dict[str, list[str]] = {origin: [] for origin in credentials}
+    for member in agent["agents"]:
+        if member["sandbox"] != path:
+            continue
+        for server in member["servers"]:
+            # A server is drawn even if no egress rule comes from it, as in kagent 0.x.
+            origins = find_origins(members[member["path"]], ObjectKey(server["kind"], server["name"]))
+            url = parse_url(server["url"])
+            for origin in origins or [url.origin if url else ""]:
+                title = f"MCP server {server['name']} for {member['template']}:"
+                servers.setdefault(origin, []).extend([title, _count_tools(server["tools"])])
+    for origin, lines in servers.items():
+        if origin in credentials:
+            lines.append(f"is sent {', '.join(sorted(credentials[origin])) or 'no Secret'}")
+        yield format_host(display("url", origin)) or _UNKNOWN_HOST, *lines
+    if members[path].sandbox is None:
+        yield ("any host",)
+
+
+def _count_tools(tools: Sequence[Json]) -> str:
+    guarded = sum(tool["requireApproval"] for tool in tools)
+    total = "all tools" if any(tool["name"] == "*" for tool in tools) else plural(len(tools), "tool")
+    return f"{total}, {'all' if guarded == len(tools) else guarded or 'none'} with approval"
+
+
+def format_sandboxes(
+    shown: ShownAgent, served_alone: Sequence[str], style: Style, *, is_brief: bool
+) -> Iterator[str]:
     """Yield the same picture as lines of text, which are safe to print."""
     diagram = Diagram()
-    tree = add_sandboxes(diagram, locked, is_brief=is_brief)
+    tree = add_agent(diagram, shown, served_alone, is_brief=is_brief)
     title, *notes = tree.lines
-    yield f"{style.bold(title)}  {style.dim(' · '.join(notes))}"
+    yield f"{style.bold(title)}  {(style.dim if shown.locked else style.bad)(' · '.join(notes))}"
     sandboxes = [box for box in tree.children if box.children]
     for sandbox in sandboxes:
         branch, indent = ("└─", "   ") if sandbox is sandboxes[-1] else ("├─", "│  ")

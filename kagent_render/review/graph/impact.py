@@ -1,0 +1,93 @@
+"""Find the agents that a change to an object would affect.
+
+Before rotating `Secret/openai`, a user wants to know who reads it. We make a graph of each agent's lock, with
+an edge from each object to its user, and report the paths that lead from the Secret to an agent, such as
+`Secret/openai → ModelConfig/default → AgentTemplate/clerk`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from kagent_render.common.diagnostics.text import Style, printable
+from kagent_render.common.diagnostics.wording import suggest_sorted_name
+from kagent_render.common.errors import RenderError
+from kagent_render.review.locks.agent import LockedAgent
+from kagent_render.review.locks.contents import SETTINGS, Member, ObjectKey
+from kagent_render.review.report.text import one_line
+from kagent_render.review.show.secrets import list_secrets
+from kagent_render.review.show.selection import Selection, ShownAgent
+
+
+class Chain(NamedTuple):
+    """The references that lead from an object to the member at `path`, which is "" for the root agent."""
+
+    objects: tuple[ObjectKey, ...]
+    path: str
+
+
+def find_impact(projects: Sequence[Selection], query: str) -> dict[ShownAgent, list[Chain]]:
+    """Return the agents whose locks have the object `[NAMESPACE/]KIND/NAME`, and how each uses it.
+
+    Raises:
+        RenderError: No manifest defines the object and no agent uses it, so it is probably misspelled.
+    """
+    import networkx  # It is slow to import, and only this option needs it.
+
+    impact: dict[ShownAgent, list[Chain]] = {}
+    known: set[str] = set()
+    for project in projects:
+        for document in project.snapshot.documents:
+            known |= _spell(
+                ObjectKey(document.ref.kind, document.ref.name or ""), document.ref.namespace or ""
+            )
+        for agent in project.agents:
+            if agent.locked is None:
+                continue
+            graph = networkx.DiGraph(_list_edges(agent, agent.locked))
+            members = list(agent.locked.contents.members.values())
+            for key in [node for node in graph if isinstance(node, ObjectKey)]:
+                spellings = _spell(key, agent.result.ref.namespace)
+                known |= spellings
+                if query.lower() in map(str.lower, spellings):
+                    for *objects, member in networkx.all_simple_paths(graph, key, members):
+                        impact.setdefault(agent, []).append(Chain(tuple(objects), member.path))
+    # An agent that does not compile has no lock, and it may be the one that uses the object.
+    if query.lower() not in map(str.lower, known) and all(project.report.ok for project in projects):
+        suggestion = suggest_sorted_name(query, sorted(known))
+        hint = f"did you mean `{printable(suggestion)}`?" if suggestion else "use `[NAMESPACE/]KIND/NAME`"
+        raise RenderError(
+            f"no manifest defines `{printable(query)}`, and no selected agent's lock has it", hint
+        )
+    return impact
+
+
+def _spell(key: ObjectKey, own_namespace: str) -> set[str]:
+    namespace, _, name = key.name.rpartition("/")
+    return {f"{key.kind}/{name}", f"{namespace or own_namespace}/{key.kind}/{name}"}
+
+
+def _list_edges(agent: ShownAgent, locked: LockedAgent) -> list[tuple[ObjectKey, ObjectKey | Member]]:
+    """Pair each object with those that use it, and each definition with the members that it defines."""
+    members = locked.contents.members
+    edges: list[tuple[ObjectKey, ObjectKey | Member]] = []
+    for member in members.values():
+        edges.append((member.definition.key, member))
+        edges += ((used.key, member.definition.key) for used in member.dependencies)
+    for use in list_secrets(agent):
+        referrers: list[ObjectKey | Member] = [key for key in use.referrers if key in locked.objects]
+        edges += ((ObjectKey("Secret", use.name), user) for user in referrers or [members[use.path]])
+    # The other objects, such as the Harness and ConfigMaps, are locked for the agent as a whole.
+    linked = {SETTINGS, *(used for used, _ in edges)}
+    edges += ((key, members[""]) for key in locked.objects if key not in linked)
+    return edges
+
+
+def format_impact(agent: ShownAgent, chains: Sequence[Chain], style: Style) -> Iterator[str]:
+    """Yield an agent's name and its chains, as lines that are safe to print."""
+    yield style.bold(one_line(agent.name))
+    for chain in chains:
+        steps = one_line(" → ".join(map("/".join, chain.objects)))
+        binding = style.dim(f", bound as {one_line(chain.path)}") if chain.path else ""
+        yield f"{'└─' if chain is chains[-1] else '├─'} {steps}{binding}"
