@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from bench.growth.agents import agents
+from bench.growth.awkward_text import awkward_text
 from bench.growth.fleet import fleet
 from bench.growth.forks import forks
 from bench.growth.history import history
@@ -17,7 +18,6 @@ from bench.growth.pages import pages
 from bench.growth.questions import questions
 from bench.growth.renewals import renewals
 from bench.growth.results import Result, Size
-from bench.growth.review import bindings, routes, vendored
 from bench.growth.rollout import rollout
 from bench.growth.round_trips import round_trips
 from bench.growth.shared_skills import shared_skills
@@ -28,9 +28,7 @@ from bench.measure import temporary_directory
 
 BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "agents": agents,
-    "bindings": bindings,
-    "routes": routes,
-    "vendored": vendored,
+    "awkward-text": awkward_text,
     "shared-skills": shared_skills,
     "turns": turns,
     "questions": questions,
