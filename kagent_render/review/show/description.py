@@ -16,19 +16,19 @@ from kagent_render.agentplugin.model import DEFAULT_PROFILE, AgentOutcome
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.values import group_by
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES
-from kagent_render.compiler.controller.v0.model import V0Agent, list_skill_sources
+from kagent_render.compiler.controller.v0.model import V0Agent
 from kagent_render.compiler.lock.inputs import CompiledPair
 from kagent_render.compiler.lock.model import Lock, LockedSandbox
 from kagent_render.compiler.model.origins import parse_destination
 from kagent_render.compiler.prepare import PairOutcome
-from kagent_render.manifests.hub import ArtifactSource
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.manifests.source_identity import format_source
+from kagent_render.manifests.v0 import list_skills
 from kagent_render.review.fields import format_name, format_value, hide_credentials
 from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.locks.contents import Binding, LockedObject, Member, ObjectKey
 from kagent_render.review.locks.sandboxes import list_grants
-from kagent_render.review.show.secrets import SecretUse, list_secrets
+from kagent_render.review.show.secrets import SecretUse, find_v0_node, list_secrets
 from kagent_render.review.show.selection import ShownAgent
 
 Json = dict[str, Any]
@@ -180,20 +180,23 @@ def _describe_plugin_servers(locked: LockedAgent, member: Member) -> Iterator[Js
 def _describe_skills(agent: ShownAgent, path: str) -> Iterator[Json]:
     outcome = agent.result.outcome
     if isinstance(outcome, V0Agent):
-        node = next(node for node in outcome.members if node.path == path)
-        for name, source in list_skill_sources(node):
-            yield _describe_skill(name, source, None, [])
+        document = find_v0_node(outcome, path).document
+        if document is None:
+            return
+        for _, name, entry in list_skills(document):
+            yield {
+                "name": format_name(name),
+                "source": display("skills", entry),
+                "digest": None,
+                "limits": [],
+            }
     elif isinstance(outcome, PairOutcome) and outcome.compiled:
         top, _ = outcome.compiled.boundaries[0]
         for owner, skill in outcome.compiled.list_skills():
             if owner == path:
+                source = format_source(skill.source).replace("`", "")
                 limits = [problem for problem, _ in top.bundle.unmet_needs(skill)]
-                yield _describe_skill(skill.name, skill.source, skill.digest, limits)
-
-
-def _describe_skill(name: str, source: ArtifactSource | None, digest: str | None, limits: list[str]) -> Json:
-    text = format_source(source).replace("`", "") if source else ""
-    return {"name": name, "source": text, "digest": digest, "limits": limits}
+                yield {"name": skill.name, "source": source, "digest": skill.digest, "limits": limits}
 
 
 def _describe_sandbox(top: Member, secrets: Sequence[SecretUse]) -> Json:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from kagent_render.compiler.controller.v0.model import V0Agent
+from kagent_render.compiler.controller.v0.model import CallNode, V0Agent
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.locks.contents import ObjectKey
@@ -50,10 +50,17 @@ def _list_sandbox_secrets(agent: LockedAgent, lock: Lock) -> Iterator[SecretUse]
             yield SecretUse(sandbox.path, name, key, referrers, grant.origin, grant.header)
 
 
+def find_v0_node(agent: V0Agent, path: str) -> CallNode:
+    """Return the compiler's node for a member. If an agent is called twice, only its first node is filled."""
+    nodes = {node.path: node for node in agent.members}
+    original = nodes[path].same_as
+    return nodes[path if original is None else original]
+
+
 def _list_v0_secrets(agent: V0Agent) -> Iterator[SecretUse]:
     """Ask the compiler, because a lock of kagent 0.x copies fields without saying which name Secrets."""
     for member in agent.members:
-        for use in member.uses:
+        for use in find_v0_node(agent, member.path).uses:
             if use.kind != "Secret":
                 continue
             ref = use.referrer.ref
