@@ -31,8 +31,14 @@ def list_messages(project: Project, before: Json, after: Json) -> list[str]:
         ({"outputBranch": "deploy"}, {}, "`outputBranch` is no longer `deploy`"),
         ({"outputBranch": "deploy"}, {"outputBranch": "test"}, "changes from `deploy` to `test`"),
         ({"sources": ["*", "!a"]}, {"sources": ["*", "!b"]}, "`sources` loses `!a` and gains `!b`"),
+        ({"entrypoints": [TEAM]}, {}, "`entrypoints` is no longer"),
+        ({"sources": ["*"]}, {"sources": ["*", "!namespaces"]}, "gains `!namespaces`"),
         ({}, {"entrypoints": []}, "`entrypoints` is now `[]`"),
-        ({"entrypoints": [TEAM]}, {"entrypoints": [TEAM, {"kustomize": "b"}]}, 'gains `{"kustomize": "b"}`'),
+        (
+            {"entrypoints": [TEAM]},
+            {"entrypoints": [TEAM, OTHER_TEAM, {"kustomize": "b"}]},
+            'gains `{"kustomize": "b"}`',
+        ),
         ({"entrypoints": [TEAM, OTHER_TEAM]}, {"entrypoints": [TEAM]}, "loses"),
         (images("ours", "1"), images("theirs", "1"), "theirs"),
     ],
@@ -47,7 +53,7 @@ def test_setting_is_named_with_its_values(project: Project, before: Json, after:
     [
         ({}, {"output": "rendered", "artifacts": {"oci": {"platform": "linux/amd64"}}}),
         ({}, {"kubeVersion": "1.35", "substrate": {"resources": {"cpu": 2}, "probeTimeoutSeconds": 5}}),
-        ({"entrypoints": [TEAM]}, {"entrypoints": [OTHER_TEAM, TEAM]}),
+        ({"entrypoints": [{"kustomize": "b"}]}, {"entrypoints": [TEAM, {"kustomize": "b"}]}),
         (images("ours", "1"), images("ours", "2")),
     ],
 )
@@ -61,6 +67,13 @@ def test_new_project_is_compared_with_the_defaults(project: Project) -> None:
     assert (risk["rule"], risk["file"], risk["line"]) == ("setting", "other/kagent-render.yaml", 5)
     project.write({"other/kagent-render.yaml": config(sources=["!b"])})
     assert project.ids() - {risk["id"]}
+
+
+def test_invalid_settings_excuse_nothing(project: Project) -> None:
+    other = "other/kagent-render.yaml"
+    project.merge({other: config(sources=["!a"], typo=True)})
+    project.write({CONFIG: config(typo=True), other: config(sources=["!a"])})
+    assert project.places() == [("unreviewed", CONFIG), ("setting", other)]
 
 
 def test_setting_that_a_lock_shows_is_one_risk(project: Project) -> None:
