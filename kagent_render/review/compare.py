@@ -106,7 +106,7 @@ def _add_unused_harnesses(writer: BlockWriter, base: Projects, head: Projects) -
 def _read_harness_lock(text: bytes | None) -> dict[str, Any] | None:
     if text is None:
         return None
-    lines = {}
+    lines: dict[str, Any] = {}
     for document in read_valid_yaml(text):
         for section, value in as_mapping(get_field(document.value, "spec")).items():
             lines |= {name.removeprefix("harness."): part for name, part in flatten(section, value)}

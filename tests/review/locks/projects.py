@@ -107,7 +107,7 @@ def write_objects(root: Path, objects: Objects) -> None:
         kind, _, qualified = key.partition("/")
         namespace, _, name = qualified.rpartition("/")
         spec, path = dict(content), f"{key.replace('/', '-')}.yaml"
-        document = {"apiVersion": _API_VERSIONS.get(kind, objects["api"]), "kind": kind}
+        document: dict[str, Any] = {"apiVersion": _API_VERSIONS.get(kind, objects["api"]), "kind": kind}
         if kind == "RenderConfig":
             path = "kagent-render.yaml"
         elif kind == "ToolPin":
