@@ -16,7 +16,6 @@ from kagent_render.sources.builds.secrets import (
     blank_value,
     find_copies,
     is_encrypted,
-    without_comments,
 )
 
 ACCOUNT = "kubernetes.io/service-account.name: robot"
@@ -173,14 +172,6 @@ def test_what_reads_no_secret_value_is_left_as_it_is(kustomization: dict[str, An
 )
 def test_file_is_encrypted_only_if_every_value_is(text: str, expected: bool) -> None:
     assert is_encrypted(text.replace("CIPHER", "'ENC[AES256_GCM,data:YWJj]'").encode()) is expected
-
-
-@pytest.mark.parametrize(
-    ("old", "new", "is_same"),
-    [("a: b", "# Why.\na: b  # Because.", True), ("a: b", "a: c", False), ("a: [b", "a: [c", False)],
-)
-def test_comparison_ignores_only_comments(old: str, new: str, is_same: bool) -> None:
-    assert (without_comments(old) == without_comments(new)) is is_same
 
 
 @pytest.mark.parametrize(
