@@ -48,8 +48,8 @@ def read_pin(directory: Path, digest: str) -> dict[str, Definition]:
     definitions = {}
     for line in files["tools.jsonl"].splitlines():
         tool = json.loads(line)
-        # These two keys are our own additions to the pin, and not part of MCP's definition of a tool.
-        definitions[tool["name"]] = {key: tool[key] for key in tool if key not in ("readOnly", "abilities")}
+        # This key is our own addition to the pin, and not part of MCP's definition of a tool.
+        definitions[tool["name"]] = {key: tool[key] for key in tool if key != "readOnly"}
     return definitions
 
 

@@ -1,11 +1,9 @@
-# No agent labelled prod changes the cluster without approval.
+# No agent labelled `env: prod` runs code, because code can call a server without asking for approval.
 package main
 
-deny contains sprintf("production: %s can %s", [agent.id, entry.summary]) if {
+deny contains sprintf("production: %s can run code (%s)", [agent.id, sandbox.runsCode]) if {
 	some agent in input.agents
-	some label in {"env", "environment"}
-	agent.labels[label] in {"prod", "production"}
-	some entry in agent.abilities
-	entry.ability in {"change-cluster", "unknown"}
-	not entry.approval
+	agent.labels.env == "prod"
+	some sandbox in agent.sandboxes
+	sandbox.runsCode != null
 }

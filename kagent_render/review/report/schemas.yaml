@@ -3,7 +3,7 @@ show:
   $schema: https://json-schema.org/draft/2020-12/schema
   title: The output of kagent-render show
   type: object
-  required: [version, agents, installations, unreviewed, diagnostics]
+  required: [version, agents, diagnostics]
   properties:
     version: {const: 1}
     diagnostics: &diagnostics
@@ -12,98 +12,43 @@ show:
       items:
         type: object
         required: [reason, severity, message]
-    unreviewed: &unreviewed
-      type: array
-      description: Files that may affect agents, but could not be read.
-      items:
-        type: object
-        required: [path, reason]
-        properties:
-          path: {type: string}
-          reason: {type: string}
-    installations:
-      type: array
-      description: One entry for each environment.
-      items:
-        type: object
-        required: [environment, loginMode, shells, entrances]
-        properties:
-          environment: {type: string}
-          deployed: {type: boolean, description: "False if neither kagent nor a selected agent has a deployer here."}
-          loginMode: {type: [string, "null"], description: "Such as `none` or `trusted-proxy`. Null if kagent's controller was not found."}
-          shells:
-            type: array
-            description: The agents that have a shell. That of a Harness bypasses tool lists and approvals.
-            items: {type: object, required: [agent, harness]}
-          entrances:
-            type: array
-            description: The ways from outside the cluster to kagent, an agent or a tool server. `guards` names the logins, address lists and mutual TLS that were found.
-            items: {type: object, required: [service, way, guards, deployed, via]}
-          ignoredValues:
-            type: array
-            description: The Helm values that look like switches for bundled agents, but that kagent's chart ignores. `switch` is the one that works, or empty.
-            items: {type: object, required: [path, value, switch]}
-    proposedConfig: {type: string, description: "A `kagent-render.yaml` that follows the remedies in `unreviewed`, or empty."}
     agents:
       type: array
       items:
         type: object
-        required: [kind, id, namespace, name, project, labels, valid, abilities, deadEnds]
+        required: [kind, id, namespace, name, project, valid, revision, conditions]
         properties:
-          kind: &kind {enum: [Agent, PlatformAgent]}
-          id: &id {type: string, description: "NAMESPACE/NAME, with the Harness between them if that is ambiguous."}
+          kind: {enum: [Agent, PlatformAgent]}
+          id: {type: string, description: "NAMESPACE/NAME, with the Harness between them if that is ambiguous."}
           namespace: {type: string}
           name: {type: string}
           project: {type: string}
-          environment: {type: string, description: "The environments that this entry is about. Empty if there is only one."}
           labels: {type: object, additionalProperties: {type: string}}
-          valid: {type: boolean, description: "Whether it compiles. If not, and kagent-apply serves it, its only ability is `unknown`."}
-          deployed: {type: boolean, description: "False if Flux or Argo CD deploys kagent or agents, but not this one."}
-          installedElsewhere: {const: true, description: "Only for a PlatformAgent of which the project has just plugins."}
-          disabledTools: {type: array, description: The tools that it lists and its server turns off.}
-          deadEnds:
-            <<: &strings {type: array, items: {type: string}}
-            description: The Services on the way to its MCP servers whose workloads are not in the repository.
-          abilities:
-            type: array
-            description: One entry for each combination of `ability`, `approval` and `basis`.
-            items:
-              type: object
-              required: [ability, namespaces, approval, assumed, basis, tools, delegated, summary, via]
-              properties:
-                ability: {enum: [read-secrets, change-cluster, run-code, send-data, write, unknown]}
-                namespaces: {<<: *strings, description: '["*"] for the whole cluster. Empty if it is not about namespaces.'}
-                approval: {type: boolean, description: A person must approve each call.}
-                assumed: {type: boolean, description: "A role or account is not in the repository. `via` says which."}
-                basis: {enum: [direct, indirect, assumed], description: "`indirect` takes an escalation, or a shell that bypasses a tool list."}
-                tools: {<<: *strings, description: "`*` stands for tools whose names are unknown."}
-                delegated: {type: boolean, description: "The agent has it, in some namespace, only through a sub-agent."}
-                action: {type: string, description: "For people: what the agent can do. The wording may change."}
-                where: {type: string, description: "For people: the namespaces or hosts. The wording may change."}
-                summary: {type: string, description: For people. The wording may change.}
-                via: {<<: *strings, description: "Each path that gives the agent this ability, with files and lines."}
-          revision: {type: [string, "null"], description: "Only for an agent that kagent-apply serves. Null if it does not compile."}
+          valid: {type: boolean, description: "Whether it compiles. If not, it has only the required keys and `harness`."}
+          installedElsewhere: {type: boolean, description: "True for a PlatformAgent of which the project has just plugins."}
+          revision: {type: [string, "null"], description: "What the manifests compile to. Null if it does not compile."}
           conditions:
             type: array
-            description: With `revision`. Accepted, ResolvedRefs, Compatible and Prepared, which is false while the lock is stale.
+            description: Accepted, ResolvedRefs, Compatible and Prepared, which is false while the lock is stale.
             items: {type: object, required: [type, status, reason, message]}
           tree:
             type: array
-            description: With `revision`. Each sub-agent, after its parent.
+            description: Each sub-agent, after its parent.
             items: {type: object, required: [path, template, isolation]}
           harness: {type: string}
           target: {type: string}
           engine: {type: string}
-          image: &optional {type: [string, "null"]}
+          image: {type: [string, "null"]}
           agents:
             type: array
             description: The root agent, whose `path` is empty, and each of its sub-agents.
             items:
               type: object
-              required: [path, sandbox, description, prompt, model, servers, skills, settings]
+              required: [path, template, isolation, sandbox, external, description, prompt, model, servers, skills, settings]
               properties:
                 path: {type: string}
                 sandbox: {type: string, description: The `path` of its entry in `sandboxes`.}
+                external: {type: boolean, description: "The project does not deploy it, so the cluster's copy may have any content."}
                 description: {type: string}
                 prompt: {type: string}
                 model: {type: [object, "null"], required: [provider, name, endpoint]}
@@ -129,11 +74,21 @@ show:
           sandboxes:
             type: array
             description: Each sandbox or Pod.
-            items: {type: object, required: [path, secrets, hosts, hostsEnforced, builtinTools]}
+            items:
+              type: object
+              required: [path, secrets, hosts, hostsEnforced, builtinTools, runsCode]
+              properties:
+                secrets: &secrets
+                  type: array
+                  description: "The key `*` means all keys. `variables` and `headers` are filled only for a sandbox."
+                  items: {type: object, required: [name, key, variables, headers]}
+                hostsEnforced: {type: boolean, description: "False for a Pod of kagent 0.x, whose `hosts` are `[any]`."}
+                runsCode: {enum: [shell, unknown-program, null], description: Why it can bypass approvals.}
           runtime:
             type: [object, "null"]
             description: The runtime's `capabilities`, and whether it meets each of `requirements` (null if untested).
           plugins: {type: array, description: Only for a PlatformAgent.}
+          secrets: *secrets
           settings: *settings
 diff:
   $schema: https://json-schema.org/draft/2020-12/schema

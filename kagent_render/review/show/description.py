@@ -105,7 +105,11 @@ def _describe_position(member: Member) -> Json:
 
 
 def _describe_member(agent: ShownAgent, locked: LockedAgent, member: Member) -> Json:
-    settings = _list_settings("agent", member.definition, ("description", "systemPrompt"))
+    # A sub-agent's description is the one in its binding, because that is what its parent's model reads.
+    parent = locked.contents.members[member.path.rpartition("/")[0]]
+    description = display("description", parent.definition.lines.get(f"tools[{member.name}].description"))
+    of_children = [f"tools[{child.name}].description" for child in locked.contents.list_children(member)]
+    settings = _list_settings("agent", member.definition, ("description", "systemPrompt", *of_children))
     if member.model:
         settings += _list_settings("model", member.model, ("provider", "model"))
     for key, harness in locked.objects.items():
@@ -117,7 +121,7 @@ def _describe_member(agent: ShownAgent, locked: LockedAgent, member: Member) -> 
         **_describe_position(member),
         "sandbox": _find_sandbox(member),
         "external": member.definition.is_unknown,
-        "description": _read_line(member.definition, "description"),
+        "description": description or _read_line(member.definition, "description"),
         "prompt": _read_line(member.definition, "systemPrompt"),
         "model": _describe_model(member, member.model) if member.model else None,
         "servers": [*servers, *_describe_plugin_servers(locked, member)],

@@ -43,7 +43,7 @@ def test_other_files_are_not_reported(repo: Repository) -> None:
         "deep.json": "[" * 100_000,
         "key.json": "\0GITCRYPT",
         "huge.json": "",
-        **{f"{command}.json": repo.run(command).out for command in ("check", "generate", "graph")},
+        **{f"{command}.json": repo.run(command).out for command in ("check", "generate", "show")},
     }
     repo.write(files)
     os.truncate(repo.path / "huge.json", 300 * 1024**2)

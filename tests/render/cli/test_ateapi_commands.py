@@ -40,7 +40,7 @@ CALLS: dict[str, tuple[tuple[str, ...], str]] = {
     "upgrade": (("upgrade", "--dry-run"), "nothing to upgrade"),
     "diff": (("diff",), "No agent changed"),
     "show": (("show", PAIR), "sent to api.openai.com"),
-    "graph": (("graph", "--all"), "Credential              authorization of api.openai.com"),
+    "graph": (("graph",), "may call api.openai.com"),
     "a drawing": (("graph", "-o", "dot"), "assistant"),
     "impact": (("graph", "--impact", "Secret/model-credentials"), "agent-team/assistant"),
     "verify": (("verify", "--offline"), "1 agent current, 1 pin not checked"),

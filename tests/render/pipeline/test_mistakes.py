@@ -153,7 +153,6 @@ def test_plugin_is_kept_if_damaged_and_named_if_removed(tmp_path: Path) -> None:
         ("  annotations:\n", "", "UnknownField"),
         ("dedicated: critic", "dedicated:critic", "InvalidSpec"),
         ("dedicated: critic", "dedicated:", "InvalidSpec"),
-        ("/dedicated", "/abilities", "FieldIgnored"),
         ("[find, open]", "[]", "ToolListEmpty"),
         ("[find, open]", "", "ToolListEmpty"),
         ("      tools: [find, open]\n", "", None),

@@ -12,9 +12,12 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.cli.graph import FORMATS
+from tests import v0_manifests as v0
 from tests.git_repositories import git
 from tests.render.agentplugin.platform import AGENT_FILES
+from tests.render.repository import Repository, config
 from tests.render.team import edit
+from tests.review.diff.v0_agents import READ, calls
 from tests.running import Run, run
 from tests.support import find_program
 
@@ -39,7 +42,7 @@ def headings(result: Run) -> list[str]:
     return [line.split()[0] for line in result.out.splitlines() if line.count("/") and line[0].isalpha()]
 
 
-@pytest.mark.parametrize("flags", [[], ["--all"], ["--brief"]], ids=["sandboxes", "full", "brief"])
+@pytest.mark.parametrize("flags", [[], ["--brief"]], ids=["sandboxes", "brief"])
 def test_text_output(project: Path, flags: list[str], snapshot: SnapshotAssertion) -> None:
     result = graph(project, PAIR, *flags)
     assert result.status == 0
@@ -48,7 +51,6 @@ def test_text_output(project: Path, flags: list[str], snapshot: SnapshotAssertio
 
 ALL = ["team/critic", "team/helper", PAIR, "lab/keeper", "ops/platform-agent"]
 SUBJECTS = [
-    (("--all",), ALL),
     ((PAIR,), [PAIR]),
     (("ops/platform-agent", PAIR), [PAIR, "ops/platform-agent"]),
     ((".",), ALL[2:]),
@@ -85,15 +87,10 @@ QUERIES = [
     ("RemoteMCPServer/search", [PAIR]),
     ("team/remotemcpserver/search", [PAIR]),
     ("Harness/runtime", ALL[:3]),
-    ("registry.example.com/runtime", ALL[:3]),
     ("AgentPlugin/probe", ["lab/keeper"]),
     ("PlatformAgent/keeper", ["lab/keeper"]),
-    ("ConfigMap/texts/rules", [PAIR]),
-    ("inputs.yaml", ["team/critic", "team/helper", PAIR]),
-    ("./helper.yaml", ["team/helper", PAIR]),
+    ("ConfigMap/texts", [PAIR]),
     ("Secret/slack", ["ops/platform-agent"]),
-    ("registry.example.com/plugins/stockout", ["ops/platform-agent"]),
-    ("kagent-render.yaml", ALL),
 ]
 
 
@@ -110,87 +107,49 @@ def test_impact_of_nothing(project: Path, query: str) -> None:
 
 
 def test_impact_without_dependents(project: Path) -> None:
-    result = graph(project, "--impact", "Secret/aws/AWS_SESSION_TOKEN")
-    assert result.status == 2
     result = graph(project, "--impact", "AgentTemplate/critic", "ops/platform-agent")
-    assert (result.status, result.out, result.err) == (0, "", "AgentTemplate/critic affects nothing\n")
+    assert (result.status, result.out, result.err) == (
+        0,
+        "",
+        "AgentTemplate/critic is in no selected agent's lock\n",
+    )
 
 
 def test_impact_shows_chain_and_binding(project: Path) -> None:
-    out = graph(project, "--impact", "Secret/aws/AWS_BEARER_TOKEN_BEDROCK", PAIR).out
-    chain = "Secret/aws/AWS_BEARER_TOKEN_BEDROCK → ModelConfig/aws → AgentTemplate"
+    out = graph(project, "--impact", "Secret/aws", PAIR).out
+    chain = "Secret/aws → ModelConfig/aws → AgentTemplate"
     assert f"├─ {chain}/lead\n" in out
-    assert f"├─ {chain}/helper, bound as helper\n" in out
-
-
-def test_json_output(project: Path) -> None:
-    document = graph(project, "-o", "json").json
-    assert list(document) == ["agents", "platformAgents", "unreviewed", "diagnostics", "changed"]
-    lead = next(pair for pair in document["agents"] if pair["template"] == "lead")
-    assert [(agent["path"], agent["isolation"], agent["runtime"]) for agent in lead["agents"]] == [
-        ("", "Dedicated", ""),
-        ("helper", "Shared", ""),
-        ("critic", "Dedicated", "critic"),
-    ]
-    assert next(use for use in lead["agents"][0]["uses"] if use["kind"] == "ConfigMap") == {
-        "namespace": "team",
-        "environment": "",
-        "risks": [],
-        "kind": "ConfigMap",
-        "name": "texts",
-        "keys": ["rules"],
-        "details": [],
-        "through": None,
-        "source": "inputs.yaml",
-    }
-    assert [runtime["path"] for runtime in lead["runtimes"]] == ["", "critic"]
-    plugins = {plugin["name"]: plugin for agent in document["platformAgents"] for plugin in agent["plugins"]}
-    assert {use["kind"] for use in plugins["stockout"]["uses"]} == {"Image", "Secret"}
-
-
-def test_impact_json_output(project: Path) -> None:
-    document = graph(project, "-o", "json", "--impact", "RemoteMCPServer/search").json
-    ways = [{"through": ["RemoteMCPServer/search", "AgentTemplate/lead"], "agent": ""}]
-    assert document["reaches"] == [{"name": "team/runtime/lead", "kind": "Agent", "ways": ways}]
+    assert f"└─ {chain}/helper, bound as helper\n" in out
 
 
 CYCLE = "  tools:\n  - subAgent: {name: back, description: d, templateRef: {name: lead}}\n"
-BROKEN: list[tuple[str, str, str, str, list[str]]] = [
-    ("a missing model", "lead.yaml", "name: aws", "name: none", ["lead", "helper", "critic"]),
-    ("a missing template", "lead.yaml", "Ref: {name: helper}", "Ref: {name: x}", ["lead", "critic"]),
-    ("a cycle", "helper.yaml", "  modelConfig:", f"{CYCLE}  modelConfig:", ["lead", "helper", "critic"]),
-    ("an invalid root", "lead.yaml", "description: Leads.", "descripton: x", []),
-    ("a missing Harness", "lead.yaml", "name: runtime", "name: other", ["lead", "helper", "critic"]),
-]  # fmt: skip
+BROKEN = {
+    "a missing model": ("lead.yaml", "name: aws", "name: none"),
+    "a cycle": ("helper.yaml", "  modelConfig:", f"{CYCLE}  modelConfig:"),
+    "an invalid root": ("lead.yaml", "description: Leads.", "descripton: x"),
+}
 
 
-@pytest.mark.parametrize(("_", "file", "old", "new", "agents"), BROKEN, ids=[case[0] for case in BROKEN])
-def test_failed_pair_is_shown_partially(
-    team: Path, _: str, file: str, old: str, new: str, agents: list[str]
-) -> None:
+@pytest.mark.parametrize(("file", "old", "new"), BROKEN.values(), ids=BROKEN)
+@pytest.mark.parametrize("form", ["text", "mermaid"])
+def test_agent_that_does_not_compile(team: Path, form: str, file: str, old: str, new: str) -> None:
     edit(team / file, old, new)
-    result = graph(team, "-o", "json", PAIR)
-    assert result.status == 1
-    assert result.errors
-    [pair] = result.json["agents"]
-    assert pair["problem"]
-    assert [agent["name"] for agent in pair["agents"]] == agents
-    text = graph(team, PAIR)
-    assert text.status == 1
-    assert f"✗ {pair['problem']}" in text.out.splitlines()[0]
+    result = graph(team, "-o", form, PAIR)
+    assert (result.status, "does not compile" in result.out) == (1, True)
 
 
-def test_impact_includes_dangling_references(team: Path) -> None:
+def test_impact_admits_that_it_skipped_an_agent(team: Path) -> None:
     edit(team / "lead.yaml", "name: aws", "name: none")
     result = graph(team, "--impact", "ModelConfig/none")
-    assert headings(result) == [PAIR]
+    assert (result.status, "were not searched" in result.err) == (1, True)
 
 
-def test_failed_agent_still_shows_plugins(platform: Path) -> None:
-    edit(platform / "lab.yaml", "location: europe-west1, ", "")
-    document = graph(platform, "-o", "json", "lab/keeper").json
-    assert [plugin["name"] for plugin in document["platformAgents"][0]["plugins"]] == ["probe"]
-    assert document["platformAgents"][0]["problem"]
+def test_kagent_v0(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    clerk = v0.agent(tools=[READ, *calls("helper", namespace="other")])
+    other = (v0.MODEL + v0.agent("helper")).replace("namespace: shop", "namespace: other")
+    manifests = v0.MODEL + v0.SERVER + clerk + other
+    Repository(tmp_path).write({"kagent-render.yaml": config(target="kagent/v0"), "agents.yaml": manifests})
+    assert graph(tmp_path, "clerk").out + graph(tmp_path, "--impact", "other/Secret/llm").out == snapshot
 
 
 @pytest.mark.parametrize("form", FORMATS)
@@ -229,7 +188,7 @@ def test_missing_config(tmp_path: Path) -> None:
     result = run("graph", cwd=tmp_path)
     assert result.status == 2
     assert "ConfigInvalid" in result.err
-    assert "no kagent agents" in result.err
+    assert "kagent-render init" in result.err
 
 
 def test_shared_sub_agent_is_in_its_parents_frame(project: Path) -> None:

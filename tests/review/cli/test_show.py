@@ -6,14 +6,17 @@ import shutil
 from pathlib import Path
 from typing import Any
 
+import jsonschema
 import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from tests import v0_manifests as v0
 from tests.git_repositories import git
+from tests.render.repository import Repository, config
 from tests.render.team import PAIR, edit
+from tests.review.diff.v0_agents import READ, calls
 from tests.running import EXAMPLE, Run, run, tree
-from tests.support import REPOSITORY
 
 
 def show(directory: Path, *args: str) -> Run:
@@ -31,26 +34,13 @@ def test_agent(rendered_team: Path, flags: list[str], snapshot: SnapshotAssertio
     assert result.out == snapshot
 
 
-def test_plain_manifests(plain_team: Path, snapshot: SnapshotAssertion) -> None:
-    before = tree(plain_team)
-    result = show(plain_team, "lead")
-    assert (result.status, tree(plain_team)) == (0, before)
-    assert result.out == snapshot
-
-
-def test_missing_model_is_named(plain_team: Path) -> None:
-    edit(plain_team / "lead.yaml", "name: aws", "name: elsewhere")
-    (lead,) = agents(plain_team, "lead")
-    assert lead["agents"][0]["model"] == {"provider": None, "name": "elsewhere", "endpoint": None}
-
-
 def test_platform_agents(platform: Path, snapshot: SnapshotAssertion) -> None:
     assert show(platform, "keeper", "platform-agent").out == snapshot
 
 
 @pytest.mark.parametrize("name", ["lead", "team/lead", PAIR])
-def test_every_form_of_the_name_selects_the_agent(plain_team: Path, name: str) -> None:
-    assert [agent["id"] for agent in agents(plain_team, name)] == ["team/lead"]
+def test_every_form_of_the_name_selects_the_agent(rendered_team: Path, name: str) -> None:
+    assert [agent["id"] for agent in agents(rendered_team, name)] == ["team/lead"]
 
 
 def test_directory_with_an_agents_name_selects_the_agent(team: Path) -> None:
@@ -74,8 +64,8 @@ def test_harness_is_named_only_if_needed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("name", "suggestion"), [("laed", "lead"), ("team/laed", "team/lead")])
-def test_unknown_name_gets_a_suggestion(plain_team: Path, name: str, suggestion: str) -> None:
-    result = show(plain_team, name)
+def test_unknown_name_gets_a_suggestion(rendered_team: Path, name: str, suggestion: str) -> None:
+    result = show(rendered_team, name)
     assert (result.status, result.out) == (2, "")
     assert f"did you mean `{suggestion}`?" in result.err
 
@@ -98,17 +88,6 @@ def test_long_prompt_is_shortened_and_escaped(tmp_path: Path) -> None:
     assert "\x1b" not in full
 
 
-@pytest.mark.parametrize("flags", [[], ["-o", "markdown"]], ids=["text", "markdown"])
-def test_rendered_agents_have_revisions_and_no_controller(flags: list[str]) -> None:
-    output = show(EXAMPLE, *flags).out
-    (lock,) = EXAMPLE.glob("rendered/*/*/incident-coordinator/revision.lock.yaml")
-    assert yaml.safe_load(lock.read_text())["spec"]["revision"].removeprefix("sha256:")[:12] in output
-    assert "✓ Prepared" in output
-    assert "(Dedicated)" in output
-    assert "Login" not in output
-    assert "controller" not in output
-
-
 @pytest.mark.parametrize(
     ("old", "new", "statuses", "reason"),
     [
@@ -129,18 +108,11 @@ def test_conditions_are_those_of_check(
     assert lead["conditions"][-1]["reason"] == reason
 
 
-@pytest.mark.parametrize("arguments", [[], ["lead"], ["-o", "markdown"]], ids=["table", "agent", "markdown"])
+@pytest.mark.parametrize("arguments", [[], ["lead"]], ids=["table", "agent"])
 def test_revision_of_a_stale_lock_is_labeled(team: Path, arguments: list[str]) -> None:
     assert "the output" not in show(team, *arguments).out
     edit(team / "lead.yaml", "You lead.", "You follow.")
     assert "the output" in show(team, *arguments).out
-
-
-def test_agent_that_does_not_compile_has_unknown_abilities(tmp_path: Path) -> None:
-    root = shutil.copytree(EXAMPLE, tmp_path / "root")
-    edit(root / "agents/default-model.yaml", "name: default-model", "name: renamed")
-    shown = [(agent["valid"], [entry["ability"] for entry in agent["abilities"]]) for agent in agents(root)]
-    assert shown == [(False, ["unknown"])] * 3
 
 
 def test_rendered_agent_is_not_placed_in_other_projects(tmp_path: Path) -> None:
@@ -150,21 +122,43 @@ def test_rendered_agent_is_not_placed_in_other_projects(tmp_path: Path) -> None:
     assert "agent-team/incident-reviewer" in show(tmp_path / "first", "incident-reviewer").out.splitlines()
 
 
-def test_manifest_with_a_typo_is_not_proposed_for_exclusion(team: Path) -> None:
-    git(team, "init", "--quiet")
-    with (team / "lead.yaml").open("a") as manifest:
-        manifest.write(" x: [\n")
-    result = show(team)
+def test_table_has_the_committed_revisions() -> None:
+    output = show(EXAMPLE).out
+    (lock,) = EXAMPLE.glob("rendered/*/*/incident-coordinator/revision.lock.yaml")
+    assert yaml.safe_load(lock.read_text())["spec"]["revision"].removeprefix("sha256:")[:12] in output
+    assert "✓ Prepared" in output
+    assert "(Dedicated)" in output
+
+
+def test_agent_that_does_not_compile(team: Path, snapshot: SnapshotAssertion) -> None:
+    edit(team / "lead.yaml", "name: aws", "name: none")
+    assert show(team).out + show(team, "lead").out == snapshot
+
+
+def test_unreadable_manifest_explains_a_missing_agent(team: Path) -> None:
+    (team / "lead.yaml").write_text("apiVersion: api.kagent.dev/v1alpha3\nkind: Agent\nx: [\n")
+    result = show(team, "lead")
+    assert (result.status, result.out) == (1, "")
     assert "YAMLInvalid" in result.err
-    assert "lead.yaml" in result.out
-    assert "RenderConfig" not in result.out
 
 
-@pytest.mark.server
-def test_failed_build_names_the_link_that_was_left_out(tmp_path: Path) -> None:
-    git(tmp_path, "init", "--quiet")
-    for directory in ("examples/cluster", "kustomize"):
-        shutil.copytree(REPOSITORY / directory, tmp_path / directory, symlinks=True)
-    (gap,) = show(tmp_path, "-o", "json").json["unreviewed"]
-    assert gap["code"] == "BuildFailed"
-    assert "examples/cluster/kustomize/crds" in gap["remedy"]
+def test_json_follows_its_schema(mixed: Path) -> None:
+    edit(mixed / "lead.yaml", "name: aws", "name: none")
+    jsonschema.validate(show(mixed, "-o", "json").json, run("schema", "show", cwd=mixed).json)
+
+
+def test_kagent_v1(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    v0.write(tmp_path, v0.v1_files({"tools": ["read"]}))
+    before = tree(tmp_path)
+    assert show(tmp_path).out == snapshot
+    assert tree(tmp_path) == before
+
+
+def test_kagent_v0(tmp_path: Path, snapshot: SnapshotAssertion) -> None:
+    skills = {"refs": ["ghcr.io/a/triage:1"], "gitRefs": [{"url": "https://git.example/refunds"}]}
+    clerk = v0.agent(spec={"skills": skills}, tools=[READ, *calls("helper"), *calls("missing")])
+    helper = v0.agent("helper", modelConfig="elsewhere", tools=[v0.tool("installed")])
+    manifests = v0.MODEL + v0.SERVER + clerk + helper
+    Repository(tmp_path).write({"kagent-render.yaml": config(target="kagent/v0"), "agents.yaml": manifests})
+    assert show(tmp_path, "clerk").out == snapshot
+    jsonschema.validate(show(tmp_path, "-o", "json").json, run("schema", "show", cwd=tmp_path).json)

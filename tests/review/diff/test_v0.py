@@ -195,7 +195,7 @@ def test_lock_has_mutable_sources_as_written_and_no_key(repo: Repository) -> Non
     repo.write(clerk(skills, deployment={"env": [{"name": "A", "value": KEY}]}))
     assert ("SourceNotImmutable", "clerk.yaml") in repo.findings("warning")
     assert repo.findings() == [("CredentialLiteral", "clerk.yaml")]
-    assert KEY not in repo.run("show").out + repo.run("graph").out
+    assert KEY not in repo.run("show").out + run("graph", cwd=repo.path).out
     repo.write(clerk(skills, deployment={"env": [{"name": "A", "value": "b"}]}))
     assert "- ghcr.io/a/triage:latest" in repo.render()
     repo.write(clerk(skills))

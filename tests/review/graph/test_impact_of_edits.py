@@ -11,6 +11,9 @@ from typing import Any
 import pytest
 import yaml
 
+from kagent_render.pipeline.options import RunOptions
+from kagent_render.review.graph.impact import find_impact
+from kagent_render.review.show.selection import Selection, select_agents
 from tests.golden.rendering import REPOSITORIES
 from tests.render.team import edit
 from tests.running import run
@@ -39,9 +42,13 @@ def test_impact_predicts_every_affected_subject(name: str, tmp_path: Path) -> No
     assert run("render", "--offline", "--keep-going", cwd=root).status == status
     known, hit = _check_subjects(root, only_failed=False) - _check_subjects(root), set()
     assert known
+    projects = select_agents([], RunOptions(path=root, offline=True), lambda _: None)
     for path, documents in files.items():
         for index, document in enumerate(documents):
-            predicted = _impact(root, document, status)
+            # The settings are not an object that one can ask about.
+            if document["kind"] == "RenderConfig":
+                continue
+            predicted = _impact(projects, document)
             for field in _sample(list(_string_paths(document.get("spec", {})))):
                 edited = copy.deepcopy(documents)
                 _edit_string(edited[index]["spec"], field)
@@ -53,12 +60,10 @@ def test_impact_predicts_every_affected_subject(name: str, tmp_path: Path) -> No
     assert hit == known
 
 
-def _impact(root: Path, document: dict[str, Any], status: int) -> set[str]:
-    metadata = document.get("metadata", {})
-    parts = [metadata.get("namespace"), document["kind"], metadata.get("name", "kagent-render")]
-    result = run("graph", "--offline", "-o", "json", "--impact", "/".join(filter(None, parts)), cwd=root)
-    assert result.status == status, result.err
-    return {dependent["name"] for dependent in result.json["reaches"]}
+def _impact(projects: list[Selection], document: dict[str, Any]) -> set[str]:
+    metadata = document["metadata"]
+    query = "/".join(filter(None, [metadata.get("namespace"), document["kind"], metadata["name"]]))
+    return {str(agent.result.ref) for agent in find_impact(projects, query)}
 
 
 def _check_subjects(root: Path, *, only_failed: bool = True) -> set[str]:

@@ -10,7 +10,7 @@ import pytest
 from playwright.sync_api import Browser, Page
 
 from kagent_render.common.diagnostics.text import printable
-from kagent_render.review.graph.diagram import SHAPES, Arrow, Diagram, format_dot, format_mermaid
+from kagent_render.review.graph.diagram import COLORS, Arrow, Diagram, format_dot, format_mermaid
 from tests.browser import browser as started
 from tests.browser import open_html
 from tests.review.graph.mermaid_library import mermaid_library
@@ -31,11 +31,10 @@ HOSTILE = (
 
 
 def build_diagram(text: str) -> Diagram:
-    """Build a diagram with every shape and every kind of arrow."""
-    diagram = Diagram(marked={"n0"})
-    first, *others = (diagram.add_vertex(shape, shape, text, shape) for shape in SHAPES)
-    for index, other in enumerate(others):
-        diagram.add_arrow(first, other, is_risky=index % 2 == 0, is_dashed=index < 2)
+    """Build a diagram with every shape."""
+    diagram = Diagram()
+    first, *others = (diagram.add_box(None, shape, text, shape) for shape in COLORS)
+    diagram.links += [Arrow(first, other) for other in others]
     return diagram
 
 
@@ -103,7 +102,7 @@ def test_mermaid_draws_every_vertex_with_its_label(mermaid: Page, text: str) -> 
     assert texts(drawn["nodes"]) == texts(
         [printable("".join(vertex.lines)) for vertex in diagram.vertices.values()]
     )
-    assert drawn["edges"] == len(diagram.arrows)
+    assert drawn["edges"] == len(diagram.links)
     assert drawn["active"] == 0
     framed = mermaid.evaluate(DRAW, format_mermaid(build_frames(text)))
     assert (len(framed["nodes"]), framed["active"]) == (3, 0)
