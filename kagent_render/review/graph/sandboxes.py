@@ -127,8 +127,10 @@ def _describe_hosts(agent: Json, members: Mapping[str, Member], path: str) -> It
         for server in member["servers"]:
             # A server is drawn even if no egress rule comes from it, as in kagent 0.x.
             origins = find_origins(members[member["path"]], ObjectKey(server["kind"], server["name"]))
-            url = parse_url(server["url"])
-            for origin in origins or [url.origin if url else ""]:
+            if not origins:
+                url = parse_url(server["url"])
+                origins = [url.origin if url else ""]
+            for origin in origins:
                 title = f"MCP server {server['name']} for {member['template']}:"
                 servers.setdefault(origin, []).extend([title, _count_tools(server["tools"])])
     for origin, lines in servers.items():

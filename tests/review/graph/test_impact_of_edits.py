@@ -42,7 +42,7 @@ def test_impact_predicts_every_affected_subject(name: str, tmp_path: Path) -> No
     assert run("render", "--offline", "--keep-going", cwd=root).status == status
     known, hit = _check_subjects(root, only_failed=False) - _check_subjects(root), set()
     assert known
-    projects = select_agents([], RunOptions(path=root, offline=True), lambda _: None)
+    projects = select_agents([], RunOptions(path=root, offline=True), lambda *_: None)
     for path, documents in files.items():
         for index, document in enumerate(documents):
             # The settings are not an object that one can ask about.
