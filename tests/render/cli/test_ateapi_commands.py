@@ -38,9 +38,9 @@ CALLS: dict[str, tuple[tuple[str, ...], str]] = {
     # (arguments, expected output)
     "check": (("check", "--frozen"), "1 agent current"),
     "upgrade": (("upgrade", "--dry-run"), "nothing to upgrade"),
-    "diff": (("diff",), "No agent changed"),
+    "diff": (("diff",), "No lock changed"),
     "show": (("show", PAIR), "sent to api.openai.com"),
-    "graph": (("graph", "--all"), "Credential              authorization of api.openai.com"),
+    "graph": (("graph",), "may call api.openai.com"),
     "a drawing": (("graph", "-o", "dot"), "assistant"),
     "impact": (("graph", "--impact", "Secret/model-credentials"), "agent-team/assistant"),
     "verify": (("verify", "--offline"), "1 agent current, 1 pin not checked"),
