@@ -101,9 +101,8 @@ def test_kill_leaves_the_tree_on_one_revision_with_its_history(deployment: Deplo
         until(partial(_is_answered, deployment, instance, sent[-1]))
         assert deployment.client.get(NAMESPACE, instance).prepared_revision == expected.revision
         assert _templates(deployment, instance) == set(expected.actor_templates)
-    assert (
-        step > 3 + 3 * MEMBERS
-    )  # Three writes, and for each member a suspend, a move and its egress policy.
+    # Three writes, and for each member a suspend and a move. An unchanged egress policy is only read.
+    assert step > 3 + 2 * MEMBERS
     assert history(deployment.client, instance) == sent
     tasks = reversed(deployment.client.list_tasks(NAMESPACE, instance).tasks)
     assert [
