@@ -61,14 +61,14 @@ def test_parsing_in_two_steps_equals_parsing_at_once(value: Any) -> None:
 def test_unreadable_object_is_logged_once_and_stops_nobody(
     cluster: Cluster, tmp_path: Path, caplog: pytest.LogCaptureFixture, kind: str, notes: str
 ) -> None:
-    assert create(cluster, kind, "box", notes)
+    assert create(cluster, kind, "crate", notes)
     cluster.apply(objects(edition(1), "reviewer"))
     replica = Replica(cluster, tmp_path).run().run()
     assert (cluster.reason("reviewer"), replica.controller.index.problem()) == ("Ready", "")
-    assert [getattr(record, "object", "") for record in caplog.records].count("box") == 1
+    assert [getattr(record, "object", "") for record in caplog.records].count("crate") == 1
     if kind == "PreparedRevision":
         listing = Kubernetes(load_configuration(cluster.kubeconfig, {})).list(REVISIONS)
-        assert listing.objects[NAMESPACE, "box"]["status"]["conditions"][0]["reason"] == "LockInvalid"
+        assert listing.objects[NAMESPACE, "crate"]["status"]["conditions"][0]["reason"] == "LockInvalid"
 
 
 @pytest.mark.parametrize(("position", "reason"), [(0, "RevisionInvalid"), (1, "LockInvalid")])

@@ -202,7 +202,9 @@ def test_operation_survives_kill_at_every_step(start_server: Any) -> None:
     sweeps = [KillSweep(start_server(operation), operation) for operation in BEFORE]
     with ThreadPoolExecutor(len(sweeps)) as pool:
         kills = list(pool.map(KillSweep.run, sweeps))
-    assert all(count >= MIN_KILLS for count in kills)
+    for operation, count in zip(BEFORE, kills, strict=True):
+        # On Substrate, a resume only reads the two actors and their egress policies.
+        assert count >= (MIN_KILLS - 2 if operation == "Resume" else MIN_KILLS), operation
 
 
 CLIENTS = 8
