@@ -90,7 +90,7 @@ def test_review_stops_a_new_destination(project: Project, is_model_key: bool) ->
             refer(project, "TOKEN", url=url, header="X-Token")
         project.render()
         commit_all(project.root)
-    review = run("diff", "--offline", "--fail-on", "credential", "HEAD~", "HEAD", cwd=project.root)
+    review = run("diff", "--offline", "--fail-on", "risk", "HEAD~", "HEAD", cwd=project.root)
     assert review.status == 1
     assert "Secret agent-team/platform (key token)" in " ".join(review.out.split())
 

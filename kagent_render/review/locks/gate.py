@@ -146,7 +146,7 @@ def _check_sandbox(change: Comparison, old: Member | None, new: Member) -> Itera
         if old is None and kinds and kinds <= _SHARED_KINDS and grant in change.neighbours.grants:
             continue
         cause = _choose_cause(change, grant.needed_by) or new.definition.key
-        rule, message = describe_grant(grant, cause, runs_code=bool(new.runs_code))
+        rule, message = describe_grant(grant, cause, change.new.ref.namespace, runs_code=bool(new.runs_code))
         # If the sandbox had the grant all along, no edit of its cause explains the risk.
         if new.sandbox.path != new.path and _was_in_sandbox(change, new.sandbox.path, grant):
             cause, message = new.definition.key, f"shares its parent's sandbox: {message}"

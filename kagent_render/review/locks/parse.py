@@ -348,11 +348,8 @@ def _add_skills(definition: LockedObject, entry: Entry, digests: Entry) -> None:
             lines = _add_lines(definition, f"{prefix}.{field}", value)
             if field in (*_SKILL_SOURCE, "name", "version", "skills"):
                 definition.consumed.update(lines)
-        # Nobody sees a server's arguments, or the files of the package that its command may run.
-        for name, server in plugin.get("servers", {}).items():
+        # A server's digest covers what nobody sees: its variables, and the files that its command may run.
+        for name in plugin.get("servers", ()):
             definition.add(f"{prefix}.servers.{name}.digest", digests[f"plugins[{index}].servers.{name}"])
-            if "command" in server:
-                package = {field: value for field, value in plugin.items() if field in _SKILL_SOURCE}
-                definition.add(f"{prefix}.servers.{name}.package", package)
     for skill in names:
         definition.skills.add(definition.add_consumed(f"skills[{skill}].files", digests[f"skills.{skill}"]))

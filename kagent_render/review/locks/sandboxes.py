@@ -60,13 +60,17 @@ def _list_causes(sandbox: LockedSandbox, name: str) -> tuple[ObjectKey, ...]:
     return tuple(ObjectKey(*key) for key in sandbox.needed_by.get(name, ()))
 
 
-def describe_grant(grant: SandboxGrant, cause: ObjectKey, *, runs_code: bool) -> tuple[Rule, str]:
-    """Return the rule and the sentence for a new grant."""
+def describe_grant(
+    grant: SandboxGrant, cause: ObjectKey, namespace: str, *, runs_code: bool
+) -> tuple[Rule, str]:
+    """Return the rule and the sentence for a new grant of an agent in some namespace."""
     host = format_host(grant.origin)
+    # The Secret of another namespace's model or server already has that namespace in its name.
+    secret = format_secret(grant.secret if grant.secret.count("/") > 1 else f"{namespace}/{grant.secret}")
     if not grant.origin:
-        return Rule.CREDENTIAL, f"its sandbox can now read {format_secret(grant.secret)}"
+        return Rule.CREDENTIAL, f"its sandbox can now read {secret}"
     if grant.header:
-        credential = format_secret(grant.secret) if grant.secret else "the sandbox's token"
+        credential = secret if grant.secret else "the sandbox's token"
         return Rule.CREDENTIAL, f"{credential} goes to {host}, in the header {grant.header}"
     if cause.kind == "ModelConfig":
         return Rule.CREDENTIAL, f"the conversations go to {host}"

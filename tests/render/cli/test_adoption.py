@@ -119,7 +119,7 @@ def test_external_object_is_pinned_marked_and_reviewed(root: Path) -> None:
     assert "moved into `.kagent/external/`" in run("check", cwd=root).err
     assert _findings(root) == []
     assert lock_spec(root, _LOCK)["models"]["model"]["external"] is True
-    assert "ModelConfig model: deployment: as a plain file → from outside Git" in run("diff", cwd=root).out
+    assert "! + external: true" in run("diff", cwd=root).out
     git(root, "add", ".")
     assert run("check", "--staged", cwd=root).status == 0
     edit(root / ".kagent/external/chart.yaml", "gpt-5-mini", "gpt-5")

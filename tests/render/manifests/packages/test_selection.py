@@ -170,7 +170,7 @@ def test_new_code_of_a_plugin_server_is_a_risk(shop: Shop, path: str, status: in
         shop.render()
         commit_all(shop.root)
     done = run("diff", "HEAD~", "HEAD", "--fail-on", "risk", cwd=shop.root)
-    assert (done.status, "./server.sh" in done.out) == (status, bool(status))
+    assert (done.status, "servers.ledger.digest" in done.out) == (status, bool(status))
 
 
 def test_kagent_refuses_two_plugins_of_one_name(shop: Shop) -> None:
