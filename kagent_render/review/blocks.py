@@ -2,7 +2,8 @@
 
 Agents share objects, so one edit of a model can change a hundred locks. The reader wants to see that edit
 once, with the agents that it affects and the risks that it causes. Nothing here decides whether something is
-a risk: every risk that the gate reports ends up in exactly one block.
+a risk: every risk that the gate reports ends up in exactly one block, where it gets the ID that an approval
+refers to.
 """
 
 from __future__ import annotations
@@ -248,7 +249,7 @@ def _list_effects(change: Comparison) -> list[tuple[ObjectKey, str]]:
         )
     # No other line shows these. A server or a sub-agent goes together with a line of `tools`.
     for key in sorted(old.objects.keys() - new.objects.keys()):
-        if key.kind in ("AgentPlugin", "Harness"):
+        if key.kind in ("AgentPlugin", "Harness", "MCPServer"):
             effects.append((root, f"no longer uses {key}"))
     return effects
 

@@ -20,7 +20,7 @@ from kagent_render.manifests.redaction.display import COMMANDS, HIDDEN, HIDDEN_N
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.locks.agent import LockedAgent
-from kagent_render.review.locks.hidden import reveal
+from kagent_render.review.locks.hidden import list_hidden_runs, reveal, unescape
 from kagent_render.review.model import SIGNS, EditedField
 from kagent_render.review.skill_files import compare_skill_files
 from kagent_render.review.textdiff import unified_diff
@@ -33,7 +33,8 @@ _MAX_LIST_CHARS: Final = 40
 
 def format_name(name: str) -> str:
     """Format the name of a line. Authors choose the keys of maps, so even a name can hold a pasted token."""
-    return format_sentence(name.removeprefix("declarative."))
+    shown = reveal(unescape(name)) if list_hidden_runs(unescape(name)) else name
+    return format_sentence(shown.removeprefix("declarative."))
 
 
 def describe_edit(name: str, old: Any, new: Any, agents: Sequence[LockedAgent]) -> Iterator[EditedField]:

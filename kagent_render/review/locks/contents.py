@@ -1,10 +1,11 @@
 """The contents of a lock, in the types that the review works with. They are the same for every target.
 
-A lock copies each object that an agent uses, with one *line* for each field, such as `openAI.baseUrl`. The
-review shows every line that changes. Some lines also describe a *grant*: a tool, a host or a Secret that an
-agent may use. The parser turns such a line into one of the types below, and records that it has *consumed*
-the line. The gate then judges the grant instead. A line that the parser does not understand is not consumed,
-so any change of it is a risk.
+A lock copies each object that an agent uses, with one *line* for each field of its `spec`, such as
+`openAI.baseUrl`. The review shows every line that changes.
+
+Some lines also describe a *grant*: a tool, a host or a Secret that an agent may use. The parser turns such a
+line into one of the types below, and records that it has *consumed* the line. The gate then judges the grant
+instead. A line that the parser does not understand is not consumed, so any change of it is a risk.
 """
 
 from __future__ import annotations

@@ -5,7 +5,8 @@
    renamed. Only a new member may share what its namespace already has, and only the `_SHARED_KINDS`.
 3. Every other changed line is a risk, unless `harmless.py` lists it.
 4. A member that can run code can skip approvals, so it holds everything that its sandbox reaches.
-5. Invisible text, another format or target, and a lower epoch are risks. So are rendered files that differ
+5. If the project does not have an object, its name is its identity.
+6. Invisible text, another format or target, and a lower epoch are risks. So are rendered files that differ
    for no reason that the lock shows.
 """
 
@@ -25,7 +26,7 @@ from kagent_render.manifests.paths import LOCK
 from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.locks.contents import SETTINGS, LockedObject, Member, ObjectKey
 from kagent_render.review.locks.harmless import Settings, list_changed_settings, read_settings
-from kagent_render.review.locks.hidden import list_hidden_runs
+from kagent_render.review.locks.hidden import list_hidden_runs, unescape
 from kagent_render.review.locks.pairing import pair_members
 from kagent_render.review.locks.parse import HEADER_LINES
 from kagent_render.review.locks.risks import Risk, Rule
@@ -88,9 +89,10 @@ class Comparison:
 
 def find_risks(change: Comparison) -> Iterator[Risk]:
     """Yield every risk of a new or changed agent. Several members may have the same one."""
+    renamed = {new.definition.key: old.definition.key for new, old in change.earlier_members.items()}
     for member in change.new.contents.members.values():
         earlier = change.earlier_members.get(member)
-        yield from check_tools(earlier, member)
+        yield from check_tools(earlier, member, renamed)
         yield from _check_code(change, earlier, member)
         yield from _check_sandbox(change, earlier, member)
         yield from _check_dependencies(change, earlier, member)
@@ -250,11 +252,8 @@ def _check_removed_plugins(old: LockedAgent, remaining: Iterable[ObjectKey]) -> 
     for key in sorted(old.objects.keys() - remaining):
         if key.kind != "AgentPlugin":
             continue
-        lines = []
-        for name in read_settings(old.objects[key]):
-            # The agent gets the toolsets of all its plugins, so these only grant something.
-            if name.startswith(("config", "env")) and not name.startswith("config.platform_toolsets."):
-                lines.append(name)
+        removed = list_changed_settings(key.kind, read_settings(old.objects[key]), {})
+        lines = [name for name in removed if name.startswith(("config", "env"))]
         if lines:
             message = (
                 f"without {key}, the marked settings fall back to a default or to another plugin's value"
@@ -266,7 +265,7 @@ def _check_removed_plugins(old: LockedAgent, remaining: Iterable[ObjectKey]) -> 
 
 
 def _check_hidden_text(change: Comparison) -> Iterator[Risk]:
-    """Report new invisible characters in any line, or in the files of a skill."""
+    """Report new invisible characters in the name or value of a line, or in the files of a skill."""
     for key, locked in change.new.objects.items():
         old = change.old_objects.get(key, LockedObject(key))
         for name, value in locked.lines.items():
@@ -276,13 +275,13 @@ def _check_hidden_text(change: Comparison) -> Iterator[Risk]:
             if change.old and name in old.lines:
                 runs -= _count_hidden_runs(change.old, old, name)
             if runs:
-                message = f"{name} has invisible text, which a model can read"
+                message = "a marked line has invisible text, which a model can read"
                 yield Risk(Rule.HIDDEN_TEXT, key, message, [(name, list(runs.items()))], [name])
 
 
 def _count_hidden_runs(agent: LockedAgent, locked: LockedObject, name: str) -> Counter[str]:
     value = locked.lines[name]
-    texts = list(walk_keys_and_strings(value))
+    texts = [unescape(name), *walk_keys_and_strings(value)]
     if name in locked.skills and value in agent.skills:
         for path, file in agent.skills[value].files.items():
             texts.append(path)

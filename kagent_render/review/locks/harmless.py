@@ -37,7 +37,7 @@ _COMPACTION: Final = (
     "summarizer.promptTemplate",
 )
 _POD_TUNING: Final = (
-    *("deployment", "deployment.replicas", "deployment.imagePullPolicy", "deployment.env.*LOG_LEVEL"),
+    *("deployment", "deployment.replicas", "deployment.imagePullPolicy"),
     *("deployment.resources", "deployment.resources.requests.**", "deployment.resources.limits.**"),
 )
 
@@ -63,17 +63,19 @@ _HARMLESS: Final[_Table] = {
     "MCPServer": ("timeout", *_POD_TUNING),
     "Harness": (
         "allowedAgentTemplates.**",  # Each agent that this admits gets a lock, and is judged by that.
-        "env.*LOG_LEVEL",
         *(f"kagent.compaction.{name}" for name in _COMPACTION),
     ),
     "RenderConfig": ("substrate.resources.*", "substrate.probeTimeoutSeconds", "skillDelivery"),
     "PlatformAgent": ("harness.tuning.**", "deployment.availability.replicas"),
     "AgentPlugin": (
-        *("imagePullPolicy", "env.*LOG_LEVEL"),
+        "imagePullPolicy",
         # These follow from the other lines, and from the image's digest.
         *("predicted", "image.manifest.*", "image.shell", "image.note"),
     ),
 }
+
+_LOG_LEVELS: Final[_Table] = {"*": ("env.*LOG_LEVEL", "deployment.env.*LOG_LEVEL")}
+"""The lines that are harmless while their value is one word. Anything else could be `$(API_KEY)`."""
 
 _IMAGES: Final[_Table] = {
     "Agent": ("deployment.image",),
@@ -85,12 +87,13 @@ _IMAGES: Final[_Table] = {
 """The lines in which a new tag or digest is harmless, as long as the image's repository stays the same."""
 
 _ALLOWANCES: Final[_Table] = {
-    "*": ("tls.disableVerify",),
+    "*": ("tls.disableVerify", "unresolved"),
     "Agent": (
         *("plugins.*.servers.*", "memory", "executeCodeBlocks", "sandbox.network.allowedDomains"),
         *("skills", "skills.refs", "skills.gitRefs", "skills.gitRefs.*"),
     ),
-    "Harness": ("kagent.memory",),
+    "Harness": ("kagent.memory", "env.*.credentialRef"),
+    "AgentPlugin": ("env.*.valueFrom.secretKeyRef", "config.platform_toolsets.*"),
 }
 """The settings that only allow something. Removing a whole one, or some items of its list, is harmless."""
 
@@ -102,7 +105,7 @@ def read_settings(locked: LockedObject) -> Settings:
     """Return the lines of an object that must not change. Objects with equal settings allow the same."""
     kind, settings = locked.key.kind, {}
     for name, value in locked.lines.items():
-        if name not in locked.consumed and not is_harmless(kind, name):
+        if name not in locked.consumed and not _is_harmless(kind, name, value):
             settings[name] = _drop_version(kind, name, value)
     # The name is all that we know about an object outside the project. It is also an MCPServer's address.
     if settings and (locked.is_unknown or kind not in _RENAMEABLE_KINDS):
@@ -124,7 +127,9 @@ def list_changed_settings(kind: str, old: Settings, new: Settings) -> list[str]:
 
 def is_harmless_edit(kind: str, name: str, old: Any, new: Any) -> bool:
     """Return whether a line may change from `old` to `new`. A value is None if the line is absent."""
-    return is_harmless(kind, name) or _drop_version(kind, name, old) == _drop_version(kind, name, new)
+    if _is_harmless(kind, name, old) and _is_harmless(kind, name, new):
+        return True
+    return is_same_value(_drop_version(kind, name, old), _drop_version(kind, name, new))
 
 
 def is_same_value(old: Any, new: Any) -> bool:
@@ -132,9 +137,10 @@ def is_same_value(old: Any, new: Any) -> bool:
     return bool(old == new) and isinstance(old, bool) == isinstance(new, bool)
 
 
-def is_harmless(kind: str, name: str) -> bool:
-    """Return whether a line of some kind of object may change in any way."""
+def _is_harmless(kind: str, name: str, value: Any) -> bool:
     steps = _split_name(kind, name)
+    if _is_listed(_LOG_LEVELS, kind, steps):
+        return str(value).isalnum()
     return _is_listed(_HARMLESS, kind, steps) or _is_descriptive_label(steps)
 
 

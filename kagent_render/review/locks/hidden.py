@@ -11,6 +11,7 @@ Standard.
 
 from __future__ import annotations
 
+import json
 import re
 from collections import Counter
 from collections.abc import Iterator
@@ -64,6 +65,11 @@ def reveal(text: str) -> str:
     if not _ANY.search(text):
         return text
     return _RUN.sub(lambda match: f"{HIDDEN_MARK} {_decode(match[1])}⟧" if match[1] else match[0], text)
+
+
+def unescape(name: str) -> str:
+    """Restore the characters that a lock writes as JSON escapes in the name of a line, such as a tool's."""
+    return re.sub(r"(\\u[0-9a-f]{4})+", lambda escapes: json.loads(f'"{escapes[0]}"'), name)
 
 
 def list_hidden_runs(text: str) -> list[str]:

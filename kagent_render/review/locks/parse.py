@@ -11,6 +11,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from itertools import pairwise
 from typing import Any, Final
 
 from kagent_render.agentplugin.lock import AgentLock
@@ -62,7 +63,25 @@ _V0_AGENT_MARKS: Final = (("type", "Agent"), ("agent.apiGroup", "kagent.dev"))
 
 def parse_contents(lock: Lock | AgentLock) -> Contents:
     """Return the objects and members of an agent's or a PlatformAgent's lock."""
-    return _AgentParser(lock).parse() if isinstance(lock, Lock) else _parse_platform_agent(lock)
+    contents = _AgentParser(lock).parse() if isinstance(lock, Lock) else _parse_platform_agent(lock)
+    for locked in contents.objects.values():
+        _add_variable_order(locked)
+    return contents
+
+
+def _add_variable_order(locked: LockedObject) -> None:
+    """Give the order of an object's variables a line, if it matters. Other lines are compared in any order.
+
+    Kubernetes replaces `$(TOKEN)` in a value only if the variable `TOKEN` comes before it.
+    """
+    names, has_reference = [], False
+    for line, value in locked.lines.items():
+        for parent, name in pairwise(parse_key(line)):
+            if parent == "env":
+                names.append(name)
+                has_reference |= "$(" in str(value)
+    if has_reference:
+        locked.add("envOrder", " ".join(map(str, dict.fromkeys(names))))
 
 
 def flatten(name: str, value: Any) -> Iterator[tuple[str, Any]]:

@@ -7,30 +7,34 @@ and the options of its binding, so the same name with a stronger credential is a
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from kagent_render.common.values import group_by
-from kagent_render.review.locks.contents import Binding, LockedObject, Member, Tool
+from kagent_render.review.locks.contents import Binding, LockedObject, Member, ObjectKey, Tool
 from kagent_render.review.locks.harmless import read_settings
 from kagent_render.review.locks.risks import Risk, Rule
 
 
-def check_tools(old: Member | None, new: Member) -> Iterator[Risk]:
-    """Yield the risks of a member's bindings. `old` is None if the member is new."""
+def check_tools(old: Member | None, new: Member, renamed: Mapping[ObjectKey, ObjectKey]) -> Iterator[Risk]:
+    """Yield the risks of a member's bindings.
+
+    `old` is None if the member is new. `renamed` has the earlier key of each sub-agent's definition.
+    """
     for target, bindings in group_by(new.bindings, lambda binding: binding.target).items():
-        earlier = _find_earlier_bindings(old, target) if old else []
+        earlier = _find_earlier_bindings(old, target, renamed.get(target.key, target.key)) if old else []
         yield from _check_options(new, earlier, bindings)
         yield from _check_approvals(new, earlier, bindings)
         if earlier:
             yield from _check_pins(new, earlier[0].target, bindings)
 
 
-def _find_earlier_bindings(old: Member, target: LockedObject) -> list[Binding]:
+def _find_earlier_bindings(old: Member, target: LockedObject, old_key: ObjectKey) -> list[Binding]:
     """Return the bindings that a member had for a server or sub-agent, perhaps under another name."""
     by_target = group_by(old.bindings, lambda binding: binding.target.key)
-    if target.key in by_target:
-        return by_target[target.key]
+    for key in (target.key, old_key):
+        if key in by_target:
+            return by_target[key]
     for bindings in by_target.values():
         # Only a server is identified by its settings. Two different sub-agents may both have none.
         if bindings[0].tools and read_settings(bindings[0].target) == read_settings(target):

@@ -91,8 +91,10 @@ def compare_deployers(change: RepositoryChange) -> Iterator[Finding]:
     head = _Delivery(change, change.head, outputs, manifests)
 
     # What either version watches is read from both, since an edit can point a deployer away from the agents.
-    keys = sorted(base.list_watched() | head.list_watched())
-    versions = {key: (base.read(key), head.read(key)) for key in keys}
+    keys = base.list_watched() | head.list_watched()
+    # A new object with the name of a watched one replaces that in the cluster, wherever it points.
+    keys |= head.list_namesakes(keys) - base.list_namesakes(keys)
+    versions = {key: (base.read(key), head.read(key)) for key in sorted(keys)}
     added = {key: new for key, (old, new) in versions.items() if new and not old}
     for key, (old, new) in versions.items():
         if old and new:
@@ -101,7 +103,8 @@ def compare_deployers(change: RepositoryChange) -> Iterator[Finding]:
         elif old:
             # An object may get another name or file. An override file or a patch works only where it is.
             twins = [other for other in added if key.title and old.is_kept_by(added[other])]
-            if twins:
+            # It must not end up in a file that nothing applies, such as in an archive.
+            if twins and (head.is_applied(twins[0].file) or not base.is_applied(key.file)):
                 del added[twins[0]]
             else:
                 yield _report(key, old, None)
@@ -170,6 +173,16 @@ class _Delivery:
         for path in self._files.paths.intersection(files):
             keys.update([_make_key(document) for document in self._checkout.documents(path)] or [_Key(path)])
         return keys
+
+    def list_namesakes(self, keys: set[_Key]) -> set[_Key]:
+        """Return the objects in any file that have the kind and the name of one of `keys`."""
+        titles = {key.title for key in keys if key.title}
+        return {key for key in map(_make_key, self._documents) if key.title in titles}
+
+    def is_applied(self, file: str) -> bool:
+        """Return whether a deployer in the repository applies a file."""
+        deployers = filter(is_deployer, self._documents)
+        return any(file in self._includes.follow_deployer(deployer) for deployer in deployers)
 
     def read(self, key: _Key) -> _Watched | None:
         """Return the parts of an object or a file that count, or None if this version has none."""

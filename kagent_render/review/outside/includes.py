@@ -1,7 +1,7 @@
 """Follow the paths of deployers and kustomizations to the files that they include, without building anything.
 
 A *deployer* is an object that tells Flux or Argo CD to apply a directory. We cannot know which URL is this
-repository's, so we take every path to be one of ours. That can only make the review watch too much.
+repository's, so we take every path to be one of ours.
 """
 
 from __future__ import annotations

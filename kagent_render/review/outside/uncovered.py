@@ -43,7 +43,8 @@ def list_uncovered_files(base: Side, head: Side) -> list[str]:
         if not path.lower().endswith(_MARKDOWN) and not coverage.covers(path):
             # The path counts too, since `apps/kagent/values.yaml` need not say what it is for.
             text = b"\n".join([path.encode(), read_text(base, path), read_text(head, path)])
-            if coverage.words.search(text.decode(errors="replace")):
+            # Flux's ignore file can drop any manifest without naming it.
+            if path.endswith(".sourceignore") or coverage.words.search(text.decode(errors="replace")):
                 uncovered.append(path)
     return uncovered
 

@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from typing import Final
 
 from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.formats.document import as_mapping
 from kagent_render.manifests.config import config_path
 from kagent_render.manifests.external import EXTERNAL_DIRECTORY
 from kagent_render.manifests.objects import is_input, is_primary
@@ -29,6 +31,12 @@ from kagent_render.review.sides.side import Side
 from kagent_render.review.sides.snapshot import ProjectSnapshot
 from kagent_render.sources.files.checkout import is_kustomization, is_within
 from kagent_render.sources.files.parsing import mentions_primary_group
+
+_FREEZING_KEYS: Final = (
+    "argocd.argoproj.io/hook",
+    "kustomize.toolkit.fluxcd.io/reconcile",
+    "kustomize.toolkit.fluxcd.io/ssa",
+)
 
 
 def list_unseen(change: RepositoryChange) -> Iterator[Finding]:
@@ -115,6 +123,18 @@ def _list_doubts(change: RepositoryChange, side: Side) -> Iterator[Finding]:
         if not project.opened.is_rendered:
             yield from _list_skipped(side, project)
             yield from _list_undeployed_copies(change, side, project)
+            yield from _list_frozen_objects(project)
+
+
+def _list_frozen_objects(project: ProjectSnapshot) -> Iterator[Finding]:
+    """Report the locked objects that tell their deployer to keep whatever version the cluster has."""
+    for file, document in list_applied_manifests(project):
+        metadata = as_mapping(document.value.get("metadata"))
+        keys = {*as_mapping(metadata.get("annotations")), *as_mapping(metadata.get("labels"))}
+        for key in sorted(keys.intersection(_FREEZING_KEYS)):
+            subject = f"{document.ref.kind} `{document.ref.name}`"
+            message = f"{subject} has `{key}`, so the cluster may keep another version than the lock shows"
+            yield Finding(Rule.UNREVIEWED, message, file, document.position(("kind",)).line, document.value)
 
 
 def _list_undeployed_copies(

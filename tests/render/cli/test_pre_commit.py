@@ -310,7 +310,7 @@ def risk_repo(hooks: Hooks, tmp_path: Path) -> Path:
     add_tool(directory)
     commit_all(directory)
     git(directory, "switch", "--quiet", "main")
-    hooks.install(directory, 'kagent-render-risk\n    args: ["--fail-on=ability,exposure"]')
+    hooks.install(directory, "kagent-render-risk")
     return directory
 
 

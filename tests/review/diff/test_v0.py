@@ -237,3 +237,24 @@ def test_agent_keeps_its_identity_on_another_harness(repo: Repository) -> None:
     repo.write({**MIGRATED, "clerk.yaml": None})
     moved = MIGRATED["agents.yaml"].replace("name: kagent\n", "name: large\n").replace("- read", "- erase")
     assert changes(review(repo, {}, {"agents.yaml": moved})) == ["tools[orders/erase]"]
+
+
+@pytest.mark.oracle
+@pytest.mark.parametrize("is_inline", [True, False])
+@pytest.mark.parametrize(
+    ("prompt", "status"), [("Guard ${SITE}.", 0), ("Serve ${PASSWORD}.", 1), ("Serve ${SITE:=anyone}.", 1)]
+)
+def test_other_flux_variable_in_a_prompt_is_a_risk(
+    repo: Repository, is_inline: bool, prompt: str, status: int
+) -> None:
+    def write(text: str) -> Files:
+        return (
+            clerk(systemMessage=text)
+            if is_inline
+            else {**clerk(systemMessageFrom=FROM_TEXTS), **config_map(a=text)}
+        )
+
+    spec = {"path": "./", "postBuild": {"substituteFrom": [{"kind": "Secret", "name": "values"}]}}
+    deployer = {"flux.yaml": manifest("Kustomization", "all", spec, "kustomize.toolkit.fluxcd.io/v1")}
+    result = review(repo, deployer | write("Serve ${SITE}."), write(prompt))
+    assert (result.status, set(changes(result))) == (status, {"unresolved"} if status else set())

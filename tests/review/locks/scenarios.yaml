@@ -243,6 +243,16 @@ scenarios:
       given: {ConfigMap/llm: {url: "https://a.example.com"}, ModelConfig/model: {provider: Foundry, foundry: {deployment: d, endpointFrom: {name: llm, key: url}}}}
       edit: {ConfigMap/llm url: "https://b.example.net"}
       fails: credential
+    secret in a log level: {edit: {Agent/clerk declarative deployment env: [{name: LOG_LEVEL, value: "info; env"}]}, fails: workload}
+    reordered variables expand a secret:
+      given: {Agent/clerk declarative deployment env: [&address {name: URL, value: "https://a.example/$(KEY)"}, &key {name: KEY, valueFrom: {secretKeyRef: {name: root, key: k}}}]}
+      edit: {Agent/clerk declarative deployment env: [*key, *address]}
+      fails: workload
+    renamed sub-agent loses a header:
+      given: {Agent/porter: *v0-plain, Agent/clerk declarative tools: [{<<: *v0-porter, headersFrom: [{name: X-Tenant, value: shop}]}]}
+      edit: {Agent/porter: null, Agent/mover: *v0-plain, Agent/clerk declarative tools: [{type: Agent, agent: {name: mover}}]}
+      fails: credential
+    invisible text in a name: {edit: {Agent/clerk declarative a2aConfig skills: [{id: a, name: "Count\U000E0068\U000E0069"}]}, fails: hidden-text}
     first skill: {edit: {Agent/clerk skills refs: ["example.com/a:1"]}, fails: workload}
     newer skill: {given: {Agent/clerk skills refs: ["example.com/a:1"]}, edit: {Agent/clerk skills refs: ["example.com/a:2"]}, fails: workload}
     removed skills: {given: {Agent/clerk skills refs: ["example.com/a:1"]}, edit: {Agent/clerk skills: null}}
@@ -263,6 +273,7 @@ scenarios:
       edit: {ConfigMap/urls api: "https://b.example.net"}
       fails: credential
     removed plugin: {given: {AgentPlugin/other: {agentRef: ops, image: *image}}, edit: {AgentPlugin/freeze: null}}
+    removed secret: {given: {AgentPlugin/freeze env: [*key]}, edit: {AgentPlugin/freeze env: null}}
     removed protection: {given: {AgentPlugin/strict: {agentRef: ops, image: *image, config: "approvals: {mode: manual}"}}, edit: {AgentPlugin/strict: null}, fails: workload}
     removed last plugin: {given: {PlatformAgent/ops: null, AgentPlugin/freeze env: [{name: SAFE, value: "1"}]}, edit: {AgentPlugin/freeze: null}, fails: workload}
     removed agent: {given: {AgentPlugin/freeze env: [{name: SAFE, value: "1"}]}, edit: {PlatformAgent/ops: null, AgentPlugin/freeze: null}}

@@ -285,3 +285,13 @@ def test_cluster_example(tmp_path: Path, file: str, old: str, new: str, fails: b
     commit_all(project.path)
     project.replace(file, old, new)
     assert project.places() == [("source", file)] * fails
+
+
+def test_deployer_cannot_be_archived_or_replaced_by_a_namesake(project: Project) -> None:
+    project.merge({"root.yaml": application("deploy", "root"), "deploy/a.yaml": application()})
+    project.write({"deploy/a.yaml": None, "deploy/moved.yaml": application()})
+    assert project.places() == []
+    project.write({"deploy/b.yaml": application("elsewhere", targetRevision="other")})
+    assert project.places() == [("source", "deploy/b.yaml")]
+    project.write({"deploy/b.yaml": None, "deploy/moved.yaml": None, "archive/a.yaml": application()})
+    assert ("source", "deploy/a.yaml") in project.places()

@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.git_repositories import git
 from tests.render.repository import OLD_AGENTS, config, flux
@@ -133,3 +134,14 @@ def test_built_agent_cannot_take_its_model_from_an_example(tmp_path: Path, is_de
     assert project.places() == ([] if is_deployed else [("unreviewed", example)])
     project.merge({})
     assert project.risks() == []
+
+
+def test_object_that_flux_does_not_update_fails_until_it_is_merged(tmp_path: Path) -> None:
+    project = Project.create(tmp_path, "kagent/v1")
+    objects = list(yaml.safe_load_all((tmp_path / MANIFESTS).read_text()))
+    objects[-1]["metadata"]["annotations"] = {"kustomize.toolkit.fluxcd.io/ssa": "IfNotPresent"}
+    project.write({MANIFESTS: yaml.safe_dump_all(objects)})
+    assert project.places() == [("unreviewed", MANIFESTS)]
+    project.merge({})
+    project.write({".sourceignore": "*.yaml"})
+    assert (project.places(), project.run("diff").json["uncovered"]) == ([], [".sourceignore"])

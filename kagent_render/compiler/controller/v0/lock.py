@@ -11,6 +11,7 @@ whether it needs approval.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
@@ -43,12 +44,15 @@ from kagent_render.manifests import v0
 from kagent_render.manifests.config import V0_TARGET
 from kagent_render.manifests.decoding import check_variables
 from kagent_render.manifests.external import is_external
-from kagent_render.manifests.objects import get_field, get_list
+from kagent_render.manifests.objects import get_field, get_list, walk_keys_and_strings
 
 _RESOLVED_TOOL_FIELDS: Final = frozenset(
     f"mcpServer.{name}" for name in ("kind", "name", "namespace", "toolNames", "requireApproval")
 )
 """The fields of an entry in `tools` that are not copied, because the line for each tool shows them."""
+
+_UNRESOLVED_VARIABLE: Final = re.compile(r"\$\{\w*\.\.\.\w*}")
+"""Matches what a build leaves of an unknown Flux variable: `${NAME...}`, with a digest of any default."""
 
 
 def build_lock(agent: V0Agent) -> Lock:
@@ -65,6 +69,20 @@ def build_lock(agent: V0Agent) -> Lock:
     return seal_lock(agent.pair, sections)
 
 
+def _list_unresolved(document: Document, read: Any) -> list[str]:
+    """List the Flux variables of unknown value in the part of an object that is `read`, each with its field.
+
+    Such a variable can put a Secret into a prompt. A prompt may change freely, so these get a separate line.
+    """
+    if not check_variables(document):
+        return []
+    found = []
+    for name, value in copy_fields(read).items():
+        for text in (name, *walk_keys_and_strings(value)):
+            found += (f"{name}: {variable}" for variable in _UNRESOLVED_VARIABLE.findall(text))
+    return found
+
+
 def _describe_header(document: Document, kind: str, version: str) -> Fields:
     """Return what an object has besides its `spec`. The lock already implies `kind` and `version`."""
     entry: Fields = {}
@@ -72,7 +90,7 @@ def _describe_header(document: Document, kind: str, version: str) -> Fields:
         entry["kind"] = document.ref.kind
     if document.ref.api_version != version:
         entry["apiVersion"] = document.ref.api_version
-    unresolved = [problem.field or "" for problem in check_variables(document)]
+    unresolved = _list_unresolved(document, document.value)
     entry |= omit_empty(external=is_external(document), unresolved=unresolved)
     # kagent copies an agent's annotations to its ServiceAccount, and those of a Service choose its port.
     return entry | copy_metadata({"annotations": get_field(document.value, "metadata", "annotations")})
@@ -199,4 +217,6 @@ def _describe_config_map(member: CallNode, use: Use, document: Document, known: 
             lines.setdefault(name, IN_PROMPT)
         else:
             lines[name] = text
+    if unresolved := _list_unresolved(document, {"data": use.data(document)}):
+        lines["unresolved"] = sorted({*lines.get("unresolved", ()), *unresolved})
     return omit_empty(external=is_external(document)) | dict(sorted(lines.items()))
