@@ -37,13 +37,13 @@ def _list_releases(checkout: Checkout) -> Iterator[Release]:
     for path in Finder(checkout, {}, lambda _: False).manifests:
         if mentions_deployer(checkout.peek(path)):
             for document in checkout.documents(path):
-                yield from read_releases(checkout, document, find=lambda *_: ())
+                yield from read_releases(checkout, document)
 
 
 def _describe_release(checkout: Checkout, directory: str, release: Release) -> EntryPointConfig:
     """Return the entry for a release. It cannot have inline values, so `render` warns about those."""
     files = release.values_files
-    if files[:1] == [posixpath.join(str(release.chart), "values.yaml")]:  # Helm reads this one anyway.
+    if files[:1] == [posixpath.join(release.chart, "values.yaml")]:  # Helm reads this one anyway.
         files = files[1:]
     return EntryPointConfig(
         "helm",

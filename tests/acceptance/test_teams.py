@@ -141,12 +141,6 @@ def test_broken_team_directory_is_not_skipped(repo: Repository, resource: str) -
     assert [path for _, path in repo.findings()] == [OVERLAY]
 
 
-def test_remote_chart_cannot_pretend_to_be_confined(repo: Repository) -> None:
-    entry = {"helm": {"chart": "oci://example.com/agents"}, "namespace": "support"}
-    repo.write({"kagent-render.yaml": config(entrypoints=[entry])})
-    assert [error["field"] for error in repo.run("check").errors] == ["spec.entrypoints[0].namespace"]
-
-
 BILLING = "teams/billing/agents.yaml"
 FUTURE_PATCH = patch("labels", {}) | {"target": {"name": "refunds.*"}}
 PREVIEW = {

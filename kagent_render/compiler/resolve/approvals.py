@@ -1,4 +1,4 @@
-"""Work out which MCP tools an agent can call and which need approval, for its lock and for the review.
+"""Work out which MCP tools an agent can call and which need approval, for its lock.
 
 The bindings in a manifest do not say this directly, for three reasons. Two bindings of one server can
 overlap, as when one gives all tools and another gives `delete_pod` with `requireApproval`. A runtime may

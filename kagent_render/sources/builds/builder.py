@@ -87,7 +87,7 @@ class Builder:
         while pending:
             current, context, ancestors = pending.pop(0)
             ancestors = ancestors | {current.identity}
-            documents = self.add_one(
+            documents = self._add_one(
                 current, context, listed=listed and current is candidate, confinement=confinement
             )
             if confinement and documents is None:
@@ -105,7 +105,7 @@ class Builder:
     def add_chart(self, chart: ChartBuild, directory: str, confinement: Confinement | None) -> None:
         """Build the Helm chart in a directory of the repository."""
         try:
-            documents = chart.run_for_locks()
+            documents = chart.run()
             if confinement:
                 confinement.check_objects(documents, chart.label)
         except BuildError as error:
@@ -133,13 +133,13 @@ class Builder:
             )
         )
 
-    def add_one(
+    def _add_one(
         self,
         candidate: Candidate,
         context: Sequence[Candidate],
         *,
         listed: bool,
-        confinement: Confinement | None = None,
+        confinement: Confinement | None,
     ) -> list[Document] | None:
         """Record the result of one build, and return its objects, or None if it failed.
 
@@ -185,7 +185,6 @@ class Builder:
                     map(self._checkout.to_project, {candidate.path, *plan.inputs, *sources.inputs})
                 ),
                 patches=tuple(map(self._checkout.to_project, patch_files)),
-                variable_files=tuple(sources.chosen_files),
                 is_skipped=candidate in self.skipped,
                 confined_to=confinement.namespace if confinement else None,
             )

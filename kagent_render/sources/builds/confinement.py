@@ -87,7 +87,7 @@ class Confinement:
             if team and mentions_deployer(ref.api_version.encode()):
                 message = f"a team's directory may not define {title}, which could deploy anyone's files"
                 errors.append(_report(document, ("kind",), message, "move it out of the team's directory"))
-            # A ClusterRoleBinding, for example, changes what the review finds for another team's agents.
+            # A ClusterRoleBinding, for example, can give a role to another team's agents.
             elif team and namespace is None:
                 message = (
                     f"{title} has no namespace, but this team may define objects only in `{self.namespace}`"

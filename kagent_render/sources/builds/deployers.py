@@ -183,7 +183,7 @@ def list_source_fields(application: Document) -> list[FieldPath]:
     return fields or [("spec", "source"), ("spec", "sourceHydrator", "drySource")]
 
 
-def find_argocd_overrides(checkout: Checkout, application: Document, directory: str) -> list[str]:
+def _find_argocd_overrides(checkout: Checkout, application: Document, directory: str) -> list[str]:
     """Return the paths of the files in `directory` with which Argo CD overrides an Application's source."""
     names = (".argocd-source.yaml", f".argocd-source-{application.ref.name}.yaml")
     paths = (resolve_path(directory, name) for name in names)
@@ -392,7 +392,7 @@ def _check_overridden_files(
 ) -> Iterator[Diagnostic]:
     """Report files that override an Argo CD Application's settings, and needed files that Flux ignores."""
     if deployer.kind == "argocd":
-        for path in find_argocd_overrides(checkout, deployer.document, posixpath.dirname(plan.path)):
+        for path in _find_argocd_overrides(checkout, deployer.document, posixpath.dirname(plan.path)):
             plan.inputs.add(path)
             message = f"`{checkout.to_project(path)}` affects the deployment, but the renderer ignores it"
             yield deployer.report(("path",), message, "make the same change in a kustomization instead")

@@ -47,16 +47,6 @@ _REMOTE: Final = re.compile(r"[^/]*:|github\.com|[\w-]+@[^/]*/", re.IGNORECASE)
 _MAX_DEPTH: Final = 40
 
 
-@dataclass(frozen=True, eq=False)
-class DroppedEntry:
-    """An entry of the kustomization `owner` that cannot be built, such as a remote base, and its files."""
-
-    owner: BuildPlan
-    key: str
-    value: object
-    inputs: frozenset[str]
-
-
 @dataclass
 class BuildPlan:
     """The files that one kustomization needs, directly or indirectly, by repository path.
@@ -78,7 +68,6 @@ class BuildPlan:
         omitted_plans: The plans of those kustomizations, by their files.
         missing_paths: Maps each error about a missing resource or unreadable kustomization to its path. This
             includes the errors in `omitted`.
-        dropped: The entries that a lenient `Planner` left out, by their error.
     """
 
     path: str
@@ -96,7 +85,6 @@ class BuildPlan:
     omitted: list[Diagnostic] = field(default_factory=list)
     omitted_plans: dict[str, BuildPlan] = field(default_factory=dict)
     missing_paths: dict[Diagnostic, str] = field(default_factory=dict)
-    dropped: dict[Diagnostic, DroppedEntry] = field(default_factory=dict)
 
     def include(self, other: BuildPlan) -> None:
         """Add the files and errors of a kustomization that this one includes."""
@@ -110,7 +98,6 @@ class BuildPlan:
         self.transforms |= other.transforms
         self.omitted_plans |= other.omitted_plans
         self.missing_paths |= other.missing_paths
-        self.dropped |= other.dropped
         self.patches = list(dict.fromkeys(other.patches + self.patches))
         self.errors = list(dict.fromkeys(self.errors + other.errors))
         self.omitted = list(dict.fromkeys(self.omitted + other.omitted))
@@ -123,14 +110,12 @@ class Planner:
     Attributes:
         is_skipped: Whether to leave a path out of every build, as for the rendered output.
         has_agents: Whether a build includes an agent. Such a build is never skipped, even if it has errors.
-        is_lenient: Leave out each entry that cannot be built, so that the rest can still be reviewed.
         active: The kustomizations that are being scanned, from the outermost inwards, to detect cycles.
     """
 
     checkout: Checkout
     is_skipped: Callable[[str], bool]
     has_agents: Callable[[BuildPlan], bool]
-    is_lenient: bool = False
     active: list[str] = field(default_factory=list)
     _plans: dict[str, BuildPlan] = field(default_factory=dict)
 
@@ -220,7 +205,7 @@ class _Scanner:
             if isinstance(content, list):
                 entries = map(_normalize_inline, content) if key in _PLUGIN_FIELDS else content
                 kept[key] = [
-                    entry for index, entry in enumerate(entries) if self._scan_or_drop(key, index, entry)
+                    entry for index, entry in enumerate(entries) if self._scan_entry(key, (key, index), entry)
                 ]
             elif key in INCLUDE_FIELDS:
                 self.fail((key,), f"`{key}` must be a list", "start each entry with `- `")
@@ -240,19 +225,6 @@ class _Scanner:
     def _reject(self, at: FieldPath, message: str, hint: str) -> None:
         """Record that the kustomization uses a feature which we refuse to build."""
         self.fail(at, message, hint, Reason.BUILD_UNSUPPORTED)
-
-    def _scan_or_drop(self, key: str, index: int, entry: Any) -> bool:
-        """Check an entry like `_scan_entry`, but let a lenient planner go on without one that fails."""
-        if not self._planner.is_lenient or key not in (*INCLUDE_FIELDS, *_PLUGIN_FIELDS, "helmcharts"):
-            return self._scan_entry(key, (key, index), entry)
-        part = BuildPlan(self._plan.path)
-        is_kept = _Scanner(self._planner, part, self._locate)._scan_entry(key, (key, index), entry)
-        if part.errors:
-            self._plan.dropped[part.errors[0]] = DroppedEntry(self._plan, key, entry, frozenset(part.inputs))
-            self._plan.inputs |= part.inputs
-            return False
-        self._plan.include(part)
-        return is_kept
 
     def _scan_entry(self, key: str, at: FieldPath, entry: Any) -> bool:
         """Check one entry of a kustomization field, and return whether to pass it on to kustomize."""
@@ -338,8 +310,7 @@ class _Scanner:
             return False
         # Another application's remote base should not keep the agents from being built. A Component is never
         # left out, because it can patch the agents without including them.
-        may_omit = included.errors and not is_component and not self._planner.is_lenient
-        if may_omit and not self._planner.has_agents(included):
+        if included.errors and not is_component and not self._planner.has_agents(included):
             self._plan.include(
                 BuildPlan(
                     path,

@@ -53,7 +53,7 @@ class BuildOutputReader:
     """
 
     def __init__(self, finder: Finder, diagnostics: list[Diagnostic], *, every_kind: bool = False) -> None:
-        self._every_kind = every_kind or finder.for_inventory
+        self._every_kind = every_kind
         self._finder = finder
         self._checkout = finder.checkout
         self._diagnostics = diagnostics
@@ -80,7 +80,7 @@ class BuildOutputReader:
         return written
 
     def is_needed(self, document: Document) -> bool:
-        """Return whether the caller wants objects of this kind. The review's inventory wants all kinds."""
+        """Return whether the caller wants objects of this kind."""
         return self._every_kind or is_collected(document)
 
     def may_have_variables(self, plan: BuildPlan) -> bool:
@@ -91,8 +91,6 @@ class BuildOutputReader:
 
     def _read_file(self, path: str) -> list[Document]:
         """Return the needed objects and the deployers in a file, as they are written."""
-        if self._finder.for_inventory:
-            return self._checkout.documents(path)
         if self._every_kind:
             others = [document for document in self._checkout.documents(path) if not is_collected(document)]
             return [*self._finder.parse(path).documents, *others]
@@ -115,7 +113,7 @@ class BuildOutputReader:
         # Whether this annotation makes kustomize drop an object depends on how its value is spelled.
         if b"config.kubernetes.io/local-config" in visible_text(data):
             return True
-        was_read_strictly = not self._finder.for_inventory and self._finder.parse(path).documents
+        was_read_strictly = self._finder.parse(path).documents
         return not was_read_strictly and not _is_strict_yaml(as_yaml(path, data))
 
     def _build(
@@ -127,13 +125,6 @@ class BuildOutputReader:
         if (key := fingerprint(plan.rewritten)) not in self._builds:
             self._builds[key] = KustomizeBuild(self._checkout, plan, position)
         build = self._builds[key]
-        if self._finder.for_inventory and any(build.texts) and not all(build.texts):
-            message = "an object is left out, because the build copies the value of a Secret into it"
-            self._diagnostics.append(
-                build_warning(
-                    Reason.BUILD_UNSUPPORTED, position, message, "refer to the Secret by name", "kind"
-                )
-            )
 
         documents, sources = [], self._index_sources(plan, written)
         for index, text in enumerate(build.texts):
@@ -142,8 +133,6 @@ class BuildOutputReader:
                 ref = next(iter(parse_built(text, "")), built).ref if variables and "$" in text else built.ref
                 name = NAME_HASH.sub("", ref.name or "")
                 paths = sources[ref.kind, ref.namespace, name] or sources[ref.kind, "*", name]
-                if not paths and self._finder.for_inventory:
-                    paths = _list_files_of_kind(written, ref.kind)
                 # Asking kustomize for the file takes another build, so that is the last resort.
                 path = (
                     paths[0]
@@ -236,13 +225,6 @@ def _check_overrides(variables: Variables, text: str, path: str) -> Iterator[Dia
                 f"{source} is not in the repository, and may override the variable `{name}`",
                 "save its manifest in `.kagent/external/`; for a Secret, only the key names are needed",
             )
-
-
-def _list_files_of_kind(written: Sequence[Document], kind: str) -> list[str]:
-    """Return the files from which a renamed object may come. A generator can make ConfigMaps and Secrets."""
-    if kind in ("ConfigMap", "Secret"):
-        return []
-    return sorted({document.path for document in written if document.ref.kind == kind})
 
 
 @lru_cache(maxsize=4096)

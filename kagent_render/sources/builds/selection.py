@@ -254,7 +254,13 @@ class _ProjectBuild:
             label = self._checkout.to_project(path) + (
                 f" ({', '.join(entry.values)})" if entry.values else ""
             )
-            chart = ChartBuild(self._checkout, release, label, lambda file: is_within(file, self._output))
+            chart = ChartBuild(
+                self._checkout,
+                release,
+                label,
+                lambda file: is_within(file, self._output),
+                self._config.kube_version,
+            )
             self.builder.add_chart(chart, path, confinement)
             return
         file = self._checkout.find_kustomization(path) or path

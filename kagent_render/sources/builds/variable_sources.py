@@ -35,7 +35,6 @@ class VariableSources:
     Attributes:
         peers: The builds that are deployed together with it, such as its parent and its siblings.
         inputs: Collects the repository paths of the files that were read, even if the search fails.
-        chosen_files: Collects the project paths of the files whose copies were chosen.
     """
 
     finder: Finder
@@ -43,7 +42,6 @@ class VariableSources:
     candidate: Candidate
     peers: Sequence[Candidate]
     inputs: set[str] = field(default_factory=set)
-    chosen_files: list[str] = field(default_factory=list)
 
     def find(self, kind: str, name: str) -> Document | None:
         """Return the most likely copy of a ConfigMap or Secret, or None if the repository has none.
@@ -73,7 +71,6 @@ class VariableSources:
                     "add the kustomization that deploys this file and the right copy to `spec.entrypoints`",
                     Reason.VARIABLE_UNRESOLVED,
                 )
-        self.chosen_files.append(chosen.path)
         return chosen
 
     def _search_builds(
@@ -83,14 +80,9 @@ class VariableSources:
         for build in builds:
             if not build.plan.errors and self.finder.defines(build.plan, {name}):
                 self.inputs |= build.plan.inputs
-                try:
-                    for document in self.output.read(build):
-                        if self._matches(document, kind, name):
-                            yield self._closeness(build.path), document
-                except BuildError:
-                    # The inventory reports that build on its own. A lock must not guess its variables.
-                    if not self.finder.for_inventory:
-                        raise
+                for document in self.output.read(build):
+                    if self._matches(document, kind, name):
+                        yield self._closeness(build.path), document
 
     def _search_files(self, kind: str, name: str) -> Iterator[tuple[int, Document]]:
         """Yield the closeness and the content of each copy that is written in a file."""

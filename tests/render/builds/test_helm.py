@@ -41,6 +41,22 @@ def _chart(repo: Repository) -> None:
     repo.write({"chart/Chart.yaml": CHART, **template("{{ .Values.model }}-{{ .Release.Namespace }}")})
 
 
+@pytest.mark.parametrize(
+    "helm",
+    [
+        {"chart": "oci://example.com/agents"},
+        {"chart": "agents", "repository": "https://example.com", "version": "1.0.0"},
+        {"chart": "agents", "repository": "https://example.com"},
+        {"chart": "chart", "version": "1.0.0"},
+    ],
+)
+def test_remote_chart_is_one_error_that_points_to_a_wrapper(repo: Repository, helm: dict[str, str]) -> None:
+    repo.write({"kagent-render.yaml": config(entrypoints=[{"helm": helm}])})
+    (error,) = repo.run("check").errors
+    assert (error["reason"], error["field"]) == ("ConfigInvalid", "spec.entrypoints[0].helm")
+    assert "wrapper chart" in error["hint"]
+
+
 def test_chart_renders_the_same_bytes_as_a_pipe(repo: Repository) -> None:
     rendered = repo.render("--strict")
     assert "large-prod" in rendered

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 from pathlib import Path
 from typing import Any
@@ -477,12 +476,3 @@ def test_conflict_in_a_manifest_is_not_solved_by_excluding_it(incident: Path) ->
     error = run("check", "-o", "json", cwd=incident).errors[0]
     assert (error["reason"], error["source"]["line"]) == ("YAMLInvalid", text.count("\n") + 1)
     assert "resolve the conflict" in error["hint"]
-
-
-def test_project_that_is_only_reviewed_is_read_only_when_it_is_deployed(tmp_path: Path) -> None:
-    config = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig"}
-    spec = {"entrypoints": [{"kustomize": "missing"}]}
-    (tmp_path / "kagent-render.yaml").write_text(json.dumps(config | {"spec": spec}))
-    assert run("check", cwd=tmp_path).status == 0
-    generated = run("generate", "--allow-empty", cwd=tmp_path)
-    assert (generated.status, "BuildFailed" in generated.err) == (1, True)

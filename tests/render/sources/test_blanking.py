@@ -18,8 +18,6 @@ from kagent_render.sources.builds.secrets import (
     is_encrypted,
 )
 
-ACCOUNT = "kubernetes.io/service-account.name: robot"
-
 
 @pytest.mark.parametrize(
     "text",
@@ -40,10 +38,10 @@ def test_secret_is_blanked_however_it_is_written(text: str) -> None:
     assert list(yaml.safe_load_all(blanked)) == list(yaml.safe_load_all(text.replace("VALUE", "AAAA")))
 
 
-def test_secret_keeps_its_name_and_account_but_no_other_annotation() -> None:
-    text = f"{{kind: Secret, metadata: {{name: db, annotations: {{{ACCOUNT}, last-applied: tulip}}}}}}"
+def test_secret_keeps_its_name_but_no_annotation() -> None:
+    text = "{kind: Secret, metadata: {name: db, annotations: {last-applied: tulip}}}"
     metadata = yaml.safe_load(blank_secrets(text))["metadata"]
-    assert metadata == {"name": "db", "annotations": yaml.safe_load(ACCOUNT)}
+    assert metadata == {"name": "db", "annotations": {}}
 
 
 @pytest.mark.parametrize(

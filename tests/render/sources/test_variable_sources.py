@@ -27,15 +27,18 @@ def settings(
     return build_manifest("v1", kind, name, namespace, data={"MODEL": model})
 
 
-def open_sources(
-    files: dict[str, Any], *peers: str, project: str = "", for_inventory: bool = False
-) -> VariableSources:
+def open_sources(files: dict[str, Any], *peers: str, project: str = "") -> VariableSources:
     """Return the sources of the Kustomization in `OWN`. `peers` are the files of the builds beside it."""
     contents = {path: yaml.safe_dump(value).encode() for path, value in (FILES | files).items()}
     checkout = Checkout(MemoryFiles({} if project else contents), MemoryFiles(contents), project)
-    finder = Finder(checkout, {}, lambda _: False, for_inventory=for_inventory)
+    finder = Finder(checkout, {}, lambda _: False)
     own, *others = (finder.candidates(path)[0] for path in (OWN, *peers))
     return VariableSources(finder, BuildOutputReader(finder, []), own, others)
+
+
+def find_path(sources: VariableSources, kind: str = "ConfigMap") -> str | None:
+    found = sources.find(kind, "settings")
+    return found.path if found else None
 
 
 COPIES = {
@@ -71,9 +74,7 @@ def test_deployed_copy_wins_and_then_the_closest(winner: str, losers: list[str])
     for directory in (winner, *losers):
         files |= COPIES[directory]
     sources = open_sources(files, "web.yaml", "far/peer.yaml")
-    found = sources.find("ConfigMap", "settings")
-    assert found is not None
-    assert [found.path] == sources.chosen_files == [f"{winner}/settings.yaml"]
+    assert find_path(sources) == f"{winner}/settings.yaml"
 
 
 @pytest.mark.parametrize("directory", ["agents", "saved"], ids=["in a build", "in a file"])
@@ -100,8 +101,8 @@ def test_every_file_that_could_change_the_choice_is_an_input() -> None:
     unrelated = {"web.yaml": flux("./web", "web"), "web/page.yaml": settings(name="page")}
     secrets = {"a/token.yaml": settings(kind="Secret"), "clusters/token.yaml": settings(kind="Secret")}
     sources = open_sources(COPIES["other"] | COPIES["sibling"] | unrelated | secrets, project="project")
-    sources.find("ConfigMap", "settings")
-    sources.find("Secret", "settings")
+    assert find_path(sources) == "../sibling/settings.yaml"
+    assert find_path(sources, "Secret") == "../clusters/token.yaml"
     # Adding a kustomization to a deployed directory would change its build.
     builds = {
         "other/settings.yaml",
@@ -110,7 +111,6 @@ def test_every_file_that_could_change_the_choice_is_an_input() -> None:
         "sibling/kustomization.yaml",
     }
     assert sources.inputs == {*builds, *secrets}
-    assert sources.chosen_files == ["../sibling/settings.yaml", "../clusters/token.yaml"]
 
 
 @pytest.mark.parametrize("models", [("a", "b"), ("a", "a", "b"), ("a", "b", "a")])
@@ -122,7 +122,7 @@ def test_equally_close_copies_must_agree(models: tuple[str, ...]) -> None:
     (error,) = raised.value.diagnostics
     assert error.source is not None
     assert (error.reason, error.source.path) == ("VariableUnresolved", OWN)
-    assert (sources.inputs, sources.chosen_files) == (set(files), [])
+    assert sources.inputs == set(files)
 
 
 @pytest.mark.parametrize("field", ["data", "stringData"])
@@ -145,8 +145,7 @@ def test_equally_close_secrets_must_define_the_same_variables(field: str) -> Non
 )
 def test_first_copy_is_chosen_if_the_choice_cannot_matter(files: dict[str, Any]) -> None:
     sources = open_sources({"a.yaml": settings("small"), **files})
-    sources.find("ConfigMap", "settings")
-    assert sources.chosen_files == ["a.yaml"]
+    assert find_path(sources) == "a.yaml"
 
 
 def test_own_build_competes_with_an_equally_close_peer() -> None:
@@ -158,12 +157,11 @@ def test_own_build_competes_with_an_equally_close_peer() -> None:
 def test_build_that_cannot_be_planned_is_passed_over() -> None:
     broken = {"other/kustomization.yaml": {"resources": ["settings.yaml", "missing.yaml"]}}
     sources = open_sources(COPIES["other"] | COPIES["clusters/prod"] | broken)
-    sources.find("ConfigMap", "settings")
-    assert sources.chosen_files == ["clusters/prod/settings.yaml"]
+    assert find_path(sources) == "clusters/prod/settings.yaml"
 
 
 @pytest.mark.oracle
-def test_failed_build_stops_a_lock_but_not_a_review() -> None:
+def test_failed_build_stops_the_search() -> None:
     find_program("kustomize")
     broken = {"clusters/other.yaml": flux("./other", "other", patches=[patch("a/b", "c", "ConfigMap")])}
     files = COPIES["other"] | COPIES["sibling"] | broken
@@ -172,7 +170,3 @@ def test_failed_build_stops_a_lock_but_not_a_review() -> None:
         sources.find("ConfigMap", "settings")
     assert [error.reason for error in raised.value.diagnostics] == ["BuildFailed"]
     assert "other/settings.yaml" in sources.inputs
-
-    sources = open_sources(files, for_inventory=True)
-    sources.find("ConfigMap", "settings")
-    assert sources.chosen_files == ["sibling/settings.yaml"]
