@@ -34,6 +34,7 @@ from sqlalchemy import (
 )
 from sqlalchemy.dialects import postgresql, sqlite
 
+from kagent_apply.model.enums import is_known
 from kagent_apply.model.instance import (
     AgentName,
     Instance,
@@ -44,7 +45,7 @@ from kagent_apply.model.instance import (
     State,
 )
 from kagent_apply.model.requests import Page
-from kagent_apply.store.interface import LeaseRequest, TaskOpenError
+from kagent_apply.store.interface import LeaseRequest, StoreError, TaskOpenError
 from kagent_apply.store.schema import (
     AGENT_EPOCH,
     CHECKPOINT,
@@ -179,6 +180,7 @@ def replace_instance(
     connection: Connection, before: Instance, after: Instance, lease_request: LeaseRequest | None
 ) -> Instance | None:
     """Update an instance by compare-and-swap. Return the new version, or None on conflict."""
+    _require_known_state(before)
     values = {**_version_values(before), **mutable_values(after), **_lease_values(lease_request)}
     values["is_awake"] = _may_hold_workers(before, after)
     statement = _TOMBSTONE if after.status.state is State.DELETED else _REPLACE
@@ -187,6 +189,17 @@ def replace_instance(
         if connection.execute(statement, values).rowcount
         else None
     )
+
+
+def _require_known_state(instance: Instance) -> None:
+    """Refuse to operate on an instance in a later release's state, as we cannot know which step is safe."""
+    steps = [member.progress for member in instance.members]
+    for value in (instance.status.state, instance.status.operation, *steps):
+        if value is not None and not is_known(value):
+            raise StoreError(
+                f"a newer release left the instance `{instance.id}` in a state that this one does not know",
+                "upgrade kagent-apply",
+            )
 
 
 def _may_hold_workers(before: Instance, after: Instance) -> bool:
@@ -210,6 +223,7 @@ def renew_lease(connection: Connection, instance: Instance, lease_request: Lease
     Return None if the instance was modified since it was read, or another replica holds a valid lease.
     Renewal increments the instance's `version`, which makes a concurrent takeover by another replica fail.
     """
+    _require_known_state(instance)
     values = {**_version_values(instance), **_lease_values(lease_request)}
     return (
         _next_version(instance, instance, lease_request)

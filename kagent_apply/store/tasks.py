@@ -89,6 +89,11 @@ class Stop(StrEnum):
     RESTORED = "restored"
     WITHDRAWN = "withdrawn"
 
+    @classmethod
+    def _missing_(cls, value: object) -> Stop:  # noqa: ARG003
+        """Cancel a task that a later release has asked to stop for a reason that we do not know."""
+        return cls.CANCELED
+
 
 class Conflict(Enum):
     """Why a message was rejected even though its instance is READY."""

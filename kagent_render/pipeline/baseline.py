@@ -15,6 +15,7 @@ from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.compiler.lock.io import read_lock
 from kagent_render.compiler.lock.model import Lock, LockedArtifact
 from kagent_render.manifests.source_identity import identity_key
+from kagent_render.pipeline.formats import has_other_format
 from kagent_render.pipeline.options import RunOptions
 from kagent_render.pipeline.projects import OpenedProject, open_output, open_projects_at
 from kagent_render.pipeline.sync import MAX_LOCK_BYTES, find_locks
@@ -26,6 +27,9 @@ def open_baseline(project: OpenedProject, options: RunOptions) -> OpenedProject 
         return None
     earlier = replace(options, revision=options.verified_commit, staged=False, stdin=None)
     for base in open_projects_at(earlier, [project.repo_path]):
+        # A new release may configure the runtime in a way that an unchanged image refuses.
+        if has_other_format(base):
+            return None
         # With another endpoint, mirror or platform, the same pin may lead to other content.
         if base.config and (base.config.s3, base.config.oci) == (project.config.s3, project.config.oci):
             return base

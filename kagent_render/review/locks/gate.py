@@ -302,12 +302,19 @@ def _check_header(old: LockedAgent, new: LockedAgent) -> Iterator[Risk]:
 
 
 def _check_rendering(old: LockedAgent, new: LockedAgent) -> Iterator[Risk]:
-    """Report files that differ although the inputs do not, as after an upgrade of the renderer."""
+    """Report the files that an upgrade of the renderer may have changed."""
     files = [path for path in new.list_changed_files(old) if path != LOCK]
-    if files and _list_inputs(old) == _list_inputs(new):
+    if not files:
+        return
+    if old.lock.spec["format"] != new.lock.spec["format"]:
+        # We cannot tell the renderer's changes from those of an edit beside them, so all are shown.
+        message = "another release of the renderer wrote its files, and they change"
+    elif _list_inputs(old) == _list_inputs(new):
         message = "its rendered files change, although no setting in its lock does"
-        grants = [(path, new.files[path]) for path in files]
-        yield Risk(Rule.UNREVIEWED, new.contents.root.key, message, grants, files=files)
+    else:
+        return
+    grants = [(path, new.files[path]) for path in files]
+    yield Risk(Rule.UNREVIEWED, new.contents.root.key, message, grants, files=files)
 
 
 def _list_inputs(agent: LockedAgent) -> object:

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 
 from kagent_render.common.fs import MemoryFiles, Reader
 from kagent_render.manifests.config import output_path
+from kagent_render.pipeline.formats import refuse_newer_output
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.projects import (
     OpenedProject,
@@ -89,6 +90,9 @@ def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None
     # The head comes first, so that the base can reuse the agents whose files are the same.
     for side, project in reversed(versions):
         opened = dataclasses.replace(project, output_files=branch if sources_only else project.files)
+        # Only the base may have a later format, as in the pull request that reverts an upgrade.
+        if side is head:
+            opened = refuse_newer_output(opened)
         # kagent's controller runs the manifests, and an output branch may be behind the base or ahead of it.
         if side is base and project.config and project.is_rendered and not sources_only:
             agents = head.projects[path].agents if path in head.projects else []

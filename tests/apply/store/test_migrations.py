@@ -100,3 +100,29 @@ def test_wrong_schema_is_named(url: str, tmp_path: Path, damage: str, problem: s
         open_store(url)
     with pytest.raises(StoreOpenError, match=problem):
         check_store(url, tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("version", "change", "problem"),
+    [
+        ("0.99.0", "ADD COLUMN title TEXT", ""),
+        ("0.99.0", "DROP COLUMN blocked", "lacks `blocked`"),
+        ("1.0.0", "ADD COLUMN title TEXT", "breaking change"),
+        ("0.0.9", "ADD COLUMN title TEXT", "no migration"),
+    ],
+)
+def test_later_schema_is_used_if_it_only_adds(url: str, version: str, change: str, problem: str) -> None:
+    open_store(url).close()
+    with connected(url) as connection:
+        ours = connection.scalar(text("SELECT version_num FROM alembic_version"))
+        connection.execute(text(f"ALTER TABLE instance {change}"))
+        connection.execute(text("UPDATE alembic_version SET version_num = :version"), {"version": version})
+    if problem:
+        with pytest.raises(StoreOpenError, match=f"`{version}`.*`{ours}`.*{problem}"):
+            open_store(url)
+    else:
+        store = open_store(url)
+        assert store.instance(name(insert_creating(store)))
+        store.close()
+    with connected(url) as connection:
+        assert connection.scalar(text("SELECT version_num FROM alembic_version")) == version

@@ -16,7 +16,6 @@ from tests.render.agentplugin.platform import (
     LOCK,
     NAMES,
     OTHER,
-    OTHER_DIRECTORY,
     PROBE,
     check,
     plugin,
@@ -273,23 +272,15 @@ def test_newer_lock_is_never_overwritten(platform: Path) -> None:
     result = render(platform)
     assert (result.status, summarize_errors(result)) == (1, [("LockInvalid", None, "spec.format")])
     assert "has format 2" in result.errors[0]["message"]
-    assert prepared(result)[AGENT] == ("False", "LockInvalid")
+    assert render(platform, "--keep-going").status == 1
     assert tree(platform) == before
-    going = render(platform, "--keep-going")
-    assert going.status == 1
-    assert going.json["changed"] == [
-        f"{OTHER_DIRECTORY}/gateway.yaml",
-        f"{OTHER_DIRECTORY}/revision.lock.yaml",
-    ]
-    after = tree(platform)
-    assert all(after[path] == before[path] for path in before if path.startswith(DIRECTORY))
 
 
 def test_newer_lock_with_unpinned_tag_suggests_upgrade(platform: Path) -> None:
     edit(platform / LOCK, "format: 1", "format: 2")
     (platform / "tagged.yaml").write_text(plugin("tagged", image="registry.example.com/plugins/tagged:v1"))
     newer = next(diagnostic for diagnostic in check(platform).errors if diagnostic["reason"] == "LockInvalid")
-    assert newer["hint"] == "update kagent-render"
+    assert "upgrade kagent-render" in newer["hint"]
 
 
 def test_two_edits_are_reported_separately(platform: Path) -> None:

@@ -339,11 +339,6 @@ LOCK_DAMAGE: dict[str, tuple[Any, str, int]] = {
     "not canonical": (lambda text: text.replace("name: runtime", "name:  runtime", 1), "LockInvalid", 14),
     "conflict": (lambda text: text.replace("  target:", "<<<<<<< ours\n  target:", 1), "LockConflict", 10),
     "CRLF": (lambda text: text.replace("\n", "\r\n"), "LockInvalid", 1),
-    "newer format": (
-        lambda text: text.replace("  format: 1\n", "  format: 2\n", 1),
-        "LockInvalid",
-        9,
-    ),
     "edited": (lambda text: text.replace("You are the helper", "You are the boss", 1), "LockInvalid", 95),
     "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "LockInvalid", 10),
     "not a lock": (lambda text: "kind: Other\n", "LockInvalid", 1),

@@ -209,19 +209,6 @@ def test_does_not_overwrite_lock_from_newer_release(team: Path) -> None:
     assert tree(team) == before
 
 
-def test_keep_going_skips_lock_from_newer_release(team: Path) -> None:
-    text = (team / LOCK).read_text()
-    (team / LOCK).write_text(text.replace(*NEWER, 1))
-    before = tree(team)
-    edit(team / "critic.yaml", "You ", "You really ")
-    result = run("render", "--keep-going", "-o", "json", cwd=team)
-    assert result.status == 1
-    assert [error["reason"] for error in result.errors] == ["LockInvalid"]
-    assert {path.split("/")[3] for path in result.json["changed"]} == {"critic"}
-    assert all(data == before[path] for path, data in tree(team).items() if path.startswith(PAIR_DIRECTORY))
-    assert "runtime/lead" in (team / "rendered/team/kustomization.yaml").read_text()
-
-
 @pytest.mark.parametrize(
     ("old", "new"),
     [

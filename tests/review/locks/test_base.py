@@ -13,6 +13,7 @@ from kagent_render.compiler.lock.io import dump_lock, read_lock, seal_lock
 from kagent_render.compiler.lock.model import Lock
 from kagent_render.review.locks.gate import Comparison, Neighbours, find_risks
 from tests.git_repositories import commit_all
+from tests.releases.formats import next_format
 from tests.review.locks.projects import SCENARIOS, Objects, compile_objects, patch, write_objects
 from tests.running import run
 
@@ -129,3 +130,13 @@ def test_a_line_that_the_gate_does_not_understand_is_a_risk(edit: Objects) -> No
     (old,) = compile_objects(PROMPT.base).agents
     new = replace(old, lock=replace(old.lock, spec=patch(old.lock.spec, edit)))
     assert list(find_risks(Comparison(old, new, Neighbours([old]))))
+
+
+def test_a_prompt_edit_does_not_hide_the_files_that_a_new_format_changes(tmp_path: Path) -> None:
+    render(tmp_path, PROMPT.base)
+    path = tmp_path / CLERK / "actortemplates/_top.yaml"
+    path.write_text(path.read_text().replace("/bin/kagent-runtime", "/bin/earlier-runtime"))
+    commit_all(tmp_path)
+    with next_format():
+        render(tmp_path, PROMPT.head)
+        assert "earlier-runtime" in str([risk["patches"] for risk in review(tmp_path)["risks"]])

@@ -14,7 +14,9 @@ import requests
 import trustme
 
 from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
+from tests.git_repositories import commit_all
 from tests.offline import network_guard
+from tests.releases.formats import next_format
 from tests.render.artifacts.oci.documents import CONFIG, EMPTY, RUNTIME_LABELS, Json, Library
 from tests.render.artifacts.oci.registry import RegistryServer
 from tests.render.team import edit
@@ -226,3 +228,26 @@ def test_render_only_notes_an_image_that_it_cannot_read(project: Path) -> None:
     (note,) = run("render", "--strict", "-o", "json", cwd=project).json["diagnostics"]
     assert (note["reason"], note["severity"]) == ("PinNotChecked", "info")
     assert run("check", "--frozen", cwd=project).status == 0
+
+
+@pytest.mark.parametrize(
+    ("runtime", "renderer", "is_outdated"),
+    [("0.1.0", "0.2.0rc1", True), ("0.2.0rc1", "0.2.0", True), ("0.2.0rc10", "0.2.0rc9", False)],
+)
+def test_an_upgrade_checks_the_unchanged_runtime_again(
+    project: Path,
+    publisher: Publisher,
+    monkeypatch: pytest.MonkeyPatch,
+    runtime: str,
+    renderer: str,
+    is_outdated: bool,
+) -> None:
+    publisher.push("stable", publisher.build("amd64", labels=RUNTIME_LABELS | {VERSION_LABEL: runtime}))
+    use_image(project, f"{publisher.server.host}/runtime:stable@{publisher.digests['stable']}")
+    run("render", "--offline", cwd=project)
+    commit_all(project)
+    monkeypatch.setattr("kagent_render.upgrade.runtimes.__version__", renderer)
+    with next_format():
+        run("render", "--offline", cwd=project)
+        done = run("verify", "--base", "HEAD", cwd=project)
+    assert re.findall(r"(?:error|warning)\[(\w+)]", done.err) == (["RuntimeOutdated"] if is_outdated else [])

@@ -1,0 +1,17 @@
+"""Let the renderer in the test process act as a release with the next lock format."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from unittest.mock import patch
+
+from kagent_render.compiler.lock.model import FORMAT
+
+
+@contextmanager
+def next_format() -> Iterator[None]:
+    with ExitStack() as stack:
+        for module in ("compiler.lock.io", "compiler.lock.write", "pipeline.formats"):
+            stack.enter_context(patch(f"kagent_render.{module}.FORMAT", FORMAT + 1))
+        yield

@@ -1,0 +1,79 @@
+"""Freeze what this release writes in `tests/releases/VERSION`, for later releases to be tested against.
+
+    projects/      sources, with their rendered output
+    installation/  a database and its sandboxes, with a finished task, a checkpoint and a waiting approval
+    api.binpb      the protobuf descriptors of the server's API
+    names.txt      the names in the actor protocol and in the database, and the digests of the migrations
+
+`make freeze` runs this module. Nothing else may write those files.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+from kagent_render import __version__
+from tests.apply.cli.real_server import wait_for
+from tests.apply.e2e.actors import in_substrate
+from tests.git_repositories import git
+from tests.golden.rendering import render_copy
+from tests.releases.frozen import DIRECTORY
+from tests.releases.installation import NAMESPACE, Installation, create_instance
+from tests.releases.names import build_descriptors, list_names
+from tests.review.locks.projects import SCENARIOS, write_objects
+from tests.running import run
+from tests.support import REPOSITORY
+
+_EXAMPLES = ("incident", "oncall", "plugins", "variants/claude", "variants/codex")
+_GOLDEN = ("platform-agents", "providers")
+
+
+def _freeze_projects(target: Path) -> None:
+    for name in _EXAMPLES:
+        unneeded = shutil.ignore_patterns("README.md")
+        shutil.copytree(REPOSITORY / "examples" / name, target / Path(name).name, ignore=unneeded)
+    for name in ("v0", "v1"):
+        write_objects(target / f"kagent-{name}", SCENARIOS[f"{name}: removed approval"].base)
+    for project in target.iterdir():
+        done = run("render", "--offline", cwd=project)
+        assert done.status == 0, done.err
+    for name in _GOLDEN:
+        render_copy(name, target / name)
+
+
+def _freeze_installation(installation: Installation, target: Path) -> None:
+    with installation.serve(idle_timeout=1) as client:
+        instance = create_instance(client, "frozen")
+        client.send(NAMESPACE, instance, "write first 0", message_id="first")
+        client.create_checkpoint(NAMESPACE, instance)
+        client.send(NAMESPACE, instance, "pay second 0")
+        # Only a paused sandbox has its files in a snapshot.
+        wait_for(
+            lambda: {actor.state for actor in in_substrate(installation.control).values()} == {"SUSPENDED"}
+        )
+    installation.save(target)
+
+
+def main() -> None:
+    if git(REPOSITORY, "tag", "--list", f"v{__version__}").strip():
+        sys.exit(
+            f"error: {__version__} has been released, so its files must stay; set the next version first"
+        )
+    with tempfile.TemporaryDirectory() as temporary:
+        os.environ["XDG_CACHE_HOME"] = temporary
+        release = Path(temporary, "release")
+        _freeze_projects(release / "projects")
+        with Installation(Path(temporary), release / "projects/incident") as installation:
+            _freeze_installation(installation, release / "installation")
+        (release / "api.binpb").write_bytes(build_descriptors().SerializeToString())
+        (release / "names.txt").write_text("\n".join(sorted(list_names())) + "\n")
+        shutil.rmtree(DIRECTORY / __version__, ignore_errors=True)
+        shutil.copytree(release, DIRECTORY / __version__)
+
+
+if __name__ == "__main__":
+    main()

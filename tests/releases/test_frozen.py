@@ -1,0 +1,86 @@
+"""Test today's code against what earlier releases wrote. If one fails, see "Release" in CONTRIBUTING.md."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+import yaml
+from google.protobuf.descriptor_pb2 import FileDescriptorSet
+
+from kagent_render import __version__, load_revision
+from kagent_render.agentplugin.lock import AgentLock, read_agent_lock
+from kagent_render.compiler.lock.model import FORMAT
+from kagent_runtime.protocol import reply_text
+from kagent_runtime.protocol.approvals import Decision, pending_calls
+from tests.releases.frozen import DIRECTORY, PROJECTS, RELEASES
+from tests.releases.installation import NAMESPACE, Installation, create_instance
+from tests.releases.names import build_descriptors, list_api, list_names
+from tests.running import run, tree
+
+
+def test_this_version_is_frozen() -> None:
+    assert __version__ in RELEASES, "run `make freeze`"
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_released_names_remain(release: str) -> None:
+    assert set((DIRECTORY / release / "names.txt").read_text().splitlines()) - list_names() == set()
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_released_api_remains(release: str) -> None:
+    released = FileDescriptorSet.FromString((DIRECTORY / release / "api.binpb").read_bytes())
+    assert set(list_api(released)) - set(list_api(build_descriptors())) == set()
+
+
+@pytest.mark.parametrize("project", PROJECTS)
+def test_released_output_is_accepted(project: str) -> None:
+    files = tree(DIRECTORY / project / "rendered")
+    locks = [path for path in files if path.endswith("/revision.lock.yaml")]
+    assert locks
+    for path in locks:
+        if "/_agentplugins/" in path:
+            assert isinstance(read_agent_lock(files[path], path), AgentLock)
+        else:
+            load_revision(files.get, path.rpartition("/")[0])
+
+
+def _read_formats(files: dict[str, bytes]) -> dict[str, int]:
+    locks = [path for path in files if path.endswith(".lock.yaml")]
+    return {path: yaml.safe_load(files[path])["spec"]["format"] for path in locks}
+
+
+@pytest.mark.usefixtures("fresh_cache")
+@pytest.mark.parametrize("project", PROJECTS)
+def test_output_changes_only_with_the_format(project: str, tmp_path: Path) -> None:
+    shutil.copytree(DIRECTORY / project, tmp_path, dirs_exist_ok=True)
+    released = tree(tmp_path / "rendered")
+    # Offline and without a cache, skills and pins can come only from the released output.
+    done = run("render", "--offline", "--keep-going", "-o", "json", cwd=tmp_path)
+    rendered = tree(tmp_path / "rendered")
+    formats = _read_formats(released)
+    assert _read_formats(rendered).items() >= dict.fromkeys(formats, FORMAT).items(), done.errors
+    if FORMAT in formats.values():
+        assert rendered == released, "the same sources render differently, so raise `FORMAT`"
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_released_conversation_continues(release: str, tmp_path: Path) -> None:
+    with Installation(tmp_path, DIRECTORY / release / "projects/incident") as installation:
+        installation.load(DIRECTORY / release / "installation")
+        with installation.serve() as client:
+            (instance,) = client.list_instances(NAMESPACE).agent_instances
+            assert create_instance(client, "frozen") == instance.id
+            waiting, finished = client.list_tasks(NAMESPACE, instance.id).tasks
+            assert reply_text(finished) == "done first"
+
+            (call,) = pending_calls(waiting.status)
+            client.send(NAMESPACE, instance.id, [Decision(call, approved=True)], task_id=waiting.id)
+            client.send(NAMESPACE, instance.id, "write first 0", message_id="first")  # This is a late retry.
+            assert installation.list_tool_calls() == ["second"]
+
+            (checkpoint,) = client.list_checkpoints(NAMESPACE).checkpoints
+            client.send(NAMESPACE, client.fork(NAMESPACE, checkpoint.id).id, "say third 0")
+            assert installation.engine.memories == [["first", "second"], ["first", "third"]]
