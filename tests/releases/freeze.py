@@ -15,7 +15,9 @@ import shutil
 import sys
 import tempfile
 from pathlib import Path
+from unittest.mock import patch
 
+from kagent_apply.instances.idle import IdleLimits
 from kagent_render import __version__
 from tests.apply.cli.real_server import wait_for
 from tests.apply.e2e.actors import in_substrate
@@ -30,14 +32,15 @@ from tests.support import REPOSITORY
 
 _EXAMPLES = ("incident", "oncall", "plugins", "variants/claude", "variants/codex")
 _GOLDEN = ("platform-agents", "providers")
+_CONTROLLER_TARGETS = {"kagent-v0": "v0: routine", "kagent-v1": "v1: new plain agent"}
 
 
 def _freeze_projects(target: Path) -> None:
     for name in _EXAMPLES:
         unneeded = shutil.ignore_patterns("README.md")
         shutil.copytree(REPOSITORY / "examples" / name, target / Path(name).name, ignore=unneeded)
-    for name in ("v0", "v1"):
-        write_objects(target / f"kagent-{name}", SCENARIOS[f"{name}: removed approval"].base)
+    for name, scenario in _CONTROLLER_TARGETS.items():
+        write_objects(target / name, SCENARIOS[scenario].base)
     for project in target.iterdir():
         done = run("render", "--offline", cwd=project)
         assert done.status == 0, done.err
@@ -46,7 +49,12 @@ def _freeze_projects(target: Path) -> None:
 
 
 def _freeze_installation(installation: Installation, target: Path) -> None:
-    with installation.serve(idle_timeout=1) as client:
+    # A waiting approval would normally keep its sandbox running for minutes.
+    limits = IdleLimits(idle_timeout=1, approval_seconds=0)
+    with (
+        patch("kagent_apply.server.components.IdleLimits", return_value=limits),
+        installation.serve() as client,
+    ):
         instance = create_instance(client, "frozen")
         client.send(NAMESPACE, instance, "write first 0", message_id="first")
         client.create_checkpoint(NAMESPACE, instance)

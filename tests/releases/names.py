@@ -20,7 +20,6 @@ from kagent_apply.model.errors import RpcReason
 from kagent_apply.server import a2a_access, errors
 from kagent_apply.store import schema
 from kagent_apply.store.tasks import Stop
-from kagent_render.manifests.objects import walk_fields
 from kagent_runtime import protocol
 from kagent_runtime.protocol import approvals, attachments, usage
 from tests.apply.store import builders
@@ -91,9 +90,13 @@ def _list_stored() -> Iterator[str]:
 
 
 def _flatten(label: str, value: Any) -> Iterator[str]:
-    for path, leaf in walk_fields(value):
-        if not isinstance(leaf, dict | list):
-            yield f"{label} {'.'.join(map(str, path))} = {leaf!r}"
+    if isinstance(value, list):
+        value = dict(enumerate(value))
+    if isinstance(value, dict):
+        for key, inner in value.items():
+            yield from _flatten(f"{label} {key}", inner)
+    else:
+        yield f"{label} = {value!r}"
 
 
 def build_descriptors() -> descriptor_pb2.FileDescriptorSet:

@@ -16,7 +16,8 @@ from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.compiler.targets.base import ActorTemplate
 from tests.git_repositories import commit_all, git
 from tests.releases.formats import next_format
-from tests.running import EXAMPLE, edit, run, tree
+from tests.render.team import edit
+from tests.running import EXAMPLE, run, tree
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.usefixtures("fresh_cache")

@@ -9,19 +9,22 @@ import pytest
 import yaml
 from google.protobuf.descriptor_pb2 import FileDescriptorSet
 
-from kagent_render import __version__, load_revision
+from kagent_render import load_revision
 from kagent_render.agentplugin.lock import AgentLock, read_agent_lock
 from kagent_render.compiler.lock.model import FORMAT
 from kagent_runtime.protocol import reply_text
 from kagent_runtime.protocol.approvals import Decision, pending_calls
+from tests.git_repositories import git
 from tests.releases.frozen import DIRECTORY, PROJECTS, RELEASES
 from tests.releases.installation import NAMESPACE, Installation, create_instance
 from tests.releases.names import build_descriptors, list_api, list_names
 from tests.running import run, tree
 
 
-def test_this_version_is_frozen() -> None:
-    assert __version__ in RELEASES, "run `make freeze`"
+def test_every_release_is_frozen() -> None:
+    assert RELEASES
+    for tag in git(DIRECTORY, "tag", "--list", "v*.*.*", "--merged", "HEAD").split():
+        assert tag.removeprefix("v") in RELEASES, "run `make freeze` before you tag a release"
 
 
 @pytest.mark.parametrize("release", RELEASES)

@@ -21,7 +21,7 @@ from tests import postgresql
 from tests.apply.cli.real_server import running, wait_for
 from tests.git_repositories import commit_all, git
 from tests.releases.installation import NAMESPACE, Installation, create_instance, wait_until_served
-from tests.running import edit
+from tests.render.team import edit
 from tests.support import REPOSITORY
 
 pytestmark = [pytest.mark.server, pytest.mark.long]
