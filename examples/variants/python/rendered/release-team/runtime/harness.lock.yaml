@@ -5,6 +5,7 @@ metadata:
   namespace: release-team
   name: runtime
 spec:
+  format: 1
   target: ateapi/v1
   harness:
     name: runtime
