@@ -1,0 +1,7 @@
+# Written by kagent-render: edits are replaced.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+  - python-runtime/incident-coordinator
+  - python-runtime/incident-researcher
+  - python-runtime/incident-reviewer

@@ -1,0 +1,91 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: PreparedActorTemplate
+metadata:
+  name: incident-researcher-python-runtime-cfe73d96e6af
+  namespace: agent-team
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
+spec:
+  metadata:
+    atespace: agent-team
+    name: incident-researcher-python-runtime-cfe73d96e6af
+  workerSelector:
+    matchLabels:
+      kagent.dev/worker-pool-name: shared-pool
+      kagent.dev/worker-pool-namespace: agent-team
+  containers:
+    - name: kagent
+      image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+      command:
+        - /opt/kagent-runtime/bin/kagent-runtime
+      env:
+        - name: OPENAI_API_KEY
+          value: kagent-credential-injected
+        - name: KAGENT_NAME
+          value: incident-researcher-python-runtime
+        - name: KAGENT_NAMESPACE
+          value: agent-team
+        - name: KAGENT_URL
+          value: http://kagent-controller.kagent.svc.cluster.local:8083
+        - name: KAGENT_GRPC_URL
+          value: kagent-controller.kagent.svc.cluster.local:8084
+        - name: PORT
+          value: "80"
+        - name: KAGENT_A2A_GRPC_ADDRESS
+          value: "[::]:80"
+        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
+          value: "true"
+        - name: SSL_CERT_FILE
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: REQUESTS_CA_BUNDLE
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: AWS_CA_BUNDLE
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: NODE_EXTRA_CA_CERTS
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: CURL_CA_BUNDLE
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: GIT_SSL_CAINFO
+          value: /run/kagent/egress/trust-bundle.pem
+        - name: KAGENT_CONFIG_JSON
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Investigate the available evidence.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_researcher"}'
+        - name: KAGENT_AGENT_CARD_JSON
+          value: '{"name":"incident_researcher","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
+      wakeupProbe:
+        httpGet:
+          path: /readyz
+          port: 8081
+        timeoutSeconds: 90
+      volumeMounts:
+        - name: data
+          mountPath: /data
+        - name: egress-trust
+          mountPath: /run/kagent/egress
+        - name: actor-identity
+          mountPath: /run/kagent/identity
+  volumes:
+    - name: data
+      durableDir: {}
+    - name: actor-identity
+      systemInfo:
+        dataSources:
+          - actorMetadata:
+              items:
+                - field: ACTOR_METADATA_FIELD_NAME
+                  path: name
+    - name: egress-trust
+      systemInfo:
+        dataSources:
+          - trustBundle:
+              names:
+                - egress-mitm.ate.dev
+              path: trust-bundle.pem
+  snapshotConfig:
+    storageLocation: s3://agent-snapshots/agent-team
+    preferredFidelity: SNAPSHOT_FIDELITY_MEMORY
+    goldenSnapshotConfig:
+      mode: GOLDEN_SNAPSHOT_MODE_ENABLED
+  resources:
+    limits:
+      cpuMillicores: "1000"
+      memoryBytes: "1073741824"

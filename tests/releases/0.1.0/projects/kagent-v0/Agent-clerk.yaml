@@ -1,0 +1,1 @@
+{"apiVersion": "kagent.dev/v1alpha2", "kind": "Agent", "metadata": {"namespace": "shop", "name": "clerk"}, "spec": {"type": "Declarative", "declarative": {"modelConfig": "model", "systemMessage": "Serve.", "tools": [{"type": "McpServer", "mcpServer": {"kind": "RemoteMCPServer", "name": "till", "apiGroup": "kagent.dev", "toolNames": ["list"]}}]}}}

@@ -1,0 +1,1 @@
+{"apiVersion": "kagent.dev/v1alpha2", "kind": "ModelConfig", "metadata": {"namespace": "shop", "name": "model"}, "spec": {"provider": "OpenAI", "model": "small", "apiKeySecret": "llm", "apiKeySecretKey": "token"}}

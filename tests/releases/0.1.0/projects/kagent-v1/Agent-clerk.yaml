@@ -1,0 +1,1 @@
+{"apiVersion": "api.kagent.dev/v1alpha3", "kind": "Agent", "metadata": {"namespace": "shop", "name": "clerk"}, "spec": {"harnessRef": {"name": "runtime"}, "template": {"ref": {"name": "clerk"}}, "egressPolicyRefs": [{"name": "net"}]}}

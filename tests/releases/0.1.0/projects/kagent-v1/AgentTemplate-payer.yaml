@@ -1,0 +1,1 @@
+{"apiVersion": "api.kagent.dev/v1alpha3", "kind": "AgentTemplate", "metadata": {"namespace": "shop", "name": "payer"}, "spec": {"modelConfig": {"name": "model"}, "systemPrompt": "Pay.", "tools": [{"mcp": {"server": {"kind": "RemoteMCPServer", "name": "till"}, "tools": ["refund"]}}]}}

@@ -1,0 +1,1 @@
+{"apiVersion": "api.kagent.dev/v1alpha3", "kind": "AgentTemplate", "metadata": {"namespace": "shop", "name": "reader"}, "spec": {"modelConfig": {"name": "model"}, "systemPrompt": "Read mail."}}

@@ -1,0 +1,1 @@
+{"apiVersion": "api.kagent.dev/v1alpha3", "kind": "EgressPolicy", "metadata": {"namespace": "shop", "name": "net"}, "spec": {"destinations": [{"origin": "https://packages.example.com"}]}}

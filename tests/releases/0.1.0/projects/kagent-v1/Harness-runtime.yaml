@@ -1,0 +1,1 @@
+{"apiVersion": "api.kagent.dev/v1alpha3", "kind": "Harness", "metadata": {"namespace": "shop", "name": "runtime"}, "spec": {"kagent": {}, "workload": {"image": "registry.example.com/runtime@sha256:1111111111111111111111111111111111111111111111111111111111111111"}, "substrate": {"workerPoolRef": {"name": "pool"}, "snapshotPolicy": {"location": "s3://snapshots/shop"}}}}

@@ -1,0 +1,1 @@
+{"apiVersion": "api.kagent.dev/v1alpha3", "kind": "ModelConfig", "metadata": {"namespace": "shop", "name": "model"}, "spec": {"provider": "OpenAI", "model": "small", "apiKeySecret": "llm", "apiKeySecretKey": "token"}}

@@ -1,0 +1,1 @@
+{"apiVersion": "api.kagent.dev/v1alpha3", "kind": "RemoteMCPServer", "metadata": {"namespace": "shop", "name": "till"}, "spec": {"description": "The till.", "url": "https://till.example.com/mcp", "headersFrom": [{"name": "Authorization", "valueFrom": {"type": "Secret", "name": "till-admin", "key": "token"}}]}}

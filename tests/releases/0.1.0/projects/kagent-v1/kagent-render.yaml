@@ -1,0 +1,1 @@
+{"apiVersion": "render.kagent.dev/v1alpha1", "kind": "RenderConfig", "spec": {"target": "kagent/v1"}}

@@ -1,0 +1,73 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: PreparedPlatformAgent
+metadata:
+  namespace: every-setting
+  name: concierge
+spec:
+  format: 1
+  target: kustomize
+  settings:
+    kubeVersion: "1.35"
+  platformAgent:
+    name: concierge
+    harness.clusterName: cluster-a
+    harness.location: us-central1-a
+    harness.projectId: example-project
+    harness.hermes.agentHome: /srv/agent
+    harness.tuning.default.apiMaxRetries: 5
+    harness.tuning.default.maxTurns: 50
+    harness.tuning.platform.apiMaxRetries: 8
+    harness.tuning.platform.maxTurns: 200
+    harness.tuning.cluster.maxTurns: 150
+    harness.tuning.maxInProgress: 4
+    harness.memory.provider: hindsight
+    harness.experimental.platformFrontDoor: true
+    integration.googleChat.enabled: true
+    integration.googleChat.projectId: chat-project
+    integration.googleChat.topicName: chat-topic
+    integration.googleChat.subscriptionName: chat-subscription
+    integration.googleChat.allowedUsers:
+      - ada@example.com
+      - grace@example.com
+    integration.googleChat.mode: debug
+    integration.slack.enabled: true
+    integration.slack.allowedUsers:
+      - U01
+      - U02
+    deployment.availability.replicas: 2
+  plugins:
+    chatter:
+      image: registry.example.com/plugins/chatter@sha256:2222222222222222222222222222222222222222222222222222222222222222
+      env.PROBE_INTERVAL: 60s
+      config.platforms.google_chat.typing_status_text: Working…
+      config.platforms.slack.enabled: false
+      predicted: Applied, but the image was not inspected
+    clusterprobe:
+      image: registry.example.com/plugins/clusterprobe@sha256:1111111111111111111111111111111111111111111111111111111111111111
+      imagePullPolicy: Never
+      targetProfile: cluster-prod-us-east1
+      env.PROBE_INTERVAL: 30s
+      env.NODE_NAME.valueFrom.fieldRef.fieldPath: spec.nodeName
+      predicted: Applied, but the image was not inspected
+    stockout:
+      image: registry.example.com/plugins/stockout@sha256:0000000000000000000000000000000000000000000000000000000000000000
+      targetProfile: platform
+      config.approvals.mode: false
+      config.platform_toolsets.google_chat:
+        - memory
+        - stockout
+      predicted: Applied, but the image was not inspected
+  images:
+    registry.example.com/plugins/chatter@sha256:2222222222222222222222222222222222222222222222222222222222222222:
+      digest: sha256:2222222222222222222222222222222222222222222222222222222222222222
+      note: the image was pinned without being inspected
+    registry.example.com/plugins/clusterprobe@sha256:1111111111111111111111111111111111111111111111111111111111111111:
+      digest: sha256:1111111111111111111111111111111111111111111111111111111111111111
+      note: the image was pinned without being inspected
+    registry.example.com/plugins/stockout@sha256:0000000000000000000000000000000000000000000000000000000000000000:
+      digest: sha256:0000000000000000000000000000000000000000000000000000000000000000
+      note: the image was pinned without being inspected
+  digests:
+    configmap.yaml: sha256:598b91406e97199ca86aa65cfd66bf96d30302746d246d6128fae4ea3079bf38
+    gateway.yaml: sha256:658a31f65f6321260a6ec98498336553c7c7b6b57afcd78cfe244b5e974e38e3
+  revision: sha256:19d5bc5363ede8852dd4dcd2cb8495bafe4f3e76f975e322738a68e629ccf137

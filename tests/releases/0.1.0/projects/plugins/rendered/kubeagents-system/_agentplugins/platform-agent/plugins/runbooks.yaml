@@ -1,0 +1,20 @@
+apiVersion: kubeagents.x-k8s.io/v1alpha1
+kind: AgentPlugin
+metadata:
+  namespace: kubeagents-system
+  name: runbooks
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
+spec:
+  agentRef: platform-agent
+  image: registry.example.com/plugins/runbooks:1.4.0@sha256:1111111111111111111111111111111111111111111111111111111111111111
+  env:
+    - name: RUNBOOKS_TOKEN
+      valueFrom:
+        secretKeyRef:
+          key: token
+          name: runbooks
+  config: |
+    platform_toolsets:
+      google_chat:
+      - runbooks

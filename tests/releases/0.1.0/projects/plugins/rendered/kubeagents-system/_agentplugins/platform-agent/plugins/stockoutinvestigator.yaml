@@ -1,0 +1,23 @@
+apiVersion: kubeagents.x-k8s.io/v1alpha1
+kind: AgentPlugin
+metadata:
+  namespace: kubeagents-system
+  name: stockoutinvestigator
+  annotations:
+    kustomize.toolkit.fluxcd.io/substitute: disabled
+spec:
+  agentRef: platform-agent
+  image: registry.example.com/plugins/stockout-investigator:0.9.2@sha256:3333333333333333333333333333333333333333333333333333333333333333
+  targetProfile: platform
+  env:
+    - name: STOCKOUT_LOOKBACK
+      value: 6h
+  config: |
+    platforms:
+      pubsub:
+        extra:
+          subscriptions:
+          - stockouts
+    platform_toolsets:
+      pubsub:
+      - stockout
