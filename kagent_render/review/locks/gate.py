@@ -179,7 +179,7 @@ def _check_dependencies(change: Comparison, old: Member | None, new: Member) -> 
         else:
             known = list(map(_identify, old.dependencies))
         if _identify(locked) not in known:
-            yield _report_new_object(locked, new.path)
+            yield _report_new_object(locked, new.path, known)
 
 
 # Settings
@@ -198,7 +198,8 @@ def _check_objects(change: Comparison) -> Iterator[Risk]:
         elif key in change.old_objects:
             yield from _check_settings(change.old_objects[key], locked)
         elif locked not in dependencies and not _is_known_object(change, locked):
-            yield _report_new_object(locked, "")
+            known = map(_identify, change.old.objects.values()) if change.old else change.neighbours.objects
+            yield _report_new_object(locked, "", known)
 
 
 def _is_known_object(change: Comparison, locked: LockedObject) -> bool:
@@ -215,14 +216,19 @@ def _identify(locked: LockedObject) -> tuple[str, Settings]:
     return locked.key.kind, read_settings(locked)
 
 
-def _report_new_object(locked: LockedObject, holder: str) -> Risk:
+def _report_new_object(locked: LockedObject, holder: str, known: Iterable[tuple[str, Settings]]) -> Risk:
+    """Report an object, and mark the settings in which it differs from the `known` ones, or else all."""
     settings = read_settings(locked)
+    familiar = [line for kind, other in known if kind == locked.key.kind for line in other.items()]
+    marked = [
+        name for name, value in settings.items() if (name, value) not in familiar and name in locked.lines
+    ]
     if locked.is_unknown:
         rule = Rule.UNREVIEWED
         message = f"now uses {locked.key}, which the project does not deploy, so it could allow anything"
     else:
         rule, message = _choose_rule(locked), f"now uses {locked.key}, with the marked settings"
-    return Risk(rule, locked.key, message, [(holder, sorted(settings.items()))], settings.keys())
+    return Risk(rule, locked.key, message, [(holder, sorted(settings.items()))], marked or settings.keys())
 
 
 def _check_settings(old: LockedObject | None, new: LockedObject, holder: str = "") -> Iterator[Risk]:
@@ -230,7 +236,7 @@ def _check_settings(old: LockedObject | None, new: LockedObject, holder: str = "
     settings = read_settings(new)
     changed = list_changed_settings(new.key.kind, read_settings(old) if old else {}, settings)
     if new.is_unknown and old is None:
-        yield _report_new_object(new, holder)
+        yield _report_new_object(new, holder, ())
     elif changed:
         # The name of an object comes and goes together with its other settings, and is not worth a mention.
         names = [name.removeprefix("declarative.") for name in changed if name != "metadata.name"]

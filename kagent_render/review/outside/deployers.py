@@ -89,7 +89,10 @@ def compare_deployers(change: RepositoryChange) -> Iterator[Finding]:
             manifests.update(file for file, _ in list_applied_manifests(side.projects[path]))
     base = _Delivery(change, change.base, outputs, manifests)
     head = _Delivery(change, change.head, outputs, manifests)
+    yield from _compare_watched(base, head)
 
+
+def _compare_watched(base: _Delivery, head: _Delivery) -> Iterator[Finding]:
     # What either version watches is read from both, since an edit can point a deployer away from the agents.
     keys = base.list_watched() | head.list_watched()
     # A new object with the name of a watched one replaces that in the cluster, wherever it points.
