@@ -16,6 +16,7 @@ from kagent_render.agentplugin.config import CONFIG_FIELD, MAX_CONFIG_BYTES
 from kagent_render.agentplugin.configmap import CONFIG_HASH_ANNOTATION, config_map_data
 from kagent_render.agentplugin.environment import check_environment, plugin_variables
 from kagent_render.agentplugin.model import (
+    NOT_INSPECTED,
     PLATFORM_PROFILE,
     UPSTREAM,
     CompiledAgent,
@@ -236,7 +237,7 @@ def _report_uninspected(plugin: AgentPlugin, image: PluginImage) -> Iterator[Dia
             IMAGE_FIELD,
             f"the contents of `{plugin.image}` were not checked: {image.note}",
             hint="check that the image has `plugin.yaml` and `__init__.py` at its root",
-            severity=Severity.INFO,
+            severity=Severity.INFO if NOT_INSPECTED in image.problems else Severity.WARNING,
         )
 
 

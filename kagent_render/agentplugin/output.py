@@ -14,7 +14,7 @@ from kagent_render.agentplugin.component import component_files, component_text
 from kagent_render.agentplugin.lock import AgentLock, build_agent_lock, dump_agent_lock
 from kagent_render.agentplugin.model import CompiledAgent
 from kagent_render.common.formats.yaml_writer import dump_yaml
-from kagent_render.compiler.output.layout import plugin_path
+from kagent_render.compiler.output.layout import contents_path, plugin_path
 from kagent_render.compiler.output.plan import kustomization_text
 from kagent_render.compiler.targets.base import delivery_annotations
 from kagent_render.manifests.config import RenderConfig
@@ -35,6 +35,9 @@ def render_platform_agent(
     else:
         files, kustomization = component_files(compiled), component_text(compiled)
     lock = build_agent_lock(compiled, config, files)
+    for plugin in compiled.rendered:
+        if (image := compiled.image_of(plugin)) and image.copy:
+            files[contents_path(plugin.name)] = image.copy
     return lock, {**files, KUSTOMIZATION: kustomization.encode(), LOCK: dump_agent_lock(lock).encode()}
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 from collections.abc import Iterator, Sequence
 
 import click
@@ -26,6 +27,7 @@ _ISOLATION_WIDTH = max(map(len, Isolation))
 _MAX_TREES = 12
 """If a project has more agents than this, only those that changed are listed without `--verbose`."""
 _MAX_CHANGED = 30
+_WIDTH = 80
 
 
 def print_agents(report: ProjectReport, options: CliOptions) -> None:
@@ -47,7 +49,9 @@ def print_agents(report: ProjectReport, options: CliOptions) -> None:
     for agent in prepared:
         if isinstance(compiled := agent.outcome.compiled, CompiledAgent):
             heading = f"{agent.ref}  {style.dim(notes[agent.ref])}"
-            heading += f"\n{style.dim(f'│  {compiled.note}')}" if compiled.note else ""
+            for caveat in _list_caveats(compiled):
+                for line in textwrap.wrap(caveat, _WIDTH, initial_indent="│  ", subsequent_indent="│    "):
+                    heading += f"\n{style.dim(line)}"
             click.echo("\n".join((heading, *_plugin_lines(compiled, style))), err=True, color=options.color)
 
 
@@ -76,11 +80,31 @@ def _plugin_lines(agent: CompiledAgent, style: Style) -> Iterator[str]:
         image = agent.image_of(status.plugin)
         digest = abbreviate_hashes(image.digest) if image is not None else ""
         name, profile = printable(status.plugin.name), status.plugin.profile or DEFAULT_PROFILE
-        prediction = f"predicted: {status.describe(image)}"
-        if status.is_ready and agent.image_volumes.is_assumed:
-            prediction += " (assuming Kubernetes 1.35 or newer)"
+        prediction = f"predicted: {status.reason}"
         rows.append([f"{branch} {name}", *map(style.dim, (profile, digest, prediction))])
-    yield from align_columns(rows)
+    lines = list(align_columns(rows))
+    if all(len(click.unstyle(line)) <= _WIDTH for line in lines):
+        yield from lines
+        return
+    for row in rows:
+        title, *details = row
+        yield title
+        yield ("   " if row is rows[-1] else "│  ") + "  ".join(details)
+
+
+def _list_caveats(agent: CompiledAgent) -> Iterator[str]:
+    """Say what the predictions for an agent's plugins could not take into account."""
+    if agent.note:
+        yield agent.note
+    if agent.image_volumes.is_assumed and any(status.is_ready for status in agent.statuses):
+        yield "assuming Kubernetes 1.35 or newer"
+    unread = []
+    for plugin in agent.rendered:
+        image = agent.image_of(plugin)
+        if image is None or image.manifest is None:
+            unread.append(printable(plugin.name))
+    if unread:
+        yield f"image not inspected: {', '.join(unread)}"
 
 
 def _print_columns(lines: Sequence[tuple[str, str]], options: CliOptions) -> None:

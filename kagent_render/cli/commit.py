@@ -24,6 +24,7 @@ from kagent_render.cli.report import (
     format_json,
     format_prepared,
     print_diagnostics,
+    print_new_plugin_copies,
     print_removals,
     print_summary,
     subjects_to_json,
@@ -123,6 +124,7 @@ def _print_result(result: CommitResult, options: CliOptions) -> None:
         if not result.update.blocked:
             print_agents(report, options)
             print_removals(report, options)
+            print_new_plugin_copies(report)
         text = "nothing was committed" if result.update.blocked else format_prepared(report)
         print_summary(text, report, options, named=len(reports) > 1, stopped=result.update.blocked)
     if not result.update.blocked:

@@ -30,7 +30,12 @@ from kagent_render.cli.options import (
     update_images_option,
 )
 from kagent_render.cli.render import format_render_summary, render_projects
-from kagent_render.cli.report import merge_diagnostics, print_diagnostics, print_removals
+from kagent_render.cli.report import (
+    merge_diagnostics,
+    print_diagnostics,
+    print_new_plugin_copies,
+    print_removals,
+)
 from kagent_render.common.console import Command, report_error
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.text import Style, format_counts, printable
@@ -201,6 +206,7 @@ class _WatchSession:
             self._print_new(report)
             if not stopped:
                 print_removals(report, self._options)
+                print_new_plugin_copies(report)
             failed = stopped or not report.ok
             if changed and len(reports) > 1 and not failed and not report.changed:
                 unchanged += 1

@@ -16,6 +16,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
+from kagent_render.agentplugin.contents import digest_copy, has_only_digests, withhold_text
 from kagent_render.agentplugin.images import LockedImages, select_images
 from kagent_render.agentplugin.lock import AgentLock, read_agent_lock
 from kagent_render.agentplugin.model import PluginImage, ResolvedImages
@@ -26,7 +27,13 @@ from kagent_render.common.diagnostics.wording import plural
 from kagent_render.common.errors import RenderError
 from kagent_render.common.fs import OutputEntryKind, OutputReader
 from kagent_render.compiler.lock.io import LockProblem, LockProblemKind
-from kagent_render.compiler.output.layout import FileRole, PathInfo, classify_path
+from kagent_render.compiler.output.layout import (
+    FileRole,
+    PathInfo,
+    agent_directory,
+    classify_path,
+    contents_path,
+)
 from kagent_render.manifests.config import RenderConfig, output_path
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.pipeline.baseline import open_baseline
@@ -68,7 +75,12 @@ def resolve_plugin_images(
     } | conflicts
     others = [reference for reference in references if reference not in settled]
     resolved = select_images(others, locks, options, build_fetch_context(project, config, options, progress))
-    return replace(resolved, selected={**resolved.selected, **settled})
+    selected = {**resolved.selected, **settled}
+    if config.plugin_contents == "digests":
+        for reference, image in selected.items():
+            if isinstance(image, PluginImage):
+                selected[reference] = withhold_text(image)
+    return replace(resolved, selected=selected)
 
 
 def _find_unchanged_images(
@@ -98,6 +110,7 @@ class _Locks:
 
     def __init__(self, output: OutputReader, directory: str) -> None:
         self.pins: dict[str, _Pins] = {}
+        self.copies: dict[str, bytes] = {}
         self.revisions: dict[str, str] = {}
         self.problems: dict[PlatformAgentRef, LockProblem[AgentLock]] = {}
         for ref, path in find_locks(output):
@@ -115,8 +128,17 @@ class _Locks:
             lock = lock.lock
         else:
             self.revisions[path] = lock.revision
+        self.copies |= _read_copies(output, ref, lock)
         for reference, image in lock.images.items():
             self.pins.setdefault(reference, {})[path] = image
+
+
+def _read_copies(output: OutputReader, ref: PlatformAgentRef, lock: AgentLock) -> dict[str, bytes]:
+    """Return the committed contents of a PlatformAgent's plugins, by the digest that they have now."""
+    paths = {f"{agent_directory(ref)}/{contents_path(name)}" for name in lock.plugins}
+    paths &= {entry.path for entry in output.entries() if entry.kind is OutputEntryKind.FILE}
+    copies = (output.read(path, MAX_LOCK_BYTES) for path in paths)
+    return {digest_copy(copy): copy for copy in copies}
 
 
 def _deploys_pins(output: OutputReader, ref: PlatformAgentRef, lock: AgentLock) -> bool:
@@ -138,9 +160,11 @@ def _read_locks(project: OpenedProject, config: RenderConfig) -> LockedImages:
         current = _Locks(GitOutputReader(project.former_output, directory), directory)
 
     chosen: dict[str, PluginImage | ArtifactError] = {}
-    problems = current.problems
+    problems, copies = current.problems, {}
     if merge := open_project_merge(project):
         base, ours, theirs = (_Locks(GitOutputReader(side, directory), directory) for side in merge)
+        # After `git checkout --ours` of a lock, its copies may still have conflict markers.
+        copies = ours.copies | theirs.copies
         for reference in {**current.pins, **ours.pins, **theirs.pins}:
             chosen[reference] = _merge_pins(project, reference, current, base, ours, theirs)
         # Both sides were read, so whatever Git or an editor made of their locks has lost nothing.
@@ -150,9 +174,12 @@ def _read_locks(project: OpenedProject, config: RenderConfig) -> LockedImages:
             chosen[reference] = _choose_pin(project, reference, pins)
 
     locks = LockedImages({}, {ref: _report_damage(problem) for ref, problem in problems.items()}, {})
+    copies |= current.copies
+    if config.plugin_contents == "text":  # If the setting was `digests` before, the images are read again.
+        copies = {digest: copy for digest, copy in copies.items() if not has_only_digests(copy)}
     for reference, choice in chosen.items():
         if isinstance(choice, PluginImage):
-            locks.pinned[reference] = choice
+            locks.pinned[reference] = replace(choice, copy=copies.get(choice.contents, b""))
         else:
             locks.conflicts[reference] = choice
     return locks

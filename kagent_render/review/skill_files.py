@@ -23,6 +23,9 @@ from kagent_render.review.textdiff import unified_diff
 MAX_TEXT_FILE_BYTES: Final = 256 * 1024
 """Larger files are compared only by digest."""
 
+MAX_SHOWN_BYTES: Final = 40_000
+"""How much of a pull request's comment, which may have 64 KiB, the changes of skills can count on."""
+
 _MEDIA: Final = {
     "gif": (b"GIF8",),
     "ico": (b"\0\0\1\0",),

@@ -58,6 +58,10 @@ class ImageListing:
             if path.isprintable() and self._find(path) is member:
                 yield path
 
+    def locate(self, member: TarInfo) -> str | None:
+        """Return the path of an entry, or None if it is a directory or a later layer removes it."""
+        return self._places[member] if self._find(self._places[member]) is member else None
+
     def select(self, paths: Iterable[str]) -> set[TarInfo]:
         """Return the entries at, above or below some paths, with the targets of their links.
 

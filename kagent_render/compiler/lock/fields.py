@@ -27,7 +27,7 @@ IGNORED: Final = "(ignored)"
 OWN_KEYS: Final = frozenset(
     {
         *("name", "kind", "apiVersion", "external", "note", "unresolved", "template", "sameAs"),
-        *("systemPrompt", "tools", "skills", "plugins", "pinned", "predicted", "runsCode"),
+        *("systemPrompt", "tools", "skills", "plugins", "pinned", "runsCode"),
     }
 )
 """The keys that a lock adds to a copy. A field with such a name is written as `spec.NAME`."""

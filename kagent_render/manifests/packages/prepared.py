@@ -66,7 +66,7 @@ def encode_skill(name: str, digest: str, content: SkillFiles) -> list[Spec]:
         for path, file in package.files.items():
             header = {"path": path, "executable": True} if file.executable else {"path": path}
             size += _measure(path) + _ENTRY_BYTES
-            for piece in _split_content(file.data):
+            for piece in split_content(file.data):
                 size += _measure(piece)
                 # A file that does not fit continues in the next object, under the same path.
                 if size > MAX_PART_BYTES:
@@ -81,7 +81,8 @@ def encode_skill(name: str, digest: str, content: SkillFiles) -> list[Spec]:
     return [{"name": name, **count, **part, "digest": digest} for part in parts]
 
 
-def _split_content(data: bytes) -> Iterator[_Piece]:
+def split_content(data: bytes) -> Iterator[_Piece]:
+    """Split a file into pieces that YAML shows line by line."""
     if not is_text(data):
         for start in range(0, len(data), _MAX_PIECE_LENGTH):
             yield _to_base64(data[start : start + _MAX_PIECE_LENGTH])
@@ -123,11 +124,12 @@ def _decode_section(specs: Sequence[Mapping[str, Any]], section: str) -> Package
             path = entry["path"]
             if _UNSAFE_PATH.search(path):
                 raise ValueError("a path is unsafe")
-            chunks.setdefault(path, []).extend(map(_decode_piece, entry["content"]))
+            chunks.setdefault(path, []).extend(map(decode_piece, entry["content"]))
             if entry.get("executable"):
                 executable.add(path)
     return Package({path: PackageFile(b"".join(data), path in executable) for path, data in chunks.items()})
 
 
-def _decode_piece(piece: _Piece) -> bytes:
+def decode_piece(piece: _Piece) -> bytes:
+    """Return the bytes of a piece from `split_content`."""
     return piece.encode() if isinstance(piece, str) else base64.b64decode(piece["base64"], validate=True)

@@ -21,9 +21,10 @@ class LockedAgent:
     Attributes:
         project: The project's directory in the repository. It is empty for the top directory.
         name: `NAMESPACE/NAME`, with the Harness between them if that is ambiguous.
-        skills: The files of its skills, by their digest in the lock. Those that we cannot read are missing.
+        skills: The files of its skills or AgentPlugins, by their digest in the lock, if we can read them.
         files: Its rendered files, including the lock, by their path in its output directory.
         copied_skills: The digests of the skills that were read from the output, and not from their sources.
+        unverified_images: Why the copy of a changed AgentPlugin cannot be trusted, by its image reference.
     """
 
     project: str
@@ -33,6 +34,7 @@ class LockedAgent:
     skills: Mapping[str, Package] = field(default_factory=dict)
     files: Mapping[str, bytes] = field(default_factory=dict)
     copied_skills: Collection[str] = ()
+    unverified_images: Mapping[str, str] = field(default_factory=dict)
 
     @cached_property
     def contents(self) -> Contents:

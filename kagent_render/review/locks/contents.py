@@ -47,7 +47,7 @@ class LockedObject:
         lines: Every value of the copy, as JSON data, by the name of its line.
         consumed: The names of the lines that are judged as a grant or by a rule of their own.
         pins: For an MCP server, the pinned definitions of the tools that the agents select, by name.
-        skills: For an agent, the names of the lines whose value is the digest of a skill's files.
+        skills: The names of the lines whose value is the digest of a skill's or an AgentPlugin's files.
     """
 
     key: ObjectKey

@@ -69,8 +69,8 @@ _HARMLESS: Final[_Table] = {
     "PlatformAgent": ("harness.tuning.**", "deployment.availability.replicas"),
     "AgentPlugin": (
         "imagePullPolicy",
-        # These follow from the other lines, and from the image's digest.
-        *("predicted", "image.manifest.*", "image.shell", "image.note"),
+        # These follow from the image's digest.
+        *("image.manifest.*", "image.shell", "image.problems"),
     ),
 }
 
@@ -82,7 +82,7 @@ _IMAGES: Final[_Table] = {
     "MCPServer": ("deployment.image",),
     "Harness": ("workload.image",),
     "RenderConfig": ("images.*",),
-    "AgentPlugin": ("image",),  # Its content is the line `image.digest`.
+    "AgentPlugin": ("image",),  # `plugins.py` judges its content.
 }
 """The lines in which a new tag or digest is harmless, as long as the image's repository stays the same."""
 

@@ -40,6 +40,10 @@ from kagent_render.review.locks.contents import (
 HEADER_LINES: Final = ("format", "target")
 """The lines of `SETTINGS` that say how the rest of a lock is to be understood."""
 
+PLUGIN_DIGEST: Final = "image.digest"
+PLUGIN_FILES: Final = "image.contents"
+"""The lines of an AgentPlugin that pin its image, and the copy of the files in that image."""
+
 _COMMON_SECTIONS: Final = frozenset({*HEADER_LINES, "settings", "digests", "revision"})
 _AGENT_SECTIONS: Final = frozenset(
     {"labels", "epoch", "harness", "runtime", "capabilityRecord", "agent", "agents", "sandboxes"}
@@ -167,6 +171,8 @@ def _parse_platform_agent(lock: AgentLock) -> Contents:
     for name, entry in lock.plugins.items():
         plugin = _parse_object(ObjectKey("AgentPlugin", name), entry)
         _add_lines(plugin, "image", spec.get("images", {}).get(entry["image"], {}))
+        plugin.consumed.update(plugin.lines.keys() & {PLUGIN_DIGEST, PLUGIN_FILES})  # See `plugins.py`.
+        plugin.skills.add(PLUGIN_FILES)
         objects.append(plugin)
     for name, entry in spec.get("configMaps", {}).items():
         objects.append(_parse_object(ObjectKey("ConfigMap", name), entry))

@@ -256,7 +256,7 @@ def _describe_platform_agent(agent: ShownAgent, locked: LockedAgent, lock: Agent
     for status in outcome.compiled.statuses:
         key, image = ObjectKey("AgentPlugin", status.plugin.name), lock.images.get(status.plugin.image)
         plugin = locked.objects.get(key, LockedObject(key))
-        shown = ("image", "image.digest", "image.note", "targetProfile", "predicted")
+        shown = ("image", "image.digest", "image.contents", "image.problems", "targetProfile")
         plugins.append(
             {
                 "name": key.name,

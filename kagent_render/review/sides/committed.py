@@ -39,7 +39,7 @@ def read_committed_agents(
         if ref in compiled and compiled[ref].files == files:
             agents.append(compiled[ref])
         elif lock := _read_lock(ref, files.get(LOCK, b"")):
-            skills = _read_skills(lock, files) if isinstance(lock, Lock) else {}
+            skills = _read_skills(lock, files) if isinstance(lock, Lock) else lock.read_copies(files)
             agents.append(LockedAgent(project.repo_path, ref, names.format(ref), lock, skills, files))
     return agents
 

@@ -22,6 +22,7 @@ from kagent_render.pipeline.projects import (
 from kagent_render.review.model import SideRef
 from kagent_render.review.sides.committed import read_committed_agents
 from kagent_render.review.sides.deployed import DeployedFiles
+from kagent_render.review.sides.plugins import verify_changed_plugins
 from kagent_render.review.sides.revisions import nearest_existing_directory, resolve_revision
 from kagent_render.review.sides.side import Side
 from kagent_render.review.sides.skills import read_changed_skills
@@ -64,6 +65,8 @@ def _load_projects(base: Side, head: Side, progress: Progress) -> None:
             paths.add(project.repo_path)
     for path in sorted(paths):
         _load_project(base, head, path, progress)
+    for path, snapshot in head.projects.items():
+        head.projects[path] = verify_changed_plugins(snapshot, base.agents, head.options, progress)
     # The base's skills are needed too, to show what changed in a skill that has no copy in the output.
     for side, other_agents in ((base, head.agents), (head, base.agents)):
         for path, snapshot in side.projects.items():

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from kagent_render.artifacts.fetch import resolve_sources
 from kagent_render.common.values import fingerprint, group_by
@@ -38,10 +38,12 @@ from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.locks.risks import Rule
 from kagent_render.review.model import Finding
 from kagent_render.review.sides.snapshot import ProjectSnapshot, load_snapshot
-from kagent_render.review.skill_files import compare_skill_files, list_unshown_files, measure_unshown_by_git
-
-_MAX_SHOWN_BYTES: Final = 40_000
-"""How much of a pull request's comment, which may have 64 KiB, the changes of skills can count on."""
+from kagent_render.review.skill_files import (
+    MAX_SHOWN_BYTES,
+    compare_skill_files,
+    list_unshown_files,
+    measure_unshown_by_git,
+)
 
 
 class _Claim(NamedTuple):
@@ -100,7 +102,7 @@ def _download(
         return replace(project, failed_downloads=failures)
     options = replace(options, originals=originals)
     reloaded = load_snapshot(opened, options, progress, sources_only=project.sources_only)
-    return replace(reloaded, failed_downloads=failures)
+    return replace(reloaded, failed_downloads=failures, unverified_images=project.unverified_images)
 
 
 def list_unreviewed_skills(base: Sequence[LockedAgent], head: Sequence[ProjectSnapshot]) -> Iterator[Finding]:
@@ -139,7 +141,7 @@ def _list_unshown_skills(base: Sequence[LockedAgent], head: Sequence[ProjectSnap
             agent.skills.get(skill.digest),
         )
 
-    seen, room = set(), _MAX_SHOWN_BYTES
+    seen, room = set(), MAX_SHOWN_BYTES
     for project in head:
         for agent, artifact, skill in _list_skills(project.agents):
             files = agent.skills.get(skill.digest)

@@ -15,6 +15,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from kagent_render.agentplugin.lock import AgentLock
 from kagent_render.common.diagnostics.model import (
     AgentNames,
     Diagnostic,
@@ -48,6 +49,7 @@ class ProjectSnapshot:
         compilation: The compiler's result, or None if the configuration is invalid.
         sources_only: Whether the output is stored elsewhere, and so was assumed to be up to date.
         failed_downloads: Why each changed artifact could not be downloaded.
+        unverified_images: Why the copy of a changed AgentPlugin cannot be trusted, by its image reference.
     """
 
     opened: OpenedProject
@@ -56,6 +58,7 @@ class ProjectSnapshot:
     committed: Sequence[LockedAgent] = ()
     sources_only: bool = False
     failed_downloads: Mapping[ArtifactSource, ArtifactError] = field(default_factory=dict)
+    unverified_images: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def documents(self) -> Sequence[Document]:
@@ -89,11 +92,20 @@ class ProjectSnapshot:
         names = AgentNames(result.ref for result in results if isinstance(result.ref, PairRef))
         agents = []
         for result in results:
+            if isinstance(result.lock, AgentLock):
+                skills.update(result.lock.read_copies(result.files))
             if result.lock:
                 name = names.format(result.ref)
                 agents.append(
                     LockedAgent(
-                        self.opened.repo_path, result.ref, name, result.lock, skills, result.files, copied
+                        self.opened.repo_path,
+                        result.ref,
+                        name,
+                        result.lock,
+                        skills,
+                        result.files,
+                        copied,
+                        self.unverified_images,
                     )
                 )
         return agents

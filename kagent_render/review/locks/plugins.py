@@ -1,0 +1,52 @@
+"""Judge a new version of an AgentPlugin's image, which is code that runs with the agent's credentials.
+
+It passes only if the review shows every changed file, and those files were compared with the image itself.
+Another repository is a changed setting, like any other line of the plugin.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kagent_render.agentplugin.contents import OMITTED
+from kagent_render.common.diagnostics.redaction import sanitize_text
+from kagent_render.manifests.packages.package import Package
+from kagent_render.review.locks.agent import LockedAgent
+from kagent_render.review.locks.parse import PLUGIN_DIGEST, PLUGIN_FILES
+from kagent_render.review.locks.risks import Risk, Rule
+from kagent_render.review.skill_files import (
+    MAX_SHOWN_BYTES,
+    compare_skill_files,
+    list_unshown_files,
+    measure_unshown_by_git,
+)
+
+
+def check_plugin_images(old: LockedAgent | None, new: LockedAgent) -> Iterator[Risk]:
+    """Report each plugin whose image or copy changed in a way that a reviewer cannot read or trust."""
+    names = PLUGIN_DIGEST, PLUGIN_FILES
+    for key, plugin in new.objects.items():
+        before = old.objects[key].lines if old and key in old.objects else {}
+        if key.kind != "AgentPlugin" or all(before.get(name) == plugin.lines.get(name) for name in names):
+            continue
+        old_files = old.skills.get(before.get(PLUGIN_FILES, "")) if old else None
+        problems = list(_list_unshown(old_files, new.skills.get(plugin.lines.get(PLUGIN_FILES, ""))))
+        grants = [tuple(map(plugin.lines.get, names))]
+        if problems:
+            message = f"the plugin is not shown in full: {'; '.join(problems[:3])}"
+            yield Risk(Rule.UNREVIEWED, key, message, grants, names)
+        if doubt := new.unverified_images.get(plugin.lines["image"]):
+            yield Risk(Rule.UNREVIEWED, key, doubt, [("unverified", *grants)], names)
+
+
+def _list_unshown(old: Package | None, new: Package | None) -> Iterator[str]:
+    if new is None:
+        yield "its image was not read"
+        return
+    patches = compare_skill_files(old, new)
+    for patch in patches:
+        if OMITTED in patch.path and patch.path in new.files:
+            yield f"`{sanitize_text(patch.path)}` has a new digest"
+    yield from list_unshown_files(patches, new, has_copy=False)
+    if measure_unshown_by_git(patches, new, has_copy=False) > MAX_SHOWN_BYTES:
+        yield "its changes do not fit into a comment"
