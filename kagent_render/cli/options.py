@@ -114,7 +114,7 @@ offline_option = _downloads(
 anonymous_option = _downloads(
     "--anonymous-downloads",
     is_flag=True,
-    help="With --offline, still download the skills that changed, but send no credentials. To review"
+    help="With --offline, still download changed skills and plugins, but send no credentials. To review"
     " untrusted pull requests in CI, pass both options.",
 )
 lock_options = add_options(

@@ -36,9 +36,7 @@ class PlatformMissingError(ArtifactError):
 class Violation(Enum):
     """A reason to reject an archive.
 
-    Each member's text completes a message that starts with the name of the entry or archive. If an
-    AgentPlugin's image is rejected, the message is recorded in the PlatformAgent's lock, so rewording the
-    text changes rendered output.
+    Each member's text completes a message that starts with the name of the entry or archive.
     """
 
     text: str

@@ -49,7 +49,7 @@ def verify_changed_plugins(
         if not claim.contents:
             continue
         if not isinstance(original, PluginImage):
-            doubts[reference] = f"the plugin's text is unverified: {original.message}"
+            doubts[reference] = f"the plugin's text is unverified: {original.cause}"
         elif claim != (withhold_text(original) if config.plugin_contents == "digests" else original):
             doubts[reference] = "the plugin's committed copy does not match its image, so it may be forged"
     return replace(project, unverified_images=doubts)

@@ -48,7 +48,7 @@ def compiled(images: Mapping[str, PluginImage], *plugins: AgentPlugin) -> Compil
 
 
 def image(reference: str = EXACT, digest: str = NEW, note: str = "", **manifest: object) -> PluginImage:
-    return PluginImage(reference, digest, HermesManifest(**{"name": "triage", **manifest}), note)  # type: ignore[arg-type]
+    return PluginImage(reference, digest, HermesManifest(**{"name": "triage", **manifest}), detail=note)  # type: ignore[arg-type]
 
 
 def by_reference(images: Iterable[PluginImage]) -> dict[str, PluginImage]:
@@ -143,7 +143,8 @@ def test_unchanged_tag_is_reported_as_mutable(
         (image(name="other"), "warning"),
         (image(name="other", note="it has no X"), "warning"),
         (image(name="", note="it has no X"), "warning"),
-        (PluginImage(EXACT, NEW, None, "it is too large"), "info"),
+        (PluginImage(EXACT, NEW, None, ("ArtifactTooLarge",)), "warning"),
+        (PluginImage(EXACT, NEW, None, ("NotInspected",)), "info"),
     ],
 )
 def test_unexpected_or_uninspected_contents(

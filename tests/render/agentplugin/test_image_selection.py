@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from kagent_render.agentplugin.contents import digest_copy, dump_contents
 from kagent_render.agentplugin.images import LockedImages, select_images
 from kagent_render.agentplugin.model import (
     HermesManifest,
@@ -71,6 +72,9 @@ class Registry(OciFetcher):
         files = Package({"plugin.yaml": PackageFile(b"name: fetched"), "__init__.py": PackageFile(b"")})
         yield SimpleNamespace(read=lambda _: files, listing=SimpleNamespace(has_file=lambda _: False))
 
+    def read_builds(self, origin: Origin, single: Any, context: FetchContext) -> Iterator[Any]:
+        return iter(())
+
 
 DELETED = ""
 """As the first digest of a `Registry`, this says that the tag no longer exists."""
@@ -81,7 +85,7 @@ def locked(reference: str = TAG) -> PluginImage:
 
 
 def fetched(digest: str, reference: str = TAG) -> PluginImage:
-    return PluginImage(reference, digest, HermesManifest("fetched"))
+    return PluginImage(reference, digest, HermesManifest("fetched"), contents=digest_copy(dump_contents([])))
 
 
 UNINSPECTED = mark_uninspected(PluginImage(EXACT, OLD))

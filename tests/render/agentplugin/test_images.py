@@ -155,8 +155,8 @@ def test_arbitrary_input_cannot_inject_text(data: bytes) -> None:
     ],
 )  # fmt: skip
 def test_image_note_lists_problems(package: Package, name: str, note: str) -> None:
-    manifest, actual_note = read_image(package)
-    assert (manifest.name, actual_note) == (name, note)
+    manifest, problems = read_image(package)
+    assert (manifest.name, "; ".join(problems.values())) == (name, note)
 
 
 def test_files_in_subdirectories_are_ignored() -> None:

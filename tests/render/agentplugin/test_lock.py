@@ -28,7 +28,7 @@ def describe(root: Path, **spec: Any) -> Any:
     assert render(root).status == 0
     assert check(root).status == 0
     lines = yaml.safe_load((root / LOCK).read_text())["spec"]["plugins"]["more"]
-    return {key: value for key, value in lines.items() if key not in ("image", "predicted")}
+    return {key: value for key, value in lines.items() if key != "image"}
 
 
 SECRET = {"secretKeyRef": {"name": "slack", "key": "token"}}
@@ -77,8 +77,8 @@ def test_long_key_is_not_repeated_for_each_value(platform: Path) -> None:
     "fields",
     [
         {},
-        {"manifest": HermesManifest(""), "note": "it has no `plugin.yaml` at its root"},
-        {"manifest": None, "note": "the image was pinned without being inspected"},
+        {"manifest": HermesManifest(""), "problems": ("ManifestMissing",), "detail": "a sentence"},
+        {"manifest": None, "problems": ("NotInspected",)},
     ],
 )
 def test_image_survives_writing_and_reading(fields: dict[str, Any]) -> None:
@@ -90,8 +90,7 @@ def test_image_survives_writing_and_reading(fields: dict[str, Any]) -> None:
     read = read_agent_lock(dump_agent_lock(lock).encode(), "lock")
     assert isinstance(read, AgentLock)
     assert read.images == {found.image: image}
-    unseen = "" if image.manifest else ", but the image was not inspected"
-    assert read.plugins["pubsub"]["predicted"] == f"Applied{unseen}"
+    assert "a sentence" not in dump_agent_lock(lock)
 
 
 @pytest.mark.parametrize(

@@ -265,8 +265,8 @@ scenarios:
   plugins:
     tuning: {edit: {PlatformAgent/ops harness tuning platform maxTurns: 50}}
     trace collector: {edit: {PlatformAgent/ops telemetry otlpEndpoint: "https://traces.example.net"}, fails: workload}
-    new plugin: {edit: {AgentPlugin/other: {agentRef: ops, image: *image}}, fails: workload}
-    unread new version: {edit: {AgentPlugin/freeze image: *newer}, fails: workload}
+    new plugin: {edit: {AgentPlugin/other: {agentRef: ops, image: *image}}, fails: unreviewed workload}
+    unread new version: {edit: {AgentPlugin/freeze image: *newer}, fails: unreviewed}
     config of a plugin without its agent: {given: {PlatformAgent/ops: null}, edit: {AgentPlugin/freeze config: "approvals: {mode: never}"}, fails: workload}
     config map:
       given: {ConfigMap/urls: {api: "https://a.example.com"}, AgentPlugin/freeze env: [{name: API, valueFrom: {configMapKeyRef: {name: urls, key: api}}}]}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -30,7 +31,7 @@ from tests.render.artifacts.oci.registry import Buildah, RegistryServer
 from tests.render.artifacts.oci.tags import replying, tagged
 from tests.servers import Request, serving
 
-UNSEEN = "the image was pinned without being inspected"
+UNSEEN = ("NotInspected",)
 PLUGIN = {"plugin.yaml": "name: triage\nversion: v1\nrequires_env: [TOKEN]\n", "__init__.py": ""}
 MANIFEST = HermesManifest("triage", "v1", requires_env=("TOKEN",))
 
@@ -45,7 +46,9 @@ def fetch_options(
 
 
 def resolve(reference: str, *plain: Host, **more: Any) -> PluginImage | PullFailure | ArtifactError:
-    return resolve_images([reference], {}, fetch_options(*plain, **more))[reference]
+    """Resolve an image, but leave out the digest of its copy, which has its own tests."""
+    found = resolve_images([reference], {}, fetch_options(*plain, **more))[reference]
+    return replace(found, contents="") if isinstance(found, PluginImage) else found
 
 
 def expect_pull_failure(reference: str, *plain: Host, **more: Any) -> PullFailure:
@@ -115,8 +118,8 @@ def test_image_without_plugin_manifest_is_pinned_with_note(
 ) -> None:
     digest = push_image(buildah, registry_server, "plugins/bare:v1", {"files/plugin.yaml": "name: triage"})
     reference = f"{registry_server.host}/plugins/bare:v1"
-    note = "it has no `plugin.yaml` at its root; it has no `__init__.py` at its root"
-    assert resolve(reference, registry_server) == PluginImage(reference, digest, HermesManifest(""), note)
+    codes = "ManifestMissing", "ModuleMissing"
+    assert resolve(reference, registry_server) == PluginImage(reference, digest, HermesManifest(""), codes)
 
 
 @pytest.mark.server
@@ -254,7 +257,8 @@ def test_unreadable_image_is_pinned_with_note(
     with serving(tagged(library, v1=image)) as server:
         reference = f"{server.host}/a:v1"
         found = resolve(reference, server, context=FetchContext(limits, SHORT_RETRY))
-        assert found == PluginImage(reference, image["digest"], None, note)
+        assert isinstance(found, PluginImage)
+        assert (found.digest, found.manifest, found.note) == (image["digest"], None, note)
 
 
 def test_wrong_digest_header_is_a_pull_failure() -> None:
@@ -288,7 +292,7 @@ def test_locked_image_needs_no_request() -> None:
     with serving(tagged(library, v1=image)) as server:
         names = [f"{server.host}/a:v1", f"{server.host}/a@{image['digest']}"]
         pins = {
-            names[0]: PluginImage(names[0], digest_of(b"before"), HermesManifest("old"), "note"),
+            names[0]: PluginImage(names[0], digest_of(b"before"), HermesManifest("old"), ("ModuleMissing",)),
             names[1]: PluginImage(names[1], image["digest"]),
         }
         assert resolve_images(names, pins, fetch_options(server)) == pins
@@ -299,7 +303,7 @@ def test_locked_image_needs_no_request() -> None:
 def test_ignores_pin_that_conflicts_with_reference_digest() -> None:
     reference = f"a.example/b:v1@{digest_of(b'own')}"
     pins = {reference: PluginImage(reference, digest_of(b"other"), HermesManifest("other"))}
-    expected = PluginImage(reference, digest_of(b"own"), note=UNSEEN)
+    expected = PluginImage(reference, digest_of(b"own"), problems=UNSEEN)
     assert resolve_images([reference], pins, fetch_options(online=False)) == {reference: expected}
 
 
@@ -309,7 +313,7 @@ def test_offline_pins_digest_but_not_tag(snapshot: SnapshotAssertion) -> None:
         exact, tag = f"{server.host}/a@{image['digest']}", f"{server.host}/a:v1"
         found = resolve_images([tag, exact], {}, fetch_options(server, online=False))
         assert server.requests == []
-    assert found[exact] == PluginImage(exact, image["digest"], note=UNSEEN)
+    assert found[exact] == PluginImage(exact, image["digest"], problems=UNSEEN)
     failure = found[tag]
     assert isinstance(failure, ArtifactError)
     assert failure.reason is Reason.ARTIFACT_UNAVAILABLE_OFFLINE
