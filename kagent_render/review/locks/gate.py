@@ -7,7 +7,7 @@
 4. A member that can run code can skip approvals, so it holds everything that its sandbox reaches.
 5. If the project does not have an object, its name is its identity.
 6. Invisible text, another format or target, and a lower epoch are risks. So are rendered files that differ
-   for no reason that the lock shows, and changes to a plugin that are not shown or not verified.
+   for no reason that the lock shows.
 """
 
 from __future__ import annotations
@@ -29,7 +29,6 @@ from kagent_render.review.locks.harmless import Settings, list_changed_settings,
 from kagent_render.review.locks.hidden import list_hidden_runs, unescape
 from kagent_render.review.locks.pairing import pair_members
 from kagent_render.review.locks.parse import HEADER_LINES
-from kagent_render.review.locks.plugins import check_plugin_images
 from kagent_render.review.locks.risks import Risk, Rule
 from kagent_render.review.locks.sandboxes import SandboxGrant, describe_grant, list_grants
 from kagent_render.review.locks.tools import check_tools
@@ -100,7 +99,6 @@ def find_risks(change: Comparison) -> Iterator[Risk]:
         yield from _check_settings(earlier.definition if earlier else None, member.definition, member.path)
     yield from _check_objects(change)
     yield from _check_hidden_text(change)
-    yield from check_plugin_images(change.old, change.new)
     if change.old:
         yield from _check_header(change.old, change.new)
         yield from _check_rendering(change.old, change.new)

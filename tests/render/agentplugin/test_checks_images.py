@@ -151,7 +151,7 @@ def test_unexpected_or_uninspected_contents(
     known: PluginImage, severity: str, snapshot: SnapshotAssertion
 ) -> None:
     (found,) = check([known], plugin())
-    reason = "PluginNotChecked" if severity == "info" else "PluginImageMismatch"
+    reason = "PluginNotChecked" if known.manifest is None else "PluginImageMismatch"
     assert (found.reason.value, found.severity.value) == (reason, severity)
     assert found.message == snapshot
 

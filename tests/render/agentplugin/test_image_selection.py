@@ -199,8 +199,8 @@ def test_digest_is_refused_if_the_registry_answers_badly(registry: Registry, rea
     assert (summarize(images.selected), images.unverified) == ({EXACT: reason}, {})
 
 
-@pytest.mark.parametrize(("digest", "selected"), [(OLD, UNINSPECTED), (NEW, "ImagePullFailed")])
-def test_render_asks_whether_an_uninspected_image_exists(digest: str, selected: object) -> None:
+@pytest.mark.parametrize(("digest", "selected"), [(OLD, fetched(OLD, EXACT)), (NEW, "ImagePullFailed")])
+def test_render_reads_an_uninspected_image(digest: str, selected: object) -> None:
     unused = replace(UNINSPECTED, reference=f"{OTHER_TAG}@{OLD}")
     images = select(RENDER, Registry(digest), [TAG, EXACT], locked(), UNINSPECTED, unused)
     assert summarize(images.selected) == {TAG: locked(), EXACT: selected}

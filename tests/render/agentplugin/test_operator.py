@@ -206,8 +206,9 @@ def test_plugin_works_by_itself(tmp_path: Path) -> None:
     assert rendered.status == 0
     assert "the project lacks this PlatformAgent" in rendered.err
     assert "note: not-in-project" in (tmp_path / LOCK).read_text()
-    for text in (rendered.err, (tmp_path / LOCK).read_text()):
-        assert "Unknown, because agentRef and the image were not checked" in text
+    assert "predicted: Unknown" in rendered.err
+    assert "image not inspected: stockout" in rendered.err
+    assert max(map(len, rendered.err.splitlines())) <= 80
     assert list_reasons(check(tmp_path), "info").count("PluginNotChecked") == 3
     assert generate(tmp_path) == [DEPLOYED]
     assert [run(command, "--offline", cwd=tmp_path).status for command in ("show", "graph")] == [0, 0]

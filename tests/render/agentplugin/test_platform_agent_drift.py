@@ -118,7 +118,7 @@ LOCK_DAMAGE: dict[str, tuple[Any, str]] = {
     # change of the text, part of the message
     "not canonical": (lambda text: text.replace("name: platform", "name:  platform", 1), "line"),
     "CRLF": (lambda text: text.replace("\n", "\r\n"), "carriage returns"),
-    "an edit": (lambda text: text.replace("NotInspected", "ModuleMissing", 1), "edited"),
+    "an edit": (lambda text: text.replace("  target: ", "  target: x", 1), "edited"),
     "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "not valid YAML"),
     "another kind": (lambda text: text.replace("PreparedPlatformAgent", "PreparedRevision"), ""),
     "empty": (lambda text: "", ""),

@@ -338,7 +338,8 @@ def test_resolves_each_reference_once(jobs: int) -> None:
     assert list(found) == [*names[:3], "a b"]
     kinds = [PluginImage, PullFailure, PluginImage, PullFailure]
     assert [type(outcome) for outcome in found.values()] == kinds
-    assert sorted(manifests) == sorted(["v1", "v2", "absent", image["digest"]])
+    # The shared manifest is read once for its layers, and once to look for other platforms.
+    assert sorted(manifests) == sorted(["v1", "v2", "absent", image["digest"], image["digest"]])
 
 
 def test_caches_content_but_not_tag(tmp_path: Path) -> None:
