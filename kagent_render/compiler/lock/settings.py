@@ -19,7 +19,8 @@ from kagent_render.manifests.renderconfig import RenderConfigSpec
 
 _PROJECT_SETTINGS: Final = (
     *("target", "sources", "namespace", "entrypoints", "output", "outputBranch", "capabilities"),
-    *("kubeVersion", "pluginTarget", "pluginInitContainers", "artifacts.oci.mirrors", "accept"),
+    *("kubeVersion", "pluginTarget", "pluginContents", "pluginInitContainers"),
+    *("artifacts.oci.mirrors", "accept"),
 )
 """The settings that say where files are, or that concern only AgentPlugins or warnings."""
 
