@@ -101,8 +101,9 @@ def delete(context: ClientContext, checkpoint_id: str) -> None:
 def fork(context: ClientContext, checkpoint_id: str, request_id: str | None) -> None:
     """Create a new instance that continues from a checkpoint.
 
-    The new instance runs the checkpoint's revision, and remembers the conversation up to the checkpoint. The
-    original instance is not affected. The command waits until the new instance is ready.
+    The new instance runs the checkpoint's revision unless that is withdrawn, and remembers the conversation
+    up to the checkpoint. The original instance is not affected. The command waits until the new instance is
+    ready.
 
     CHECKPOINT is an ID that `kagent-apply checkpoint create` or `checkpoint list` prints.
     """

@@ -242,7 +242,7 @@ def _list_effects(change: Comparison) -> list[tuple[ObjectKey, str]]:
     if old is None:
         return effects
     if new.contents.epoch > old.contents.epoch:
-        effects.append((root, "its earlier revisions will be withdrawn, and their running tasks canceled"))
+        effects += ((root, text) for text in _describe_withdrawal(old, new, change.neighbours.agents))
     if _list_lines(old) == _list_lines(new):
         effects.append(
             (root, "its lock changes only in the order of a list, or in what the renderer derives")
@@ -252,6 +252,20 @@ def _list_effects(change: Comparison) -> list[tuple[ObjectKey, str]]:
         if key.kind in ("AgentPlugin", "Harness", "MCPServer"):
             effects.append((root, f"no longer uses {key}"))
     return effects
+
+
+def _describe_withdrawal(
+    old: LockedAgent, new: LockedAgent, neighbours: Sequence[LockedAgent]
+) -> Iterator[str]:
+    """Say what a higher epoch does. The server applies it only to the agent of exactly that name."""
+    if old.ref != new.ref:
+        yield f"the higher epoch does not withdraw {old.ref}, because the agent or its Harness has a new name"
+        return
+    yield "its earlier revisions will be withdrawn, and their running tasks canceled"
+    definition = old.contents.members[""].definition.key
+    for other in neighbours:
+        if other.ref != old.ref and definition in other.objects:
+            yield f"{other.name} also runs {definition}, and is withdrawn only if its own epoch rises"
 
 
 def _list_lines(agent: LockedAgent) -> dict[ObjectKey, dict[str, Any]]:
