@@ -76,7 +76,7 @@ def _list_unresolved(document: Document, read: Any) -> list[str]:
     """
     if not check_variables(document):
         return []
-    found = []
+    found: list[str] = []
     for name, value in copy_fields(read).items():
         for text in (name, *walk_keys_and_strings(value)):
             found += (f"{name}: {variable}" for variable in _UNRESOLVED_VARIABLE.findall(text))
