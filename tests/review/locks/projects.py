@@ -6,7 +6,7 @@ import json
 import tempfile
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
-from functools import lru_cache
+from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -85,7 +85,7 @@ def compile_objects(objects: Objects) -> ProjectSnapshot:
     return replace(project)  # The two sides of a review must not share the objects that a snapshot caches.
 
 
-@lru_cache(maxsize=64)
+@cache
 def _compile_text(text: str) -> ProjectSnapshot:
     with tempfile.TemporaryDirectory() as directory:
         write_objects(Path(directory), json.loads(text))

@@ -146,6 +146,7 @@ scenarios:
       given: {AgentTemplate/clerk tools: [*payer]}
       edit: {AgentTemplate/bank: {modelConfig: {name: model}, systemPrompt: Pay., tools: [*refund]}, AgentTemplate/clerk tools: [{subAgent: {name: bank, description: Pays., templateRef: {name: bank}}}]}
     higher epoch: {edit: {Agent/clerk metadata annotations render.kagent.dev/epoch: "1"}}
+    higher epoch under a new name: {edit: {Agent/clerk: null, Agent/seller: *agent, Agent/seller metadata annotations render.kagent.dev/epoch: "1"}}
     lower epoch: {given: {Harness/runtime metadata annotations render.kagent.dev/epoch: "2"}, edit: {Harness/runtime metadata: null}, fails: epoch}
     own image is not trusted to ask:
       given: {Harness/runtime: {kagent: null, byo: {}, workload: {command: [/agent]}}, AgentTemplate/clerk tools: null}
@@ -158,6 +159,7 @@ scenarios:
   seed:
     first dedicated sub-agent: {given: {RenderConfig tools url: "http://apply.example.com:8085", AgentTemplate/clerk tools: [*list]}, edit: {AgentTemplate/clerk tools: [*list, *dedicated]}}
     another address for our server: {edit: {RenderConfig tools url: "https://apply.example.net"}, fails: egress}
+    higher epoch of a sub-agent: {edit: {AgentTemplate/reader metadata annotations render.kagent.dev/epoch: "1"}}
     lost isolation: {edit: {AgentTemplate/clerk tools: [*list, *shared]}}
     lost isolation brings a host: {given: {AgentTemplate/reader tools: [*list], AgentTemplate/clerk tools: [*dedicated]}, edit: {AgentTemplate/clerk tools: [*shared]}, fails: credential egress}
     gained isolation: {given: {AgentTemplate/reader tools: [*list], AgentTemplate/clerk tools: [*shared]}, edit: {AgentTemplate/clerk tools: [*dedicated]}}
@@ -265,8 +267,8 @@ scenarios:
   plugins:
     tuning: {edit: {PlatformAgent/ops harness tuning platform maxTurns: 50}}
     trace collector: {edit: {PlatformAgent/ops telemetry otlpEndpoint: "https://traces.example.net"}, fails: workload}
-    new plugin: {edit: {AgentPlugin/other: {agentRef: ops, image: *image}}, fails: workload}
-    unread new version: {edit: {AgentPlugin/freeze image: *newer}, fails: workload}
+    new plugin: {edit: {AgentPlugin/other: {agentRef: ops, image: *image}}, fails: unreviewed workload}
+    unread new version: {edit: {AgentPlugin/freeze image: *newer}, fails: unreviewed}
     config of a plugin without its agent: {given: {PlatformAgent/ops: null}, edit: {AgentPlugin/freeze config: "approvals: {mode: never}"}, fails: workload}
     config map:
       given: {ConfigMap/urls: {api: "https://a.example.com"}, AgentPlugin/freeze env: [{name: API, valueFrom: {configMapKeyRef: {name: urls, key: api}}}]}
