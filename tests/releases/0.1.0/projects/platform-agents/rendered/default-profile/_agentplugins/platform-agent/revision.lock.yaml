@@ -21,12 +21,12 @@ spec:
       env.SLACK_API_TOKEN.valueFrom.secretKeyRef.key: api-token
       config.platform_toolsets.google_chat:
         - stockout
-      predicted: Applied, but the image was not inspected
   images:
     registry.example.com/plugins/stockouthandler:v1.0.0@sha256:0000000000000000000000000000000000000000000000000000000000000000:
       digest: sha256:0000000000000000000000000000000000000000000000000000000000000000
-      note: the image was pinned without being inspected
+      problems:
+        - NotInspected
   digests:
     configmap.yaml: sha256:3e7e9636fa839078605fdf8164e53e46a8e6585588d7526577ed93519406067d
     gateway.yaml: sha256:835be6312cb1325ceac0727d1adda2f5a2a9708794fdd3f8d5fc592f9f7f932f
-  revision: sha256:2144e01e1ad52dee928484472999fd14f128a86f774885d0fbf28d0979a374c2
+  revision: sha256:b0b65b883c18f63190fd9407549f45c569dfb378d4fd4ef2a28af0650a4ff2ab

@@ -41,14 +41,12 @@ spec:
       env.PROBE_INTERVAL: 60s
       config.platforms.google_chat.typing_status_text: Working…
       config.platforms.slack.enabled: false
-      predicted: Applied, but the image was not inspected
     clusterprobe:
       image: registry.example.com/plugins/clusterprobe@sha256:1111111111111111111111111111111111111111111111111111111111111111
       imagePullPolicy: Never
       targetProfile: cluster-prod-us-east1
       env.PROBE_INTERVAL: 30s
       env.NODE_NAME.valueFrom.fieldRef.fieldPath: spec.nodeName
-      predicted: Applied, but the image was not inspected
     stockout:
       image: registry.example.com/plugins/stockout@sha256:0000000000000000000000000000000000000000000000000000000000000000
       targetProfile: platform
@@ -56,18 +54,20 @@ spec:
       config.platform_toolsets.google_chat:
         - memory
         - stockout
-      predicted: Applied, but the image was not inspected
   images:
     registry.example.com/plugins/chatter@sha256:2222222222222222222222222222222222222222222222222222222222222222:
       digest: sha256:2222222222222222222222222222222222222222222222222222222222222222
-      note: the image was pinned without being inspected
+      problems:
+        - NotInspected
     registry.example.com/plugins/clusterprobe@sha256:1111111111111111111111111111111111111111111111111111111111111111:
       digest: sha256:1111111111111111111111111111111111111111111111111111111111111111
-      note: the image was pinned without being inspected
+      problems:
+        - NotInspected
     registry.example.com/plugins/stockout@sha256:0000000000000000000000000000000000000000000000000000000000000000:
       digest: sha256:0000000000000000000000000000000000000000000000000000000000000000
-      note: the image was pinned without being inspected
+      problems:
+        - NotInspected
   digests:
     configmap.yaml: sha256:598b91406e97199ca86aa65cfd66bf96d30302746d246d6128fae4ea3079bf38
     gateway.yaml: sha256:658a31f65f6321260a6ec98498336553c7c7b6b57afcd78cfe244b5e974e38e3
-  revision: sha256:19d5bc5363ede8852dd4dcd2cb8495bafe4f3e76f975e322738a68e629ccf137
+  revision: sha256:398abcf0c8bb2d5bec0cc3e091ce79cbf7a3b66408d9ff955845aedd63684ac5
