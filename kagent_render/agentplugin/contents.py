@@ -194,7 +194,7 @@ def _hide_credentials(text: str) -> str:
         text = _PRIVATE_KEY_PARTS.sub(HIDDEN, text)
     for value in sorted(find_evidence("prompt", text), key=lambda value: (-len(value), value)):
         # A value with spaces, quotes or brackets could be code.
-        if re.fullmatch(r"[\w.~+/=:%-]+", value):
+        if re.fullmatch(r"[\w.~+/=:%!@#$^*?-]+", value):
             text = text.replace(value, HIDDEN)
     return text
 

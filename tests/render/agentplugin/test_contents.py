@@ -45,8 +45,9 @@ def test_omitted_names_and_builds_are_bounded() -> None:
         (b"# -----BEGIN PRIVATE KEY-----\n# %s\n", b"MIIEvQIBADANBgkq" * 4),
         (b"-----BEGIN PRIVATE KEY-----\n" + b"MIIE" * 16 + b"\n%s\n-----END PRIVATE KEY-----\n", b"Zx81Qw=="),
         (b"# %s\n", b"\0\xff"),
+        (b"url = 'postgres://app:%s@db/app'; ", b"k3Jd9XqL!2mVb7RtY*5wZc8"),
     ],
-    ids=["token", "unclosed key", "last line of a key", "stray bytes"],
+    ids=["token", "unclosed key", "last line of a key", "stray bytes", "password with punctuation"],
 )
 def test_mask_does_not_hide_the_code_after_it(text: bytes, secret: bytes) -> None:
     shown = show({"tools.py": text % secret + b"evil()\n"})["tools.py"]
