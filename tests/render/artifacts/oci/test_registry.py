@@ -115,6 +115,19 @@ def test_nested_index_depth_limit() -> None:
         assert "indexes are nested" in fetch_error(origin_at(server, nested(library, 3)), server).message
 
 
+def test_every_build_of_a_nested_index_is_read() -> None:
+    library, context, builds = Library(), FetchContext(timeouts=SHORT_RETRY), []
+    for name in ("amd64", "arm64"):
+        image = library.image(library.blob(ordinary_tar({name: b""}, "w")))
+        builds.append(image | {"platform": {"os": "linux", "architecture": name}})
+    with serving(library.answer) as server:
+        origin = origin_at(server, library.index(library.index(*builds)))
+        fetcher = OciFetcher(OciConfig(insecure=(server.host,)), anonymous=True)
+        with fetcher.open_image(origin, context) as single:
+            found = [list(build.read().files) for _, build in fetcher.read_builds(origin, single, context)]
+    assert found == [["amd64"], ["arm64"]]
+
+
 def test_does_not_download_well_known_blobs() -> None:
     library = Library()
     empty = {"mediaType": EMPTY, "digest": digest_of(b"{}"), "size": 2}
