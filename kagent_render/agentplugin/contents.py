@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import quote
 
 from kagent_render.agentplugin.model import PluginImage
 from kagent_render.common.diagnostics.reasons import Reason
@@ -43,6 +44,8 @@ _ENTRY_BYTES: Final = 1000
 _MAX_OMITTED_NAMES: Final = 100
 _MAX_COPY_BYTES: Final = 4 * MIB
 _MAX_BUILDS: Final = 16
+_MAX_LINKED_BYTES: Final = 2048 * MIB
+"""A small image can have thousands of hard links to one large file, and each of them is scanned."""
 
 _PRIVATE_KEY_PARTS: Final = re.compile(
     r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY(?: BLOCK)?-----"
@@ -65,7 +68,9 @@ def dump_contents(builds: Iterable[tuple[str, Image]]) -> bytes:
     """
     platforms: list[str] = []
     platforms_by_entry: dict[str, list[str]] = {}
-    for platform, image in builds:
+    for label, image in builds:
+        # The image's author chooses the label, which must not pass for a list of other platforms.
+        platform = quote(label, errors="backslashreplace")
         # If an index lists a platform twice, the order decides which build runs.
         platforms.append(f"{platform}#{len(platforms)}" if platform in platforms else platform)
         if len(platforms) > _MAX_BUILDS:
@@ -146,14 +151,20 @@ def _decode(entry: _Entry) -> PackageFile:
 
 
 def _describe_image(image: Image) -> Iterator[_Entry]:
+    if image.is_ambiguous:  # The text may be a decoy, so any change to a layer has to count as not shown.
+        yield _omit("/", "Ambiguous", dict(image.list_layers()))
     entries = list(image.list_entries())
     # The base image is the leading layers that write only to system directories.
     own_layers = [layer for layer, path, _ in entries if _get_top_name(path) not in _SYSTEM_DIRECTORIES]
     first_layer = min(own_layers, default=0)
     if base := {path: file for layer, path, file in entries if layer < first_layer}:
         yield _omit("/", "BaseImage", base)
+    yield from _describe_own_files({path: file for layer, path, file in entries if layer >= first_layer})
 
-    files = {path: file for layer, path, file in entries if layer >= first_layer}
+
+def _describe_own_files(files: Mapping[str, PackageFile]) -> Iterator[_Entry]:
+    if sum(len(file.data) for file in files.values()) > _MAX_LINKED_BYTES:
+        raise ArtifactError(Reason.ARTIFACT_TOO_LARGE, "its files and hard links add up to more than 2 GiB")
     groups = group_by(files, _get_top_name)
     sizes = {name: sum(_measure(path, files[path]) for path in paths) for name, paths in groups.items()}
     room, omitted = _MAX_TEXT_BYTES, []

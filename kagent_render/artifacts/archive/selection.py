@@ -34,6 +34,9 @@ def _normalize(name: str) -> str:
 class ImageListing:
     """The names and links in an image's file system, without the content of its files.
 
+    Attributes:
+        is_ambiguous: Whether a container runtime might find other files than those listed here.
+
     Raises:
         ArchiveError: The layers have too many or too deeply nested entries.
     """
@@ -41,6 +44,8 @@ class ImageListing:
     def __init__(self, layers: Iterable[Sequence[TarInfo]]) -> None:
         self._root: _Directory = {}
         self._steps = 0
+        self.is_ambiguous = False
+        self._spellings: dict[str, str] = {}  # How each name was first written, by its normalized form.
         self._places: dict[TarInfo, str] = {}  # Where each entry is written, after links are followed.
         for members in layers:
             # A whiteout deletes only from the earlier layers, wherever it is in its own.
@@ -107,6 +112,9 @@ class ImageListing:
         written_parent, _, name = _normalize(member.name).rpartition("/")
         parent = self._trace(written_parent)[-1]
         self._places[member] = posixpath.join(parent, name)
+        # Runtimes disagree on whether an entry below a link follows the link or replaces it.
+        if parent != written_parent or not (self._has_plain_name(member) and self._has_plain_content(member)):
+            self.is_ambiguous = True
         directory = self._root
         for segment in filter(None, parent.split("/")):
             child = directory.get(segment)
@@ -121,6 +129,28 @@ class ImageListing:
             directory[name] = member
         elif not isinstance(directory.get(name), dict):
             directory[name] = {}
+
+    def _has_plain_name(self, member: TarInfo) -> bool:
+        """Return whether an entry's name means the same to us as to every runtime."""
+        segments = member.name.split("/")
+        for segment in segments:
+            # We treat the Unicode forms of a name as one file, while Linux keeps them apart.
+            name = segment.removeprefix(WHITEOUT)
+            if self._spellings.setdefault(unicodedata.normalize("NFC", name), name) != name:
+                return False
+        if ".." in segments or any(segment.startswith(WHITEOUT) for segment in segments[:-1]):
+            return False
+        return _normalize(member.name) != OPAQUE  # OverlayFS ignores this marker in the root.
+
+    def _has_plain_content(self, member: TarInfo) -> bool:
+        """Return whether an entry holds all of its content, or directly names a file that does."""
+        if member.isfile():
+            return not member.issparse()
+        if member.islnk():
+            target = self._find(_normalize(member.linkname))
+            is_file = isinstance(target, TarInfo) and (target.isfile() or target.islnk())
+            return is_file and ".." not in member.linkname.split("/")
+        return member.size == 0
 
     def _trace(self, path: str) -> list[str]:
         """Follow a path as a container would. Return each place on the way, from the root to its end."""
