@@ -152,6 +152,16 @@ scenarios:
       given: {Harness/runtime: {kagent: null, byo: {}, workload: {command: [/agent]}}, AgentTemplate/clerk tools: null}
       edit: {AgentTemplate/clerk tools: [*ask-refund]}
       fails: credential egress
+    new agent on the one harness that runs code:
+      given: {Harness/own: *harness, Harness/own workload command: [/agent], Agent/porter: *porter, Agent/porter harnessRef name: own}
+      edit: {Agent/mover: *porter, Agent/mover harnessRef name: own}
+    secret of the second server on one host:
+      given:
+        RemoteMCPServer/till headersFrom: null
+        RemoteMCPServer/vault: {description: The vault., url: "https://till.example.com/vault"}
+        AgentTemplate/clerk tools: [*list, {mcp: {server: {kind: RemoteMCPServer, name: vault}, tools: [open]}}]
+      edit: {RemoteMCPServer/vault headersFrom: *login}
+      fails: credential
     own command reaches a new host:
       given: {Harness/runtime workload command: [/agent]}
       edit: {EgressPolicy/net: {destinations: [*download]}, Agent/clerk egressPolicyRefs: [{name: net}]}
@@ -160,6 +170,7 @@ scenarios:
     first dedicated sub-agent: {given: {RenderConfig tools url: "http://apply.example.com:8085", AgentTemplate/clerk tools: [*list]}, edit: {AgentTemplate/clerk tools: [*list, *dedicated]}}
     another address for our server: {edit: {RenderConfig tools url: "https://apply.example.net"}, fails: egress}
     higher epoch of a sub-agent: {edit: {AgentTemplate/reader metadata annotations render.kagent.dev/epoch: "1"}}
+    first dedicated sub-agent beside a new host: {given: {AgentTemplate/clerk tools: null}, edit: {AgentTemplate/clerk tools: [*list, *dedicated]}, fails: ability credential egress}
     lost isolation: {edit: {AgentTemplate/clerk tools: [*list, *shared]}}
     lost isolation brings a host: {given: {AgentTemplate/reader tools: [*list], AgentTemplate/clerk tools: [*dedicated]}, edit: {AgentTemplate/clerk tools: [*shared]}, fails: credential egress}
     gained isolation: {given: {AgentTemplate/reader tools: [*list], AgentTemplate/clerk tools: [*shared]}, edit: {AgentTemplate/clerk tools: [*dedicated]}}
@@ -197,6 +208,8 @@ scenarios:
       fails: ability unreviewed
     external model: {edit: {ModelConfig/other: {<<: *model, external: true}, AgentTemplate/clerk modelConfig name: other}, fails: unreviewed}
     unknown field: {edit: {Agent/clerk privileged: true}, fails: workload}
+    renamed agent loses an unknown field: {given: {Agent/clerk confined: true}, edit: {Agent/clerk: null, Agent/seller: *agent}, fails: workload}
+    new host beside a sub-agent: {given: {AgentTemplate/clerk tools: [*reader]}, edit: {EgressPolicy/net destinations: [*publish]}, fails: credential}
     conversation capture: {edit: {Harness/runtime env: [{name: OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT, value: "true"}]}, fails: workload}
     approval in another namespace:
       given:

@@ -11,6 +11,8 @@ import pytest
 
 from kagent_render.compiler.lock.io import dump_lock, read_lock, seal_lock
 from kagent_render.compiler.lock.model import Lock
+from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.locks.gate import Comparison, Neighbours, find_risks
 from tests.git_repositories import commit_all
 from tests.review.locks.projects import SCENARIOS, Objects, compile_objects, patch, write_objects
@@ -127,5 +129,37 @@ def test_a_project_may_move_but_an_agent_is_new_in_another_project(tmp_path: Pat
 )
 def test_a_line_that_the_gate_does_not_understand_is_a_risk(edit: Objects) -> None:
     (old,) = compile_objects(PROMPT.base).agents
-    new = replace(old, lock=replace(old.lock, spec=patch(old.lock.spec, edit)))
-    assert list(find_risks(Comparison(old, new, Neighbours([old]))))
+    assert list(find_risks(Comparison(old, edit_lock(old, edit), Neighbours([old]))))
+
+
+def edit_lock(agent: LockedAgent, edit: Objects) -> LockedAgent:
+    return replace(agent, lock=replace(agent.lock, spec=patch(agent.lock.spec, edit)))
+
+
+def test_a_host_without_a_known_cause_is_not_shared() -> None:
+    clerk, porter = compile_objects(SCENARIOS["default: new plain agent"].head).agents
+    unexplained = edit_lock(porter, {"sandboxes / neededBy": None})
+    assert list(find_risks(Comparison(None, unexplained, Neighbours([clerk]))))
+
+
+def test_a_new_release_is_noticed_by_its_files() -> None:
+    (old,) = compile_objects(PROMPT.base).agents
+    new = edit_lock(old, {"digests / actorTemplate": "other@sha256:1", "revision": "sha256:2"})
+    new = replace(new, files=dict.fromkeys(old.files, b"other"))
+    assert [risk.rule for risk in find_risks(Comparison(old, new, Neighbours()))] == ["unreviewed"]
+
+
+@pytest.mark.parametrize(
+    ("path", "text", "rules"),
+    [("a.md", "Hi.", []), ("a.md", "Hi.\u200b", ["hidden-text"]), ("a\u200b.md", "Hi.", ["hidden-text"])],
+)
+def test_a_new_skill_passes_unless_it_has_invisible_text(path: str, text: str, rules: list[str]) -> None:
+    (old,) = compile_objects(PROMPT.base).agents
+    edit = {
+        "agents / skills a": {"git": {"url": "https://git.example.com/a", "commit": "1"}},
+        "agents / plugins": [{"name": "kit", "version": "1", "oci": "example.com/kit", "skills": ["b"]}],
+        "digests /": {"skills.a": "sha256:1", "skills.b": "sha256:2", "plugins[0]": "sha256:3"},
+        "settings artifacts.oci.insecure": ["example.com"],
+    }
+    new = replace(edit_lock(old, edit), skills={"sha256:2": Package({path: PackageFile(text.encode())})})
+    assert [risk.rule for risk in find_risks(Comparison(old, new, Neighbours()))] == rules
