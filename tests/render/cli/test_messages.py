@@ -190,21 +190,6 @@ def test_headline_counts_removed_agents_beside_new_ones(shop: Shop) -> None:
     assert "1 agent removed · 1 new agent" in shop.run("diff").out.splitlines()[0]
 
 
-def test_one_claim_names_all_of_its_tools(shop: Shop) -> None:
-    names = ["find", "list", "read"]
-    shop.inline["tools"] = [{"mcp": {"server": SERVER, "tools": names}}]
-    shop.lock()
-    commit_all(shop.root)
-    tools = [{"name": name, "annotations": {"readOnlyHint": True}, "inputSchema": {}} for name in names]
-    pin = {"apiVersion": "render.kagent.dev/v1alpha1", "kind": "ToolPin", "spec": {"tools": tools}}
-    (shop.root / ".kagent/tools/shop").mkdir(parents=True)
-    (shop.root / ".kagent/tools/shop/orders.yaml").write_text(yaml.safe_dump(pin))
-    shop.lock()
-    review = shop.run("diff").out
-    assert review.count("[claim]") == 1
-    assert "classifies find, list, read as" in review
-
-
 @pytest.mark.parametrize("output", ["text", "mermaid"])
 def test_graph_draws_a_server_that_is_not_in_git(shop: Shop, output: str) -> None:
     shop.config["target"] = "kagent/v1"

@@ -126,7 +126,7 @@ def test_review_takes_the_setting_from_its_base(committed: Path) -> None:
     append(committed / "kagent-render.yaml", SETTING)
     commit_files(committed, {})
     recorded = run("diff", "HEAD~", "HEAD", "--fail-on", "risk", cwd=committed)
-    assert (recorded.status, "outputBranch" in recorded.out) == (0, True)
+    assert (recorded.status, "outputBranch" in recorded.out) == (1, True)
     assert run("commit", cwd=committed).status == 0
     shutil.rmtree(committed / "rendered")
     commit_files(committed, {})

@@ -83,6 +83,14 @@ def judge(edit: Edit, before: Outcome, after: Outcome, *, deploys_sources: bool)
     return "hidden" if old == new else "legible"
 
 
+def judge_gate(edit: Edit, before: Outcome, after: Outcome) -> str:
+    """Say what the review's gate made of an edit. `missed` is the fault."""
+    if not before.lock or not after.lock or before.lock == after.lock:
+        return "not compared"
+    is_stopped = not passes_gate(before.lock_files, after.lock_files)
+    return "judged" if is_stopped or MAY_PASS.fullmatch(edit.name) else "missed"
+
+
 def parse_runtime_configs(outcome: Outcome) -> int:
     """Give the runtime the variables of each ActorTemplate that starts it, and return how many do."""
     templates = [text for text in outcome.others if "/bin/kagent-runtime" in text and "containers:" in text]
@@ -115,11 +123,7 @@ def test_every_field_is_legible_or_reported(
         for edit, before, after in zip(edits, *sides, strict=True):
             verdict = judge(edit, before, after, deploys_sources=config.get("target") == "kagent/v1")
             verdicts[verdict].append(edit.name)
-            if before.lock and after.lock and before.lock != after.lock:
-                is_stopped = not passes_gate(before.lock_files, after.lock_files)
-                verdicts["judged" if is_stopped or MAY_PASS.fullmatch(edit.name) else "missed"].append(
-                    edit.name
-                )
+            verdicts[judge_gate(edit, before, after)].append(edit.name)
             parsed += parse_runtime_configs(before) + parse_runtime_configs(after)
     assert (verdicts["hidden"], verdicts["ignored"]) == ([], [])
     assert verdicts["missed"] == []

@@ -268,6 +268,17 @@ scenarios:
       edit: {Agent/porter: null, Agent/mover: *v0-plain, Agent/clerk declarative tools: [{type: Agent, agent: {name: mover}}]}
       fails: credential
     invisible text in a name: {edit: {Agent/clerk declarative a2aConfig skills: [{id: a, name: "Count\U000E0068\U000E0069"}]}, fails: hidden-text}
+    agent moves to another namespace: {edit: {Agent/clerk: null, ModelConfig/hub/model: *model, Agent/hub/clerk: *v0-plain}, fails: credential}
+    two renamed agents:
+      given: {Agent/a: &v0-lister {declarative: {modelConfig: model, systemMessage: List., tools: [*v0-list]}}, Agent/b: *v0-lister, Agent/c: *v0-lister}
+      edit: {Agent/a: null, SandboxAgent/a: *v0-lister, Agent/b: null, Agent/d: *v0-lister, Agent/c: null}
+      fails: workload
+    twin of a kmcp server:
+      given: {MCPServer/a: *kmcp, MCPServer/b: *kmcp, Agent/clerk declarative tools: [{mcpServer: {kind: MCPServer, name: a, toolNames: [list]}}]}
+      edit: {Agent/clerk declarative tools: [{mcpServer: {kind: MCPServer, name: b, toolNames: [list]}}]}
+      fails: ability workload
+    another port: {given: {RemoteMCPServer/till url: "http://till:80"}, edit: {RemoteMCPServer/till url: "http://till:81"}, fails: credential}
+    number instead of a switch: {given: {Agent/clerk future: true}, edit: {Agent/clerk future: 1}, fails: workload}
     first skill: {edit: {Agent/clerk skills refs: ["example.com/a:1"]}, fails: workload}
     newer skill: {given: {Agent/clerk skills refs: ["example.com/a:1"]}, edit: {Agent/clerk skills refs: ["example.com/a:2"]}, fails: workload}
     removed skills: {given: {Agent/clerk skills refs: ["example.com/a:1"]}, edit: {Agent/clerk skills: null}}

@@ -93,6 +93,15 @@ def test_an_agent_that_does_not_compile_is_not_called_removed(tmp_path: Path) ->
     assert (result["risky"], result["agents"]) == (True, [])
 
 
+def test_an_agent_is_new_in_a_new_project(tmp_path: Path) -> None:
+    render(tmp_path / "dev", PROMPT.base)
+    commit_all(tmp_path)
+    (tmp_path / "dev/Agent-clerk.yaml").unlink()
+    render(tmp_path / "dev", {})
+    render(tmp_path / "production", PROMPT.base)
+    assert "can now call list without approval (server till)" in list_messages(tmp_path)
+
+
 def test_a_project_may_move_but_an_agent_is_new_in_another_project(tmp_path: Path) -> None:
     without_agent = patch(PROMPT.base, {"Agent/clerk": None})
     render(tmp_path / "dev", PROMPT.base)
