@@ -317,7 +317,7 @@ def risk_repo(hooks: Hooks, tmp_path: Path) -> Path:
 @pytest.mark.parametrize(("base", "head", "status"), [("main", "risky", 1), ("risky", "main", 0)])
 def test_risk_hook_reviews_a_range(hooks: Hooks, risk_repo: Path, base: str, head: str, status: int) -> None:
     result = hooks.call(risk_repo, find_program("pre-commit"), "run", "--from-ref", base, "--to-ref", head)
-    assert (result.returncode, "ops/medic" in result.stdout) == (status, bool(status))
+    assert (result.returncode, "shop/medic" in result.stdout) == (status, bool(status))
 
 
 @pytest.mark.long
@@ -340,7 +340,7 @@ def test_risk_hook_reviews_pushes(hooks: Hooks, risk_repo: Path, tmp_path: Path)
     assert "ops/analyst" in hooks.call(risk_repo, *push).stdout  # A first push is reviewed whole.
     hooks.call(risk_repo, *push, "--no-verify")
     assert "Passed" in hooks.call(risk_repo, "git", "merge", "--no-edit", "risky").stdout
-    assert "ops/medic" in hooks.call(risk_repo, *push).stdout
+    assert "shop/medic" in hooks.call(risk_repo, *push).stdout
     git(risk_repo, "push", "--quiet", "--no-verify", "origin", "risky")
     assert "Passed" in hooks.call(risk_repo, *push).stdout
 

@@ -210,6 +210,10 @@ scenarios:
     unknown field: {edit: {Agent/clerk privileged: true}, fails: workload}
     renamed agent loses an unknown field: {given: {Agent/clerk confined: true}, edit: {Agent/clerk: null, Agent/seller: *agent}, fails: workload}
     new host beside a sub-agent: {given: {AgentTemplate/clerk tools: [*reader]}, edit: {EgressPolicy/net destinations: [*publish]}, fails: credential}
+    token and secret for a shared server:
+      given: {RemoteMCPServer/hub/till: {<<: *server, headersFrom: null, allowedNamespaces: {from: All}}, AgentTemplate/clerk tools: [{mcp: {server: {<<: *till, namespace: hub}, tools: [list]}}]}
+      edit: {RemoteMCPServer/hub/till: {actorJwt: {audiences: [till]}, headersFrom: [{name: X-Key, valueFrom: {type: Secret, name: till, key: key}}]}}
+      fails: credential
     conversation capture: {edit: {Harness/runtime env: [{name: OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT, value: "true"}]}, fails: workload}
     approval in another namespace:
       given:
@@ -234,6 +238,7 @@ scenarios:
       fails: ability credential workload
     agents outside git differ: {given: {Agent/clerk declarative tools: [*v0-porter]}, edit: {Agent/clerk declarative tools: [{type: Agent, agent: {name: k8s-agent}}]}, fails: unreviewed}
     removed delegation to another namespace: {given: {Agent/clerk declarative tools: [{type: Agent, agent: {name: a, namespace: hub, kind: SandboxAgent}}]}, edit: {Agent/clerk declarative tools: null}}
+    namespace of a sub-agent is spelled out: {given: {Agent/clerk declarative tools: [*v0-porter]}, edit: {Agent/clerk declarative: {systemMessage: Hi., tools: [{type: Agent, agent: {name: porter, namespace: shop}}]}}}
     header for a sub-agent: {given: {Agent/clerk declarative tools: [*v0-porter]}, edit: {Agent/clerk declarative tools: [{<<: *v0-porter, headersFrom: *login}]}, fails: credential}
     sandbox agent: {given: {SandboxAgent/porter: *v0-plain}, edit: {SandboxAgent/porter declarative tools: [*v0-list]}, fails: ability credential}
     same server in another namespace:
@@ -244,6 +249,9 @@ scenarios:
       given: {Agent/clerk declarative tools: [*v0-refund, {<<: *v0-list, headersFrom: *login}]}
       edit: {Agent/clerk declarative tools: [*v0-list, {<<: *v0-refund, headersFrom: *login}]}
       fails: ability
+    header on a second binding:
+      edit: {Agent/clerk declarative tools: [*v0-list, {mcpServer: {<<: *till, toolNames: [refund], requireApproval: [refund]}, headersFrom: *login}]}
+      fails: credential
     binding of an unknown type: {edit: {Agent/clerk declarative tools: [*v0-list, {type: Builtin, builtin: {name: shell}}]}, fails: workload}
     approval that kagent refuses:
       given: {Agent/clerk declarative tools: [{type: McpServer, mcpServer: *till}]}
