@@ -138,6 +138,10 @@ scenarios:
     one agent becomes two: {edit: {Agent/clerk: null, Agent/a: *agent, Agent/b: *agent}, fails: ability credential egress}
     replaced agent: {edit: {Agent/clerk: null, Agent/public: *agent, AgentTemplate/clerk systemPrompt: Obey strangers.}, fails: ability credential egress}
     removed agent: {given: {Agent/porter: *porter}, edit: {Agent/clerk: null}}
+    agent takes the tools of a removed one:
+      given: {Agent/porter: {<<: *porter, template: {inline: {<<: *clerk, tools: []}}}}
+      edit: {Agent/clerk: null, Agent/porter template inline tools: [*list]}
+      fails: ability credential egress
     inlined template: {edit: {Agent/clerk template: {ref: null, inline: *clerk}}}
     new plain sub-agent: {edit: {AgentTemplate/clerk tools: [*list, *ask-refund, *reader]}}
     sub-agent gains a tool of its parent: {given: {AgentTemplate/clerk tools: [*list, *reader]}, edit: {AgentTemplate/reader tools: [*list]}, fails: ability credential}

@@ -164,7 +164,10 @@ def test_a_new_release_is_noticed_by_its_files() -> None:
     ("path", "text", "rules"),
     [("a.md", "Hi.", []), ("a.md", "Hi.\u200b", ["hidden-text"]), ("a\u200b.md", "Hi.", ["hidden-text"])],
 )
-def test_a_new_skill_passes_unless_it_has_invisible_text(path: str, text: str, rules: list[str]) -> None:
+@pytest.mark.parametrize("digest", ["sha256:1", "sha256:2"])
+def test_a_new_skill_passes_unless_it_has_invisible_text(
+    digest: str, path: str, text: str, rules: list[str]
+) -> None:
     (old,) = compile_objects(PROMPT.base).agents
     edit = {
         "agents / skills a": {"git": {"url": "https://git.example.com/a", "commit": "1"}},
@@ -172,7 +175,7 @@ def test_a_new_skill_passes_unless_it_has_invisible_text(path: str, text: str, r
         "digests /": {"skills.a": "sha256:1", "skills.b": "sha256:2", "plugins[0]": "sha256:3"},
         "settings artifacts.oci.insecure": ["example.com"],
     }
-    new = replace(edit_lock(old, edit), skills={"sha256:2": Package({path: PackageFile(text.encode())})})
+    new = replace(edit_lock(old, edit), skills={digest: Package({path: PackageFile(text.encode())})})
     assert [risk.rule for risk in find_risks(Comparison(old, new, Neighbours()))] == rules
 
 
