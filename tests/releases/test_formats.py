@@ -14,11 +14,14 @@ from kagent_render.common.errors import InvalidRevisionError
 from kagent_render.compiler.lock.model import FORMAT
 from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.compiler.targets.base import ActorTemplate
+from kagent_render.manifests.paths import BRANCH_CONFIG
 from tests.git_repositories import commit_all, git
 from tests.releases.formats import next_format
 from tests.render.team import edit
 from tests.running import EXAMPLE, run, tree
 from tests.support import REPOSITORY
+
+AGENT = "agent-team/python-runtime/incident-reviewer"
 
 pytestmark = pytest.mark.usefixtures("fresh_cache")
 
@@ -51,20 +54,85 @@ def test_older_renderer_stops_with_one_error(project: Path, command: str) -> Non
     _assert_refused(project, command)
 
 
-def test_older_renderer_keeps_a_newer_output_branch(project: Path) -> None:
+def _add_setting(project: Path, line: str, file: str = "kagent-render.yaml") -> None:
+    edit(project / file, "spec:\n", f"spec:\n  {line}\n")
+
+
+def _move_output_to_branch(project: Path) -> None:
     git(project, "config", "user.name", "Ann")
     git(project, "config", "user.email", "ann@example.com")
-    with next_format():
-        done = run("commit", "--branch", "output", "--offline", cwd=project)
+    _add_setting(project, "outputBranch: output")
+    shutil.rmtree(project / "rendered")
+    commit_all(project)
+    done = run("commit", "--offline", cwd=project)
     assert done.status == 0, done.err
-    _assert_refused(project, "commit --branch output")
+
+
+def test_older_renderer_keeps_a_newer_output_branch(project: Path) -> None:
+    with next_format():
+        _move_output_to_branch(project)
+    git(project, "checkout", "output")
+    _add_setting(project, "newSetting: true", BRANCH_CONFIG)
+    commit_all(project)
+    git(project, "checkout", "-")
+    _assert_refused(project, "commit")
+
+    _add_setting(project, "newSetting: true")
+    commit_all(project)
+    for command in ("commit", "check", "render --staged", "diff"):
+        _assert_refused(project, command)
+
+
+def test_older_renderer_does_not_move_newer_output_on_a_branch(project: Path) -> None:
+    with next_format():
+        _move_output_to_branch(project)
+    tip = git(project, "rev-parse", "output")
+    _add_setting(project, "output: elsewhere")
+    commit_all(project)
+    done = run("commit", "--offline", cwd=project)
+    assert done.status != 0
+    assert "upgrade kagent-render" in done.err
+    assert git(project, "rev-parse", "output") == tip
 
 
 def test_new_setting_does_not_hide_the_newer_format(project: Path) -> None:
     _upgrade(project)
-    with (project / "kagent-render.yaml").open("a") as file:
-        file.write("newSetting: true\n")
+    _add_setting(project, "newSetting: true")
     _assert_refused(project, "check")
+
+    (project / "rendered").rename(project / "elsewhere")
+    _add_setting(project, "output: elsewhere")
+    for command in ("check", "diff"):
+        _assert_refused(project, command)
+
+
+def _review_upgrade(project: Path) -> dict[str, str]:
+    """Return how each file changes that the next release's review shows."""
+    with next_format():
+        risks = run("diff", "--offline", "-o", "json", cwd=project).json["risks"]
+    return {shown["path"]: shown["change"] for risk in risks for shown in risk["patches"]}
+
+
+def test_review_of_an_upgrade_shows_added_removed_and_shared_files(project: Path) -> None:
+    templates = project / "rendered" / AGENT / "actortemplates"
+    (templates / "_top.yaml").rename(templates / "earlier.yaml")
+    edit(project / "rendered/kustomization.yaml", "resources:", "namePrefix: earlier-\nresources:")
+    commit_all(project)
+    _upgrade(project)
+    shown = _review_upgrade(project)
+    assert {path: change for path, change in shown.items() if not path.endswith(".lock.yaml")} == {
+        f"{AGENT}/actortemplates/_top.yaml": "added",
+        f"{AGENT}/actortemplates/earlier.yaml": "removed",
+        "kustomization.yaml": "changed",
+    }
+
+
+def test_review_of_an_upgrade_compares_with_the_output_branch(project: Path) -> None:
+    _move_output_to_branch(project)
+    assert _review_upgrade(project)[f"{AGENT}/revision.lock.yaml"] == "changed"
+    with next_format():
+        assert run("commit", "--offline", cwd=project).status == 0
+    assert _review_upgrade(project) == {}
 
 
 def test_newer_harness_lock_is_kept_even_in_a_merge_conflict(project: Path) -> None:
@@ -85,9 +153,9 @@ def test_template_is_checked_by_the_rules_of_its_format(project: Path) -> None:
     def build_without_volumes(actor: ActorTemplate) -> dict[str, Any]:
         return ateapi_v1.build_spec(actor) | {"volumes": []}
 
-    agent, earlier = "agent-team/python-runtime/incident-reviewer", tree(project / "rendered")
+    earlier = tree(project / "rendered")
     _upgrade(project)
     with next_format(), patch.dict(ateapi_v1.SPEC_BUILDERS, {FORMAT + 1: build_without_volumes}):
-        load_revision(earlier.get, agent)
+        load_revision(earlier.get, AGENT)
         with pytest.raises(InvalidRevisionError, match="volumes"):
-            load_revision(tree(project / "rendered").get, agent)
+            load_revision(tree(project / "rendered").get, AGENT)

@@ -80,7 +80,7 @@ def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None
     for side in (base, head):
         for project in open_projects_at(side.options, [path], side.files.reader):
             versions.append((side, project))
-    configs = [project.config for _, project in versions if project.config]
+    configs = [project.output_settings for _, project in versions if project.output_settings]
     outputs = {output_path(path, config.output) for config in configs}
 
     # A project may keep its rendered output on a separate branch. If neither side has the output, we review
@@ -114,6 +114,7 @@ def _open_output_branch(base: Side, versions: Sequence[tuple[Side, OpenedProject
     own, with any pins and skills on it, or use the setting to excuse output that they have deleted.
     """
     for side, project in versions:
-        if side is base and project.config and project.config.output_branch:
-            return open_output_branch(project, project.config.output_branch, side.options)
+        settings = project.output_settings
+        if side is base and settings and settings.output_branch:
+            return open_output_branch(project, settings.output_branch, side.options)
     return MemoryFiles({})

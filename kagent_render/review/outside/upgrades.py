@@ -1,0 +1,49 @@
+"""Show what another release of the renderer changes in a project's output.
+
+A lock has only the digests of an ActorTemplate, and nothing about the kustomizations around it. Within one
+format, those files follow from the lock's lines. Across formats they do not, so a reviewer must read them. We
+cannot tell the renderer's changes from those of an edit beside them, and therefore show every changed file.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from kagent_render.common.fs import ReadError
+from kagent_render.manifests.config import config_path
+from kagent_render.pipeline.formats import has_other_format, locate_output
+from kagent_render.pipeline.projects import OpenedProject
+from kagent_render.review.locks.risks import Rule
+from kagent_render.review.model import Finding
+from kagent_render.review.outside.repository import RepositoryChange
+from kagent_render.review.textdiff import compare_file
+
+
+def list_upgrades(change: RepositoryChange) -> Iterator[Finding]:
+    """Yield a finding for each project whose output, in the base or on its branch, has another format."""
+    for old_path, base in change.base.projects.items():
+        path = change.moved_projects.get(old_path, old_path)
+        head = change.head.projects.get(path)
+        if head is None or head.compilation is None or not has_other_format(base.opened):
+            continue
+        old, new = _read_output(base.opened), head.compilation.plan.files
+        changed = [file for file in sorted(old.keys() | new.keys()) if old.get(file) != new.get(file)]
+        yield Finding(
+            Rule.UNREVIEWED,
+            "another release of the renderer wrote the earlier output, and these files change",
+            config_path(path),
+            1,
+            identity=[(file, new.get(file)) for file in changed],
+            patches=tuple(compare_file(file, old.get(file), new.get(file)) for file in changed),
+        )
+
+
+def _read_output(project: OpenedProject) -> dict[str, bytes]:
+    """Return every file of the output by its path there, including those that this release does not know."""
+    directory, files = locate_output(project), {}
+    for path in project.output_files.files(directory, hidden=True).paths:
+        # If the old version cannot be read, all of the new one is shown.
+        with suppress(ReadError):
+            files[path.removeprefix(f"{directory}/")] = project.output_files.read(path)
+    return files
