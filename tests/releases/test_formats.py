@@ -117,14 +117,25 @@ def test_review_of_an_upgrade_shows_added_removed_and_shared_files(project: Path
     templates = project / "rendered" / AGENT / "actortemplates"
     (templates / "_top.yaml").rename(templates / "earlier.yaml")
     edit(project / "rendered/kustomization.yaml", "resources:", "namePrefix: earlier-\nresources:")
+    (project / "rendered/.gitattributes").write_text("* -text\n")
     commit_all(project)
     _upgrade(project)
-    shown = _review_upgrade(project)
-    assert {path: change for path, change in shown.items() if not path.endswith(".lock.yaml")} == {
+    assert _review_upgrade(project) == {
         f"{AGENT}/actortemplates/_top.yaml": "added",
         f"{AGENT}/actortemplates/earlier.yaml": "removed",
         "kustomization.yaml": "changed",
+        ".gitattributes": "changed",
     }
+
+
+def test_review_of_an_upgrade_follows_a_moved_project_and_goes_on_after_a_deleted_one(tmp_path: Path) -> None:
+    shutil.copytree(REPOSITORY / "examples/plugins", tmp_path / "deleted")
+    shutil.copytree(EXAMPLE, tmp_path / "old")
+    edit(tmp_path / "old/rendered/kustomization.yaml", "resources:", "namePrefix: earlier-\nresources:")
+    commit_all(tmp_path)
+    shutil.rmtree(tmp_path / "deleted")
+    (tmp_path / "old").rename(tmp_path / "new")
+    assert _review_upgrade(tmp_path) == {"kustomization.yaml": "changed"}
 
 
 def test_review_of_an_upgrade_compares_with_the_output_branch(project: Path) -> None:
@@ -132,6 +143,8 @@ def test_review_of_an_upgrade_compares_with_the_output_branch(project: Path) -> 
     assert _review_upgrade(project)[f"{AGENT}/revision.lock.yaml"] == "changed"
     with next_format():
         assert run("commit", "--offline", cwd=project).status == 0
+    # Once the branch has the new format, the locks explain every change of a file again.
+    _add_setting(project, "tools: {url: 'http://other.example.com:8084'}")
     assert _review_upgrade(project) == {}
 
 

@@ -11,7 +11,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from kagent_render.common.fs import ReadError
-from kagent_render.manifests.config import config_path
+from kagent_render.manifests.config import output_path
+from kagent_render.manifests.paths import HARNESS_LOCK, LOCK
 from kagent_render.pipeline.formats import has_other_format, locate_output
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.review.locks.risks import Rule
@@ -21,22 +22,22 @@ from kagent_render.review.textdiff import compare_file
 
 
 def list_upgrades(change: RepositoryChange) -> Iterator[Finding]:
-    """Yield a finding for each project whose output, in the base or on its branch, has another format."""
+    """Yield a finding for each changed file, if the output in the base or on its branch has another format."""
     for old_path, base in change.base.projects.items():
         path = change.moved_projects.get(old_path, old_path)
         head = change.head.projects.get(path)
         if head is None or head.compilation is None or not has_other_format(base.opened):
             continue
         old, new = _read_output(base.opened), head.compilation.plan.files
-        changed = [file for file in sorted(old.keys() | new.keys()) if old.get(file) != new.get(file)]
-        yield Finding(
-            Rule.UNREVIEWED,
-            "another release of the renderer wrote the earlier output, and these files change",
-            config_path(path),
-            1,
-            identity=[(file, new.get(file)) for file in changed],
-            patches=tuple(compare_file(file, old.get(file), new.get(file)) for file in changed),
-        )
+        directory = output_path(path, head.compilation.config.output)
+        for file in sorted(old.keys() | new.keys()):
+            # If the base was read from its committed locks, the review has compared those line by line.
+            is_compared = bool(base.committed) and file.endswith((f"/{LOCK}", f"/{HARNESS_LOCK}"))
+            if is_compared or old.get(file) == new.get(file):
+                continue
+            message = "another release of the renderer wrote the earlier output, and this file differs"
+            patch = compare_file(file, old.get(file), new.get(file))
+            yield Finding(Rule.UNREVIEWED, message, f"{directory}/{file}", 1, new.get(file), patches=(patch,))
 
 
 def _read_output(project: OpenedProject) -> dict[str, bytes]:
