@@ -22,7 +22,7 @@ from kagent_render.review.textdiff import compare_file
 
 
 def list_upgrades(change: RepositoryChange) -> Iterator[Finding]:
-    """Yield a finding for each changed file, if the output in the base or on its branch has another format."""
+    """Yield a finding for each changed file, if the base or its output branch has another format."""
     for old_path, base in change.base.projects.items():
         path = change.moved_projects.get(old_path, old_path)
         head = change.head.projects.get(path)
