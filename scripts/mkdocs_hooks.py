@@ -6,6 +6,7 @@ from pathlib import Path
 
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
+from mkdocs.structure.pages import Page
 
 _LABELLED_FENCE = re.compile(r"^( *```)([a-z-]+) +(\S+)(?: shown)?$", re.MULTILINE)
 _CONSOLE_BLOCK = re.compile(r'<div class="language-console .*?</div>', re.DOTALL)
@@ -23,8 +24,11 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
     return files
 
 
-def on_page_markdown(markdown: str, **_: object) -> str:
+def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
     """Adapt a page, which is written to be read in the repository, to the site."""
+    # A search for "delete agent" should find the guide before the Python method `delete_checkpoint`.
+    if page.file.src_uri.startswith(("reference/", "design/")):
+        page.meta["search"] = {"boost": 0.6}
     return _convert_fences(_SECURITY_LINK.sub(r"](\1security.md", markdown))
 
 

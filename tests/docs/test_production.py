@@ -20,7 +20,7 @@ pytestmark = pytest.mark.server
 _PAGE = read_page("docs/guides/production.md")
 _INGRESS = read_table(sections(_PAGE, 3)["Ingress: connections to the server"])
 _EGRESS = read_table(sections(_PAGE, 3)["Egress: connections from the server"])
-_SIZING = sections(_PAGE, 2)["Sizing: CPU and memory requests and limits"]
+_SIZING = sections(_PAGE, 2)["Sizing: CPU and memory resources and limits"]
 _EXAMPLE = REPOSITORY / "examples/cluster"
 
 
