@@ -16,6 +16,9 @@ _TABLE = re.compile(r"<table>.*?</table>", re.DOTALL)
 _SENTENCE_LENGTH = 60
 """A table's cell with more characters than this is taken for prose."""
 
+_SEARCH_BOOSTS = {"guides/troubleshooting.md": 1.5, "reference/": 0.6, "design/": 0.6}
+"""Weights by path. A search for "delete agent" must find the guide before the method `delete_checkpoint`."""
+
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
     """Add the repository's SECURITY.md to the site, with its links made relative to `docs`."""
@@ -26,9 +29,9 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
 
 def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
     """Adapt a page, which is written to be read in the repository, to the site."""
-    # A search for "delete agent" should find the guide before the Python method `delete_checkpoint`.
-    if page.file.src_uri.startswith(("reference/", "design/")):
-        page.meta["search"] = {"boost": 0.6}
+    for prefix, boost in _SEARCH_BOOSTS.items():
+        if page.file.src_uri.startswith(prefix):
+            page.meta["search"] = {"boost": boost}
     return _convert_fences(_SECURITY_LINK.sub(r"](\1security.md", markdown))
 
 

@@ -43,11 +43,12 @@ def describe_peer(peer: Mapping[str, Any]) -> str:
 def list_allowed(objects: Sequence[Any], direction: str) -> set[tuple[str, str]]:
     """Return each port and peer that the NetworkPolicies allow for `ingress` or `egress`."""
     allowed = set()
+    peers_field = "from" if direction == "ingress" else "to"
     policies = [manifest["spec"] for manifest in objects if manifest["kind"] == "NetworkPolicy"]
     for policy in policies:
         for rule in policy.get(direction, ()):
             ports = [str(entry["port"]) for entry in rule.get("ports", ())] or ["All"]
-            for peer in rule.get("from" if direction == "ingress" else "to", [{}]):
+            for peer in rule.get(peers_field, [{}]):
                 allowed |= {(port, describe_peer(peer)) for port in ports}
     return allowed
 
