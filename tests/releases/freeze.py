@@ -3,7 +3,7 @@
     projects/      sources, with their rendered output
     installation/  a database and its sandboxes, with a finished task, a checkpoint and a waiting approval
     api.binpb      the protobuf descriptors of the server's API
-    names.txt      the names in the actor protocol and in the database, and the digests of the migrations
+    names.txt      the actor protocol, the runtime's settings, the CRDs, stored keys and migrations' digests
 
 `make freeze` runs this module. Nothing else may write those files.
 """
