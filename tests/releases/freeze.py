@@ -48,7 +48,7 @@ def _freeze_projects(target: Path) -> None:
         render_copy(name, target / name)
 
 
-def _freeze_installation(installation: Installation, target: Path) -> None:
+def freeze_installation(installation: Installation, target: Path) -> None:
     # A waiting approval would normally keep its sandbox running for minutes.
     limits = IdleLimits(idle_timeout=1, approval_seconds=0)
     with (
@@ -76,7 +76,7 @@ def main() -> None:
         release = Path(temporary, "release")
         _freeze_projects(release / "projects")
         with Installation(Path(temporary), release / "projects/incident") as installation:
-            _freeze_installation(installation, release / "installation")
+            freeze_installation(installation, release / "installation")
         (release / "api.binpb").write_bytes(build_descriptors().SerializeToString())
         (release / "names.txt").write_text("\n".join(sorted(list_names())) + "\n")
         shutil.rmtree(DIRECTORY / __version__, ignore_errors=True)

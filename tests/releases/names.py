@@ -6,7 +6,10 @@ import dataclasses
 import hashlib
 import json
 import re
+import sqlite3
 from collections.abc import AsyncIterator, Iterable, Iterator
+from contextlib import closing
+from pathlib import Path
 from typing import Any, get_args, get_type_hints
 
 import grpc
@@ -30,7 +33,8 @@ from kagent_apply.store import backups, postgresql, schema
 from kagent_apply.store.tasks import Stop
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_runtime import protocol
-from kagent_runtime.config import AgentConfig
+from kagent_runtime.config import AgentConfig, parse_config
+from kagent_runtime.engine import history_path
 from kagent_runtime.protocol import approvals, attachments, usage
 from tests.apply.store import builders
 from tests.support import REPOSITORY
@@ -56,6 +60,8 @@ def _list_protocol() -> Iterator[str]:
         values = get_args(get_type_hints(protocol.Activity)[field])
         yield from (f"protocol activity {field} {value}" for value in values)
     yield from _list_fields(f"sub-agent {tools._PREFIX} {tools._TOOL}", tools._INPUT_SCHEMA)
+    # An update gives a sandbox a new runtime, but keeps its files.
+    yield from (f"file {history_path(Path(), agent).as_posix()}" for agent in ("", "clerk"))
     # A released ActorTemplate sets these variables, or counts on their defaults.
     for path in REPOSITORY.glob("kagent_runtime/**/*.py"):
         source = path.read_text()
@@ -108,6 +114,8 @@ def _list_schemas() -> Iterator[str]:
     # The frozen projects use only some of the settings that the renderer can write.
     for model in AgentConfig.model_json_schema()["$defs"].values():
         yield from _list_fields(f"setting {model['title']}", model)
+    start, rest = '{"name": "clerk",', '"model": {"type": "openai", "model": "small"}}'
+    yield f"setting in parts = {parse_config({'KAGENT_CONFIG_JSON': start, 'KAGENT_CONFIG_JSON_2': rest}).name}"
     # An earlier server still writes its status after the CRDs were upgraded.
     for path in REPOSITORY.glob("kustomize/crds/*_*.yaml"):
         spec = yaml.safe_load(path.read_text())["spec"]
@@ -142,7 +150,6 @@ def _list_shared() -> Iterator[str]:
     yield f"migration lock = {postgresql._MIGRATION_LOCK}"
     # If this query changed, the other release would take the database for a restored backup.
     yield f"fingerprint = {' '.join(backups._POSTGRESQL_FINGERPRINT.text.split())}"
-    yield f"first message = {instance.FIRST_MESSAGE_PREFIX}"
     yield from _flatten("no snapshot", schema.record_value(instance.NO_SNAPSHOT))
     yield from (f"server setting {name}" for name in Settings.model_fields)
 
@@ -190,6 +197,23 @@ def _list_stored() -> Iterator[str]:
     row = schema.mutable_values(dataclasses.replace(builders.instance(), members=(member,), status=status))
     yield from _flatten("stored", {"members": row["members"], "failure": row["failure"]})
     yield from _flatten("stored credential", schema.record_value(instance.Credential("KEY", "login", "key")))
+
+
+def list_written(installation: Path) -> Iterator[str]:
+    """Yield the files, the filled columns and the JSON keys of a saved installation, without their values."""
+    for path in installation.glob("sandboxes/**/*"):
+        if path.is_file():
+            yield re.sub("[-0-9a-f]{36,}", "*", path.relative_to(installation).as_posix())
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.executescript((installation / "database.sql").read_text())
+        (fingerprint,) = database.execute("SELECT fingerprint FROM origin").fetchone()
+        yield f"fingerprint {re.sub('[0-9]+', '*', fingerprint)}"
+        columns = "SELECT t.name, c.name, c.type FROM sqlite_master t, pragma_table_info(t.name) c"
+        for table, column, kind in database.execute(columns).fetchall():
+            query = f'SELECT typeof("{column}") FROM {table} WHERE "{column}" IS NOT NULL'
+            if kind == "JSON":
+                query = f'SELECT node.fullkey, node.type FROM {table}, json_tree({table}."{column}") node'
+            yield from (f"{table}.{column} {shape}" for shape in database.execute(query))
 
 
 def _flatten(label: str, value: Any) -> Iterator[str]:

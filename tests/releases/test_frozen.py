@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import shutil
 from pathlib import Path
 
@@ -18,9 +19,10 @@ from kagent_runtime.protocol.approvals import Decision, pending_calls
 from tests.api_server import ApiServer
 from tests.cluster.definitions import shipped_crds
 from tests.git_repositories import git
+from tests.releases.freeze import freeze_installation
 from tests.releases.frozen import DIRECTORY, PROJECTS, RELEASES
 from tests.releases.installation import NAMESPACE, Installation, create_instance
-from tests.releases.names import build_descriptors, list_api, list_names
+from tests.releases.names import build_descriptors, list_api, list_names, list_written
 from tests.running import run, tree
 
 
@@ -120,3 +122,16 @@ def test_released_conversation_continues(release: str, tmp_path: Path) -> None:
             (checkpoint,) = client.list_checkpoints(NAMESPACE).checkpoints
             client.send(NAMESPACE, client.fork(NAMESPACE, checkpoint.id).id, "say third 0")
             assert installation.engine.memories == [["first", "second"], ["first", "third"]]
+
+            # The retry of a first message may reach the other release, which must find the same instance.
+            task = client.send(NAMESPACE, "incident-reviewer", "say fourth 0", message_id="fourth")
+            digest = hashlib.sha256(b"incident-reviewer/fourth").hexdigest()
+            assert create_instance(client, f"a2a-{digest}") == task.context_id
+
+
+@pytest.mark.slow
+def test_what_the_last_release_reads_is_still_written(tmp_path: Path) -> None:
+    release = DIRECTORY / RELEASES[-1]
+    with Installation(tmp_path, release / "projects/incident") as installation:
+        freeze_installation(installation, tmp_path / "today")
+    assert set(list_written(release / "installation")) - set(list_written(tmp_path / "today")) == set()

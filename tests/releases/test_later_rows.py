@@ -137,7 +137,7 @@ def test_unknown_keys_are_kept(installation: Installation) -> None:
         _execute(installation, f"UPDATE {change}")
     with installation.serve():
         refusals = _call_everything(installation, "another")
-    # The first of these has its own request ID in use by then, and the other's task has ended.
+    # By then, CreateAgentInstance has used the fork's request ID, and the task to cancel has ended.
     assert {name for name in refusals if "Push" not in name} == {"ForkAgentInstance", "CancelTask"}
     kept = "json_extract(members, '$[0].progress', '$[0].zone', '$[0].source.size')"
     assert _execute(installation, f"SELECT {kept} FROM instance WHERE request_id = 'frozen'") == [
