@@ -78,7 +78,7 @@ async def _list_calls() -> list[str]:
     lines = []
     replies = {"CountEvents": b"3 permit", "ListMissing": b"sha256:a\nsha256:b"}
 
-    class Recorder(grpc.GenericRpcHandler):
+    class Recorder(grpc.GenericRpcHandler):  # type: ignore[misc]
         def service(self, details: Any) -> Any:
             for name, value in details.invocation_metadata:
                 if name != "user-agent":
@@ -115,7 +115,8 @@ def _list_schemas() -> Iterator[str]:
     for model in AgentConfig.model_json_schema()["$defs"].values():
         yield from _list_fields(f"setting {model['title']}", model)
     start, rest = '{"name": "clerk",', '"model": {"type": "openai", "model": "small"}}'
-    yield f"setting in parts = {parse_config({'KAGENT_CONFIG_JSON': start, 'KAGENT_CONFIG_JSON_2': rest}).name}"
+    joined = parse_config({"KAGENT_CONFIG_JSON": start, "KAGENT_CONFIG_JSON_2": rest})
+    yield f"setting in parts = {joined.name}"
     # An earlier server still writes its status after the CRDs were upgraded.
     for path in REPOSITORY.glob("kustomize/crds/*_*.yaml"):
         spec = yaml.safe_load(path.read_text())["spec"]

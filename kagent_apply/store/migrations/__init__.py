@@ -28,7 +28,6 @@ from sqlalchemy import (
     PrimaryKeyConstraint,
     Table,
     UniqueConstraint,
-    inspect,
 )
 from sqlalchemy.types import NullType
 
@@ -101,13 +100,13 @@ def _split_version(version: str) -> list[int]:
 
 def compare_schema(connection: Connection, expected: MetaData = METADATA) -> list[str]:
     """Describe what would break a server that expects these tables. Other tables and plain indexes do not."""
-    inspector, problems = inspect(connection), []
+    found, problems = MetaData(), []
+    found.reflect(connection, only=lambda name, _: name in expected.tables, resolve_fks=False)
     for table in expected.tables.values():
-        if not inspector.has_table(table.name):
+        if table.name not in found.tables:
             problems.append(f"the table `{table.name}` is missing")
             continue
-        found = Table(table.name, MetaData(), autoload_with=inspector, resolve_fks=False)
-        for problem in _compare_table(table, found, connection.dialect):
+        for problem in _compare_table(table, found.tables[table.name], connection.dialect):
             problems.append(f"the table `{table.name}` {problem}")
     return problems
 
