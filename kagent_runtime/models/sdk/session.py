@@ -1,6 +1,6 @@
 """Use a Claude Code or Codex process to send requests to a model.
 
-The agent loop in `kagent_runtime.agent` sends one request at a time, and runs the tools itself. A CLI,
+The agent loop in `kagent_runtime.agent.loop` sends one request at a time, and runs the tools itself. A CLI,
 however, expects to run a whole turn. `CliSession` bridges the two by wrapping the CLI in a generator, the
 `Exchange`, which yields each response of the model and keeps the CLI waiting while the tools run.
 
@@ -23,8 +23,8 @@ from typing import ClassVar, Final, cast
 from pydantic_ai.messages import ModelResponse, ToolReturnPart
 
 from kagent_runtime.engine import TurnError
-from kagent_runtime.history import part_files, read_arguments
-from kagent_runtime.requests import CompletionRequest, ModelCaller, PromptContext
+from kagent_runtime.models.history import part_files, read_arguments
+from kagent_runtime.models.requests import CompletionRequest, ModelCaller, PromptContext
 
 Exchange = AsyncGenerator[ModelResponse, Sequence[ToolReturnPart]]
 """Yields each response of a model, and receives the results of its tool calls."""

@@ -18,8 +18,8 @@ from pydantic_ai.messages import ModelResponse, TextPart, ToolReturnPart, UserPr
 from pydantic_ai.usage import RequestUsage
 
 from kagent_runtime.engine import Turn
-from kagent_runtime.history import part_text
-from kagent_runtime.requests import CompletionRequest
+from kagent_runtime.models.history import part_text
+from kagent_runtime.models.requests import CompletionRequest
 
 _TOKEN: Final = re.compile(
     r"""

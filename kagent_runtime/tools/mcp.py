@@ -41,6 +41,7 @@ from mcp.client.streamable_http import streamable_http_client
 from mcp.types.version import MODERN_PROTOCOL_VERSIONS
 from pydantic import BaseModel, ValidationError
 
+from kagent_runtime.common.transport import CheckedTransport
 from kagent_runtime.config import AgentConfig, ServerConfig, ServerParams
 from kagent_runtime.engine import (
     Turn,
@@ -51,12 +52,11 @@ from kagent_runtime.engine import (
     used_session_file,
     write_durably,
 )
-from kagent_runtime.model_errors import explain_gateway_status, sanitize_error
-from kagent_runtime.pins import Definition, check_arguments, describe_drift, read_pin
 from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY, usage
 from kagent_runtime.protocol.attachments import MAX_FILE_BYTES, classify, label
-from kagent_runtime.tools import TASK_SCHEMA, AgentTool, ToolError, check_task
-from kagent_runtime.transport import CheckedTransport
+from kagent_runtime.providers.model_errors import explain_gateway_status, sanitize_error
+from kagent_runtime.tools.base import TASK_SCHEMA, AgentTool, ToolError, check_task
+from kagent_runtime.tools.pins import Definition, check_arguments, describe_drift, read_pin
 
 MAX_RESPONSE_BYTES: Final = 16 << 20
 """The size limit for one response of an MCP server, after decompression."""

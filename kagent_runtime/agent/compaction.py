@@ -15,13 +15,13 @@ from typing import Final
 
 from pydantic_ai.messages import ModelMessage, ModelResponse
 
+from kagent_runtime.agent.truncation import report_truncation
 from kagent_runtime.config import CompactionConfig, ModelConfig
 from kagent_runtime.engine import TurnError
-from kagent_runtime.history import History, measure, transcript
-from kagent_runtime.model_errors import RATE_LIMITED
-from kagent_runtime.requests import ModelCaller, PromptContext, build_request
-from kagent_runtime.tools import shorten
-from kagent_runtime.truncation import report_truncation
+from kagent_runtime.models.history import History, measure, transcript
+from kagent_runtime.models.requests import ModelCaller, PromptContext, build_request
+from kagent_runtime.providers.model_errors import RATE_LIMITED
+from kagent_runtime.tools.base import shorten
 
 _CHARACTERS_PER_TOKEN: Final = 4
 _OLD_RESULT_LENGTH: Final = 400

@@ -1,7 +1,7 @@
 """Collect an agent's tools, with names and schemas that all model providers, Claude Code and Codex accept.
 
-`agent.py` opens the toolbox each time an agent answers a message. The model sees three kinds of things as
-tools: the agent's sub-agents, one tool that loads its skills, and the tools of its MCP servers.
+`agent/loop.py` opens the toolbox each time an agent answers a message. The model sees three kinds of things
+as tools: the agent's sub-agents, one tool that loads its skills, and the tools of its MCP servers.
 
 Providers limit the length and the characters of a tool's name, and names must be unique. If two MCP servers
 both offer `search`, for example, each tool gets a suffix, as in `search_3fa1c2`, and its description says
@@ -17,8 +17,8 @@ from dataclasses import replace
 
 from kagent_runtime.config import AgentConfig
 from kagent_runtime.engine import TurnState
-from kagent_runtime.schemas import adapt_schema
-from kagent_runtime.tools import MAX_NAME_LENGTH, AgentTool, legal_name, skill_tool
+from kagent_runtime.tools.base import MAX_NAME_LENGTH, AgentTool, legal_name, skill_tool
+from kagent_runtime.tools.schemas import adapt_schema
 
 
 class Toolbox:
@@ -28,7 +28,7 @@ class Toolbox:
         self._engine = config.engine
         self._servers = None
         if any(member.http_tools or member.sse_tools for member in config.members()):
-            from kagent_runtime.mcp import Servers  # slow to import
+            from kagent_runtime.tools.mcp import Servers  # slow to import
 
             self._servers = Servers()
 

@@ -32,7 +32,7 @@ def is_exporting() -> bool:
     from opentelemetry.sdk.trace import TracerProvider
     from opentelemetry.sdk.trace.export import BatchSpanProcessor
 
-    from kagent_runtime.span_exporter import RenewingExporter
+    from kagent_runtime.common.span_exporter import RenewingExporter
 
     os.environ.setdefault("OTEL_SERVICE_NAME", "kagent-runtime")
     provider = TracerProvider(shutdown_on_exit=False)

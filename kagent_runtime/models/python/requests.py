@@ -1,9 +1,9 @@
 """Send the `python` engine's requests to a model, with one retry policy for all providers.
 
-`PydanticAiCaller` is this engine's `ModelCaller` (see `kagent_runtime.requests`). It streams the reply to the
-user, counts tokens, and retries a few times if the provider has an outage. `models.py` turns off the SDKs'
-own retries. Rate limits are handled by the base class, and rejected conversations by
-`kagent_runtime.recovery`.
+`PydanticAiCaller` is this engine's `ModelCaller` (see `kagent_runtime.models.requests`). It streams the reply
+to the user, counts tokens, and retries a few times if the provider has an outage. `models.py` turns off the
+SDKs' own retries. Rate limits are handled by the base class, and rejected conversations by
+`kagent_runtime.agent.recovery`.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from pydantic_ai.models import Model, ModelRequestParameters
 from pydantic_ai.models.instrumented import InstrumentationSettings
 from pydantic_ai.output import OutputObjectDefinition
 
+from kagent_runtime.common.tracing import is_exporting
 from kagent_runtime.engine import Turn, TurnError, root_cause
-from kagent_runtime.model_errors import INVALID_RESPONSE, UNAVAILABLE, ModelError
-from kagent_runtime.python.models import create_model, explain_error
-from kagent_runtime.requests import CompletionRequest, ModelCaller, PromptContext
-from kagent_runtime.tools import escape_name
-from kagent_runtime.tracing import is_exporting
+from kagent_runtime.models.python.models import create_model, explain_error
+from kagent_runtime.models.requests import CompletionRequest, ModelCaller, PromptContext
+from kagent_runtime.providers.model_errors import INVALID_RESPONSE, UNAVAILABLE, ModelError
+from kagent_runtime.tools.base import escape_name
 
 RETRY_DELAYS: Final = (0.5, 1.0, 2.0)
 """The seconds to wait before each retry after an outage, unless the provider sends `Retry-After`."""

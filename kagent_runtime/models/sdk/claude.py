@@ -51,11 +51,11 @@ from pydantic_ai.usage import RequestUsage
 
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError
-from kagent_runtime.history import is_prompt, part_files, part_text, read_arguments
-from kagent_runtime.model_errors import REJECTED, TOO_LARGE, UNAVAILABLE
-from kagent_runtime.providers import DEFAULT_CLAUDE_TOKENS, api_key
-from kagent_runtime.requests import CompletionRequest, PromptContext
-from kagent_runtime.sdk.session import CliSession, Exchange, cli_environment, system_prompt
+from kagent_runtime.models.history import is_prompt, part_files, part_text, read_arguments
+from kagent_runtime.models.requests import CompletionRequest, PromptContext
+from kagent_runtime.models.sdk.session import CliSession, Exchange, cli_environment, system_prompt
+from kagent_runtime.providers.access import DEFAULT_CLAUDE_TOKENS, api_key
+from kagent_runtime.providers.model_errors import REJECTED, TOO_LARGE, UNAVAILABLE
 
 _SERVER: Final = "kagent"
 _CONTINUE: Final = "<system-reminder>Continue from the results of the tool calls.</system-reminder>"
@@ -223,7 +223,7 @@ class ClaudeSession(CliSession):
                     "was removed" in text
                 ):
                     # The provider rejected a file, and Claude Code is about to continue without it. Fail
-                    # instead, so that `recovery.py` decides which files to drop and tells the user.
+                    # instead, so that `agent/recovery.py` decides which files to drop and tells the user.
                     return _Failure(REJECTED, 400, text)
                 case ResultMessage():
                     # Claude Code also reports a truncated or refused response as an error, but without an

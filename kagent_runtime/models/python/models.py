@@ -1,8 +1,8 @@
 """Create a pydantic-ai model for each provider, and explain the errors that models return.
 
 `_PROVIDERS` maps each type of provider, such as `anthropic`, to the function that creates its client from a
-ModelConfig. `explain_error` unpacks the exceptions of all these clients for `kagent_runtime.model_errors`,
-which classifies them.
+ModelConfig. `explain_error` unpacks the exceptions of all these clients for
+`kagent_runtime.providers.model_errors`, which classifies them.
 
 Provider SDKs are slow to import, so each function imports its own, and only the configured ones are loaded.
 
@@ -27,8 +27,10 @@ from pydantic_ai import exceptions
 from pydantic_ai.models import Model
 from pydantic_ai.settings import ModelSettings
 
+from kagent_runtime.common.transport import CheckedTransport
 from kagent_runtime.config import ModelConfig, Sampling
-from kagent_runtime.model_errors import (
+from kagent_runtime.providers.access import DEFAULT_CLAUDE_TOKENS, NO_KEY, PLACEHOLDER, api_key
+from kagent_runtime.providers.model_errors import (
     INVALID_RESPONSE,
     RATE_LIMITED,
     REFUSED,
@@ -39,8 +41,6 @@ from kagent_runtime.model_errors import (
     ModelError,
     model_error,
 )
-from kagent_runtime.providers import DEFAULT_CLAUDE_TOKENS, NO_KEY, PLACEHOLDER, api_key
-from kagent_runtime.transport import CheckedTransport
 
 _REASONS: Final = {
     exceptions.ModelAuthenticationError: UNAUTHORIZED,
@@ -64,7 +64,11 @@ def import_provider(config: ModelConfig) -> None:
     """Import the provider's SDK and the modules that it loads lazily, so that the first reply is fast."""
     sdk = _PROVIDERS[config.type][0]
     import_module(f"pydantic_ai.models.{sdk}")
-    chat = ("kagent_runtime.python.chat_completions", "openai.resources.chat.chat") if sdk == "openai" else ()
+    chat = (
+        ("kagent_runtime.models.python.chat_completions", "openai.resources.chat.chat")
+        if sdk == "openai"
+        else ()
+    )
     with suppress(ModuleNotFoundError):  # A later version of a library may rename its internal modules.
         for name in ("anyio._backends._asyncio", "genai_prices.data", *chat):
             import_module(name)
@@ -153,7 +157,7 @@ def _responses(config: ModelConfig, provider: Any) -> Model:
 
     body = _sampling(config)
     # `include` asks for encrypted reasoning, which OpenAI's models without reasoning reject. `is_basic` marks
-    # the variant that is tried after a rejection: see `providers.list_variants`.
+    # the variant that is tried after a rejection: see `list_variants`.
     if config.is_basic:
         body["include"] = omit
     settings = _settings(config, extra_body=body, openai_reasoning_effort=config.reasoning_effort)
@@ -174,7 +178,7 @@ def _openai(config: ModelConfig) -> Model:
     from pydantic_ai.profiles.openai import OpenAIModelProfile
     from pydantic_ai.providers.openai import OpenAIProvider
 
-    from kagent_runtime.python.chat_completions import ChatModel
+    from kagent_runtime.models.python.chat_completions import ChatModel
 
     client = AsyncOpenAI(
         base_url=config.base_url or None,
@@ -186,7 +190,7 @@ def _openai(config: ModelConfig) -> Model:
     settings = _settings(config, extra_body=sampling, openai_reasoning_effort=config.reasoning_effort)
     # `apiFormat` defaults to Chat Completions, where OpenAI's current models reject tools unless reasoning is
     # off. So use the Responses API for them, if it has all the configured sampling options. Behind a gateway,
-    # a model's name proves nothing, so there we switch only after a rejection: see `providers.list_variants`.
+    # a model's name proves nothing, so there we switch only after a rejection: see `list_variants`.
     needs_responses = (
         client.base_url.host == "api.openai.com"
         and (provider.model_profile(config.model) or {}).get(
@@ -207,7 +211,7 @@ def _mistral(config: ModelConfig) -> Model:
     from pydantic_ai.profiles.openai import OpenAIModelProfile
     from pydantic_ai.providers.openai import OpenAIProvider
 
-    from kagent_runtime.python.chat_completions import MistralModel
+    from kagent_runtime.models.python.chat_completions import MistralModel
 
     provider = OpenAIProvider(
         base_url=config.base_url or "https://api.mistral.ai/v1",
@@ -227,7 +231,7 @@ def _azure(config: ModelConfig) -> Model:
     from pydantic_ai.profiles.openai import OpenAIModelProfile
     from pydantic_ai.providers.azure import AzureProvider
 
-    from kagent_runtime.python.chat_completions import ChatModel
+    from kagent_runtime.models.python.chat_completions import ChatModel
 
     name = config.deployment or config.model
     key = api_key(config, "FOUNDRY_API_KEY" if config.type == "foundry" else "AZURE_OPENAI_API_KEY")
@@ -255,7 +259,7 @@ def _azure(config: ModelConfig) -> Model:
 def _ollama(config: ModelConfig) -> Model:
     from pydantic_ai.providers.ollama import OllamaProvider
 
-    from kagent_runtime.python.chat_completions import ChatModel
+    from kagent_runtime.models.python.chat_completions import ChatModel
 
     host = os.environ["OLLAMA_API_BASE"].rstrip("/").removesuffix("/v1")
     provider = OllamaProvider(f"{host}/v1", NO_KEY, http_client=_http_client(config))

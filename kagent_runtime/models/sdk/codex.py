@@ -38,12 +38,12 @@ from pydantic_ai.usage import RequestUsage
 
 from kagent_runtime.config import ModelConfig
 from kagent_runtime.engine import TurnError
-from kagent_runtime.history import part_files, part_text
-from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, TOO_LARGE, UNAVAILABLE
-from kagent_runtime.providers import api_key
-from kagent_runtime.requests import CompletionRequest, PromptContext
-from kagent_runtime.sdk.relay import HOST, Relay
-from kagent_runtime.sdk.session import CliSession, Exchange, cli_environment, system_prompt
+from kagent_runtime.models.history import part_files, part_text
+from kagent_runtime.models.requests import CompletionRequest, PromptContext
+from kagent_runtime.models.sdk.relay import HOST, Relay
+from kagent_runtime.models.sdk.session import CliSession, Exchange, cli_environment, system_prompt
+from kagent_runtime.providers.access import api_key
+from kagent_runtime.providers.model_errors import RATE_LIMITED, REFUSED, TOO_LARGE, UNAVAILABLE
 
 _BATCH_SECONDS: Final = 5.0
 """How long a tool call waits for the rest of the model's response, which may never arrive."""

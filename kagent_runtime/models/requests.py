@@ -39,14 +39,21 @@ from pydantic_ai.usage import RequestUsage
 
 from kagent_runtime.config import ModelConfig, OutputConfig
 from kagent_runtime.engine import Turn
-from kagent_runtime.history import History, is_prompt, measure, part_text, read_arguments, request_parts
-from kagent_runtime.model_errors import ModelError, model_error
+from kagent_runtime.models.history import (
+    History,
+    is_prompt,
+    measure,
+    part_text,
+    read_arguments,
+    request_parts,
+)
 from kagent_runtime.protocol import Activity
 from kagent_runtime.protocol.attachments import LABEL, Files, find_labels, media_type
-from kagent_runtime.providers import endpoint_variables
-from kagent_runtime.rate_limits import QuotaWait, explain_lasting_limit
+from kagent_runtime.providers.access import endpoint_variables
+from kagent_runtime.providers.model_errors import ModelError, model_error
+from kagent_runtime.providers.rate_limits import QuotaWait, explain_lasting_limit
 from kagent_runtime.replay import INTERRUPTED, NO_REPLY
-from kagent_runtime.tools import legal_name
+from kagent_runtime.tools.base import legal_name
 
 _SUMMARY: Final = "<summary-of-earlier-conversation>\n{}\n</summary-of-earlier-conversation>\n\n"
 _PLAIN_RESULT: Final = (
@@ -261,8 +268,8 @@ def _add_results(response: ModelResponse, following: ModelMessage) -> list[Model
         result = saved.get(call.tool_call_id) or ToolReturnPart(call.tool_name, INTERRUPTED, outcome="failed")
         results.append(replace(result, content=_never_blank(part_text(result))))
     answer = ModelRequest(results)
-    # `recovery.py` marks a response as plain if the provider rejects it in its structured form. Its calls and
-    # their results are then described in ordinary text.
+    # `agent/recovery.py` marks a response as plain if the provider rejects it in its structured form. Its
+    # calls and their results are then described in ordinary text.
     if (response.metadata or {}).get("plain"):
         pairs = zip(response.tool_calls, results, strict=True)
         records = []

@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from kagent_runtime.engine import TurnError
-from kagent_runtime.schemas import resolve_reference
 from kagent_runtime.skills import read_skill
+from kagent_runtime.tools.schemas import resolve_reference
 
 Definition = dict[str, Any]
 """A tool's `name`, `description`, `annotations` and `inputSchema`, in MCP's JSON format."""

@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import unquote
 
-from kagent_runtime.tools import MAX_NAME_LENGTH, AgentTool, legal_name
+from kagent_runtime.tools.base import MAX_NAME_LENGTH, AgentTool, legal_name
 
 Schema = dict[str, Any]
 

@@ -31,7 +31,9 @@ from uuid import uuid4
 from pydantic_ai.messages import ModelResponse, TextPart, ToolCallPart
 from pydantic_ai.tools import ToolDefinition
 
-from kagent_runtime.compaction import Compactor
+from kagent_runtime.agent.compaction import Compactor
+from kagent_runtime.agent.recovery import Ladder
+from kagent_runtime.common.tracing import span
 from kagent_runtime.config import AgentConfig
 from kagent_runtime.engine import (
     MAX_CALLS_PER_RESPONSE,
@@ -43,17 +45,22 @@ from kagent_runtime.engine import (
     history_path,
     redact,
 )
-from kagent_runtime.history import History, Outcome, read_arguments, record_partial_reply, repair_call
-from kagent_runtime.model_errors import INVALID_RESPONSE
+from kagent_runtime.models.history import History, Outcome, read_arguments, record_partial_reply, repair_call
+from kagent_runtime.models.requests import ModelCaller, PromptContext
 from kagent_runtime.protocol import Activity, Refusal
 from kagent_runtime.protocol.approvals import Decision
-from kagent_runtime.providers import list_variants
-from kagent_runtime.recovery import Ladder
+from kagent_runtime.providers.access import list_variants
+from kagent_runtime.providers.model_errors import INVALID_RESPONSE
 from kagent_runtime.replay import PastTurn
-from kagent_runtime.requests import ModelCaller, PromptContext
-from kagent_runtime.toolbox import Toolbox
-from kagent_runtime.tools import AgentTool, RefusedCallError, ToolError, escape_name, shared_tool, shorten
-from kagent_runtime.tracing import span
+from kagent_runtime.tools.base import (
+    AgentTool,
+    RefusedCallError,
+    ToolError,
+    escape_name,
+    shared_tool,
+    shorten,
+)
+from kagent_runtime.tools.toolbox import Toolbox
 
 _MAX_REFUSED_LENGTH: Final = 2000
 """How many characters are kept of a refused call's arguments, and of the explanation that may quote them."""
@@ -74,7 +81,7 @@ class AgentEngine:
         progress = TurnState(turn, list(turn.decisions))
         reply = await self._main.answer(turn.text, progress)
         if output := self._main.config.output:
-            from kagent_runtime.output import write_output
+            from kagent_runtime.agent.output import write_output
 
             await write_output(reply, output, turn, lambda text: self._main.answer(text, progress))
 
@@ -105,7 +112,7 @@ class _Agent:
         self._child_slot = nullcontext() if top.engine == "python" else asyncio.Lock()
         if config.output:
             # Import it now, so that it is in the snapshot from which sandboxes start.
-            import_module("kagent_runtime.output")
+            import_module("kagent_runtime.agent.output")
 
     async def answer(self, prompt: str, progress: TurnState) -> str:
         """Answer `prompt`, or resume after the user approved or denied tool calls. Return the reply."""
@@ -382,15 +389,15 @@ def _load_caller(
     The engine is that of `top`, the sandbox's main agent. The other engines are not imported.
     """
     if top.engine == "claude":
-        from kagent_runtime.sdk.claude import ClaudeSession
+        from kagent_runtime.models.sdk.claude import ClaudeSession
 
         return ClaudeSession
     if top.engine == "codex":
-        from kagent_runtime.sdk.codex import CodexSession
+        from kagent_runtime.models.sdk.codex import CodexSession
 
         return CodexSession
-    from kagent_runtime.python.models import import_provider
-    from kagent_runtime.python.requests import PydanticAiCaller
+    from kagent_runtime.models.python.models import import_provider
+    from kagent_runtime.models.python.requests import PydanticAiCaller
 
     import_provider(config.model)
     import_provider(top.compaction.model or config.model)

@@ -1,7 +1,8 @@
 """Classify and describe the errors of model providers, in one way for all engines.
 
 Each engine passes `model_error` the HTTP status, the provider's error, and the reason that its own client
-suggests. `_classify` then chooses the reason code, on which retries and `recovery.py` base their decisions.
+suggests. `_classify` then chooses the reason code, on which retries and `agent/recovery.py` base their
+decisions.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from kagent_runtime.engine import TurnError, redact
-from kagent_runtime.providers import PLACEHOLDER
+from kagent_runtime.providers.access import PLACEHOLDER
 
 INVALID_RESPONSE: Final = "MODEL_RESPONSE_INVALID"
 RATE_LIMITED: Final = "MODEL_RATE_LIMITED"

@@ -18,7 +18,7 @@ from pydantic_ai.messages import ModelResponse, ModelResponseStreamEvent, Thinki
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIStreamedResponse
 from pydantic_ai.profiles.openai import OpenAIModelProfile
 
-from kagent_runtime.python.reasoning import MESSAGE_FIELD, GatewayReasoning, add_to_message
+from kagent_runtime.models.python.reasoning import MESSAGE_FIELD, GatewayReasoning, add_to_message
 
 ChatCompletionChunk.model_rebuild()  # The SDK would otherwise build this schema during the first reply.
 

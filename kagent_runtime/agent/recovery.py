@@ -28,15 +28,22 @@ from typing import Final
 
 from pydantic_ai.messages import ModelResponse
 
-from kagent_runtime.compaction import Compactor
+from kagent_runtime.agent.compaction import Compactor
+from kagent_runtime.agent.truncation import report_truncation
 from kagent_runtime.engine import TurnError
-from kagent_runtime.history import History
-from kagent_runtime.model_errors import RATE_LIMITED, REFUSED, REJECTED, TOO_LARGE, UNAUTHORIZED, ModelError
+from kagent_runtime.models.history import History
+from kagent_runtime.models.requests import ModelCaller, PromptContext, build_request
 from kagent_runtime.protocol import Activity
 from kagent_runtime.protocol.attachments import Files, label_name
+from kagent_runtime.providers.model_errors import (
+    RATE_LIMITED,
+    REFUSED,
+    REJECTED,
+    TOO_LARGE,
+    UNAUTHORIZED,
+    ModelError,
+)
 from kagent_runtime.replay import WITHDRAWN
-from kagent_runtime.requests import ModelCaller, PromptContext, build_request
-from kagent_runtime.truncation import report_truncation
 
 PROBE: Final = "Reply with OK."
 """The message that tests whether a provider answers at all."""

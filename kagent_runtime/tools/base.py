@@ -22,12 +22,12 @@ from uuid import uuid4
 
 import yaml
 
+from kagent_runtime.common.tracing import span
 from kagent_runtime.config import AgentConfig, SkillConfig
 from kagent_runtime.engine import ApprovalRequiredError, TurnError, TurnState, redact, used_session_file
 from kagent_runtime.protocol import Activity, Refusal
 from kagent_runtime.protocol.approvals import Decision, ToolCall
 from kagent_runtime.skills import read_skill
-from kagent_runtime.tracing import span
 
 TASK_SCHEMA: Final = {
     "type": "object",

@@ -5,8 +5,8 @@ tool calls, and a `ModelResponse` holds the model's text and calls. A turn runs 
 
     prompt, response with calls, results, response with the reply
 
-`History` saves that list, appends to it, and offers the edits with which `recovery.py` and `compaction.py`
-make a rejected request acceptable.
+`History` saves that list, appends to it, and offers the edits with which `agent/recovery.py` and
+`agent/compaction.py` make a rejected request acceptable.
 
 Only the model reads this copy of the conversation. Users see the task logs, which are never shortened.
 """
@@ -39,7 +39,7 @@ from kagent_runtime.engine import TurnError, write_durably
 from kagent_runtime.protocol import parse_arguments
 from kagent_runtime.protocol.attachments import MAX_FILES, Files, find_labels
 from kagent_runtime.replay import CONTINUED, NOT_APPROVED, PastTurn, withdrawn_result
-from kagent_runtime.tools import legal_name, shorten
+from kagent_runtime.tools.base import legal_name, shorten
 
 _MESSAGE: Final = TypeAdapter[ModelMessage](ModelMessage)
 _PARTIAL_REPLY: Final = ".reply"
