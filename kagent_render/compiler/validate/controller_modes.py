@@ -17,7 +17,6 @@ from kagent_render.compiler.controller.sharing import add_shared_objects
 from kagent_render.compiler.controller.stand_ins import add_stand_ins
 from kagent_render.compiler.controller.v0.agents import compile_v0_agents
 from kagent_render.compiler.controller.v0.preview import add_templates
-from kagent_render.compiler.model.policy import Policy
 from kagent_render.compiler.validate.modes import SUBSTRATE, Draft, Mode, ProjectInputs
 from kagent_render.manifests.decoding import (
     decode_documents,
@@ -26,7 +25,7 @@ from kagent_render.manifests.decoding import (
 from kagent_render.manifests.v0 import FIRST_VERSION
 
 
-def _decode_as_controller(inputs: ProjectInputs, policy: Policy) -> Draft:
+def _decode_as_controller(inputs: ProjectInputs) -> Draft:
     """Decode all that kagent's controller accepts, including 0.x agents and references across namespaces."""
     objects, diagnostics = decode_documents(inputs.documents, decode_for_controller)
     objects, refused = add_shared_objects(objects)
@@ -36,7 +35,7 @@ def _decode_as_controller(inputs: ProjectInputs, policy: Policy) -> Draft:
     # The decoder reports that it does not compile 0.x objects. That is beside the point here, because
     # `compile_v0_agents` has just handled them.
     relevant = [problem for problem in (*diagnostics, *refused) if not _is_about_v0_support(problem)]
-    return Draft(inputs, policy, objects, relevant, tuple(v0_agents))
+    return Draft(inputs, objects, relevant, tuple(v0_agents))
 
 
 def _is_about_v0_support(diagnostic: Diagnostic) -> bool:

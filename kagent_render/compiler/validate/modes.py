@@ -12,7 +12,6 @@ from kagent_render.common.diagnostics.model import (
 from kagent_render.common.formats.document import Document
 from kagent_render.compiler.capabilities.records import RecordSet
 from kagent_render.compiler.controller.v0.model import FindService, V0Agent
-from kagent_render.compiler.model.policy import Policy
 from kagent_render.compiler.validate.settings import (
     qualify_service_names,
 )
@@ -51,7 +50,6 @@ class Draft:
     """A project's objects and problems, as one step of a mode hands them to the next."""
 
     inputs: ProjectInputs
-    policy: Policy
     objects: ObjectIndex
     diagnostics: Sequence[Diagnostic]
     v0_agents: tuple[V0Agent, ...] = ()
@@ -65,12 +63,12 @@ class Draft:
 class Mode:
     """How to decode a project, and the steps that then complete its objects."""
 
-    decode: Callable[[ProjectInputs, Policy], Draft]
+    decode: Callable[[ProjectInputs], Draft]
     steps: Sequence[Callable[[Draft], Draft]]
 
 
-def _decode(inputs: ProjectInputs, policy: Policy) -> Draft:
-    return Draft(inputs, policy, *decode_documents(inputs.documents))
+def _decode(inputs: ProjectInputs) -> Draft:
+    return Draft(inputs, *decode_documents(inputs.documents))
 
 
 def _use_local_skills(draft: Draft) -> Draft:
