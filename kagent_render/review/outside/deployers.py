@@ -241,9 +241,7 @@ class _Delivery:
         return [path for path in self._files.paths if path.startswith(prefixes)]
 
     def _read_object(self, document: Document) -> dict[str, Any]:
-        content = {
-            key: value for key, value in document.value.items() if key not in ("apiVersion", "metadata")
-        }
+        content = {key: value for key, value in document.value.items() if key != "apiVersion"}
         if "spec" in content:
             content["spec"] = _drop_harmless(content["spec"], "")
         metadata = {"namespace": document.ref.namespace}
