@@ -16,7 +16,7 @@ from __future__ import annotations
 import json
 import posixpath
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
 from kagent_render.common.formats.document import Document, as_mapping
@@ -173,7 +173,7 @@ class _Delivery:
                 if field not in INCLUDE_FIELDS:
                     for text in walk_strings(entries):
                         files.add(resolve_path(posixpath.dirname(path), text.rpartition("=")[2]))
-        for path in self._files.paths.intersection(files):
+        for path in self._add_link_targets(filter(None, files)):
             keys.update([_make_key(document) for document in self._checkout.documents(path)] or [_Key(path)])
         return keys
 
@@ -194,6 +194,9 @@ class _Delivery:
         if is_kustomization(key.file):
             entries = self._select_entries(key.file)
             return _Watched([entries]) if entries else None
+        if not key.title and self._files.read(key.file) is None:  # It is a link, or too large to read.
+            _, target_or_digest = self._files.identify(key.file)
+            return _Watched([f"{target_or_digest}\n"])
         in_file = self._checkout.documents(key.file)
         if not in_file and not key.title:  # It is a JSON patch, or a file of variables.
             return _Watched([self._checkout.peek(key.file).decode(errors="backslashreplace")])
@@ -203,6 +206,17 @@ class _Delivery:
             return None
         safeguards = frozenset.intersection(*map(_list_safeguards, copies))
         return _Watched(list(map(self._read_object, copies)), safeguards, copies[0].position(("kind",)).line)
+
+    def _add_link_targets(self, paths: Iterable[str]) -> set[str]:
+        """Return the files among `paths`, and the files that they link to, which is what a deployer reads."""
+        found, pending = set(), list(paths)
+        while pending:
+            path = pending.pop()
+            if path in self._files.paths and path not in found:
+                found.add(path)
+                if target := self._checkout.follow_link(path):
+                    pending.append(target)
+        return found
 
     def _find_config_maps(self, changed: list[str]) -> Iterator[Document]:
         """Yield the ConfigMaps in the changed files that kagent-apply reads. They may have any name."""

@@ -312,12 +312,28 @@ def test_deployer_is_followed_through_a_link(project: Project) -> None:
     assert project.places() == [("source", "apps/argo.yaml")]
 
 
-def test_linked_deployer_and_linked_override_count(project: Project) -> None:
-    project.merge(overlay() | {"live/README.md": ""})
+def test_link_to_a_deployer_is_followed(project: Project) -> None:
+    project.merge(argo() | {"live/README.md": ""})
     (project.path / "live/argo.yaml").symlink_to("../apps/argo.yaml")
-    (project.path / "deploy/.argocd-source.yaml").symlink_to("../vendor/override.yaml")
     project.write(synced("live"))
-    assert {("source", "sync.yaml"), ("source", "deploy/.argocd-source.yaml")} <= set(project.places())
+    assert project.places() == [("source", "sync.yaml")]
+
+
+def test_linked_override_fails_if_the_link_or_its_target_changes(project: Project) -> None:
+    link = project.path / "deploy/.argocd-source.yaml"
+    project.write(overlay() | {"prod.yaml": "{}", "test.yaml": PREFIX})
+    link.symlink_to("../current.yaml")
+    (project.path / "current.yaml").symlink_to("prod.yaml")
+    project.merge({})
+    project.write({"prod.yaml": PREFIX})
+    assert project.places() == [("source", "prod.yaml")]
+    project.write({"prod.yaml": "{}"})
+    link.unlink()
+    link.symlink_to("../test.yaml")
+    assert project.places() == [("source", "deploy/.argocd-source.yaml")]
+    link.unlink()
+    link.symlink_to(link.name)
+    assert project.places() == [("source", "deploy/.argocd-source.yaml")]
 
 
 def test_every_source_of_an_application_is_followed(project: Project) -> None:
