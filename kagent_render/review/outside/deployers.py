@@ -194,7 +194,7 @@ class _Delivery:
         if is_kustomization(key.file):
             entries = self._select_entries(key.file)
             return _Watched([entries]) if entries else None
-        if not key.title and self._files.read(key.file) is None:  # It is a link, or too large to read.
+        if self._files.read(key.file) is None:  # It is a link, or too large to read.
             _, target_or_digest = self._files.identify(key.file)
             return _Watched([f"{target_or_digest}\n"])
         in_file = self._checkout.documents(key.file)

@@ -245,6 +245,8 @@ PASSES: dict[str, tuple[Json, Json]] = {
         listed("argo.yaml", "../.."),
     ),
     "directory with an unlisted deployer": (argo() | listed(), argo("apps", "root", "root.yaml")),
+    "empty kustomization": ({OVERLAY: ""}, synced("deploy")),
+    "other file without a name": (argo() | listed("argo.yaml"), {"values.yaml": {"group": "argoproj.io"}}),
     "other generator": (READS_OPTIONS, generated("blog")),
     "namesakes of the server's ConfigMap": (
         READS_OPTIONS,
@@ -328,12 +330,10 @@ def test_linked_override_fails_if_the_link_or_its_target_changes(project: Projec
     project.write({"prod.yaml": PREFIX})
     assert project.places() == [("source", "prod.yaml")]
     project.write({"prod.yaml": "{}"})
-    link.unlink()
-    link.symlink_to("../test.yaml")
-    assert project.places() == [("source", "deploy/.argocd-source.yaml")]
-    link.unlink()
-    link.symlink_to(link.name)
-    assert project.places() == [("source", "deploy/.argocd-source.yaml")]
+    for target in ("../test.yaml", link.name, f"{link.name}/deeper"):
+        link.unlink()
+        link.symlink_to(target)
+        assert project.places() == [("source", "deploy/.argocd-source.yaml")]
 
 
 def test_every_source_of_an_application_is_followed(project: Project) -> None:

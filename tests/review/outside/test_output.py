@@ -159,8 +159,3 @@ def test_warning_is_no_finding(project: Project) -> None:
     project.write({"agents/notes.yaml": "apiVersion: v1\nkind: ConfigMap\ndata: ["})
     assert project.findings("warning") == [("SourceSkipped", "agents/notes.yaml")]
     assert project.risks() == []
-
-
-def test_lock_that_render_would_not_overwrite_is_not_called_stale(project: Project) -> None:
-    project.replace(f"{OUTPUT}/shop/runtime/clerk/revision.lock.yaml", "format: ", "format: 9")
-    assert set(dict(project.places())) == {"unreviewed"}

@@ -14,6 +14,7 @@ from tests.review.outside.support import (
     CONFIG,
     MANIFESTS,
     MANIFESTS_BY_TARGET,
+    OTHER_URL,
     OUTPUT,
     Json,
     Project,
@@ -112,23 +113,27 @@ def test_unlisted_agent_is_removed_unless_a_deployer_applies_it(tmp_path: Path, 
 def test_object_of_a_skipped_build_fails_when_it_changes(tmp_path: Path) -> None:
     web, hidden = "agents/web/kustomization.yaml", "agents/web/model.yaml"
     unbuildable = {"helmCharts": [{"name": "web"}]}
-    settings = config(target="kagent/v0", entrypoints=[{"kustomize": "."}])
+    settings = config(target="kagent/v0", sources=["!drafts"])
     files = {CONFIG: settings, LIST: {"resources": ["clerk.yaml", "web"]}, web: unbuildable}
     project = Project.create(tmp_path, "kagent/v0", files)
     other = MODEL.replace("name: model", "name: other")
-    for directory in ("agents/web", "agents/unused"):
-        project.write(
-            {
-                f"{directory}/kustomization.yaml": unbuildable | {"resources": ["model.yaml", "theme.yaml"]},
-                f"{directory}/model.yaml": other.replace("openai", "admin"),
-                f"{directory}/theme.yaml": manifest("ConfigMap", "theme"),
-            }
-        )
+    project.write(
+        {
+            web: unbuildable | {"resources": ["model.yaml", "theme.yaml", OTHER_URL]},
+            hidden: other.replace("openai", "admin"),
+            "agents/web/theme.yaml": manifest("ConfigMap", "theme"),
+            "agents/unused/kustomization.yaml": unbuildable | {"resources": ["../drafts/model.yaml"]},
+            "agents/drafts/model.yaml": other,
+        }
+    )
     assert project.places() == [("unreviewed", hidden)]
     project.merge({})
     assert project.risks() == []
     project.replace(hidden, "admin", "root")
     assert project.places() == [("unreviewed", hidden)]
+    # An error in another file does not hide the warning.
+    project.write({"agents/broken.yaml": CASHIER + "["})
+    assert project.places() == [("unreviewed", "agents/broken.yaml"), ("unreviewed", hidden)]
 
 
 @pytest.mark.parametrize("target", ["kagent/v0", "ateapi/v1"])
