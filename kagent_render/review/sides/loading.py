@@ -90,12 +90,16 @@ def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None
     has_moved = any(branch.files(config.output).paths for config in configs)
     sides_to_check = (head,) if has_moved else (base, head)
     sources_only = not any(side.files.entries(output) for side in sides_to_check for output in outputs)
+    needs_upgrade = False
     # The head comes first, so that the base can reuse the agents whose files are the same.
     for side, project in reversed(versions):
         opened = dataclasses.replace(project, output_files=branch if sources_only else project.files)
         # Only the base may have a later format, as in the pull request that reverts an upgrade.
         if side is head:
-            opened = refuse_newer_output(opened)
+            checked = refuse_newer_output(opened)
+            needs_upgrade, opened = checked is not opened, checked
+        elif needs_upgrade:  # The head's error also explains the settings of the base that we do not know.
+            opened = dataclasses.replace(opened, diagnostics=())
         # kagent's controller runs the manifests, and an output branch may be behind the base or ahead of it.
         if side is base and project.config and project.is_rendered and not sources_only:
             agents = head.projects[path].agents if path in head.projects else []
