@@ -29,7 +29,7 @@ from kagent_render.manifests.objects import (
     walk_keys_and_strings,
     walk_strings,
 )
-from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
 from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.locks.risks import Rule
 from kagent_render.review.model import Finding
@@ -58,6 +58,8 @@ _TOOL_KEY: Final = re.compile(r"(argocd[\w-]*\.argoproj\.io|[\w.]*fluxcd\.io)/")
 _SERVER_NAME: Final = re.compile(r"kagent-apply|KAGENT_APPLY_|apply\.kagent\.dev")
 _SERVER_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "Rollout", "Pod")
 _REMOTE_BASE: Final = re.compile(r"\w+://|git@|git::|github\.com[/:]")
+
+_MAX_LINKS: Final = 40
 
 
 class _Key(NamedTuple):
@@ -208,14 +210,13 @@ class _Delivery:
         return _Watched(list(map(self._read_object, copies)), safeguards, copies[0].position(("kind",)).line)
 
     def _add_link_targets(self, paths: Iterable[str]) -> set[str]:
-        """Return the files among `paths`, and the files that they link to, which is what a deployer reads."""
-        found, pending = set(), list(paths)
-        while pending:
-            path = pending.pop()
-            if path in self._files.paths and path not in found:
-                found.add(path)
-                if target := self._checkout.follow_link(path):
-                    pending.append(target)
+        """Return the files that `paths` lead to, which a deployer reads, and the links on the way there."""
+        found, current = set[str](), set(paths)
+        # Links may form a loop. Linux has the same limit, so a deployer cannot follow a longer chain.
+        for _ in range(_MAX_LINKS + 1):
+            for path in current:
+                found.update(self._files.paths.intersection([path, *parent_paths(path)]))
+            current = {target for path in current if (target := self._checkout.follow_link(path))}
         return found
 
     def _find_config_maps(self, changed: list[str]) -> Iterator[Document]:

@@ -336,6 +336,17 @@ def test_linked_override_fails_if_the_link_or_its_target_changes(project: Projec
         assert project.places() == [("source", "deploy/.argocd-source.yaml")]
 
 
+def test_patch_of_a_deployer_is_watched_through_a_linked_directory(project: Project) -> None:
+    patches = [{"path": "current/patch.yaml", "target": {"kind": "Application"}}]
+    operation = "- {op: replace, path: /spec/source/targetRevision, value: %s}\n"
+    project.write(argo() | {"apps/kustomization.yaml": {"resources": ["argo.yaml"], "patches": patches}})
+    project.write({"apps/v1/patch.yaml": operation % "main"})
+    (project.path / "apps/current").symlink_to("v1")
+    project.merge({})
+    project.write({"apps/v1/patch.yaml": operation % "unreviewed"})
+    assert project.places() == [("source", "apps/v1/patch.yaml")]
+
+
 def test_every_source_of_an_application_is_followed(project: Project) -> None:
     shutil.copytree(project.path / "agents", project.path / "staging")
     project.merge({})
