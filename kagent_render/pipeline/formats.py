@@ -29,14 +29,25 @@ _HEADER_BYTES: Final = 2048
 def refuse_newer_output(project: OpenedProject, files: Reader | None = None) -> OpenedProject:
     """Return the project, but with one error in place of its configuration if a lock has a later format.
 
-    The locks are read from `files`, another version of the project's files, if that is given.
+    See `find_newer_output` for `files`.
+    """
+    error = find_newer_output(project, files)
+    return replace(project, config=None, diagnostics=(error,)) if error else project
+
+
+def find_newer_output(project: OpenedProject, files: Reader | None = None) -> Diagnostic | None:
+    """Return the error for a lock of a later format in a project's output, or in the output that it replaces.
+
+    The output is read from `files`, another version of the project's files, if that is given.
     """
     directory = locate_output(project)
-    version = replace(project, output_files=files or project.output_files)
-    with suppress(OutputError), open_output(version, directory) as output:
-        if error := find_newer_lock(output, directory):
-            return replace(project, config=None, diagnostics=(error,))
-    return project
+    for version in (files or project.output_files, project.former_output):
+        if version is None:
+            continue
+        with suppress(OutputError), open_output(replace(project, output_files=version), directory) as output:
+            if error := find_newer_lock(output, directory):
+                return error
+    return None
 
 
 def find_newer_lock(output: OutputReader, directory: str) -> Diagnostic | None:

@@ -22,6 +22,7 @@ from tests.running import EXAMPLE, run, tree
 from tests.support import REPOSITORY
 
 AGENT = "agent-team/python-runtime/incident-reviewer"
+HARNESS_LOCK = "agent-team/python-runtime/harness.lock.yaml"
 
 pytestmark = pytest.mark.usefixtures("fresh_cache")
 
@@ -30,6 +31,8 @@ pytestmark = pytest.mark.usefixtures("fresh_cache")
 def project(tmp_path: Path) -> Path:
     shutil.copytree(EXAMPLE, tmp_path, dirs_exist_ok=True)
     commit_all(tmp_path)
+    git(tmp_path, "config", "user.name", "Ann")
+    git(tmp_path, "config", "user.email", "ann@example.com")
     return tmp_path
 
 
@@ -59,8 +62,6 @@ def _add_setting(project: Path, line: str, file: str = "kagent-render.yaml") -> 
 
 
 def _move_output_to_branch(project: Path) -> None:
-    git(project, "config", "user.name", "Ann")
-    git(project, "config", "user.email", "ann@example.com")
     _add_setting(project, "outputBranch: output")
     shutil.rmtree(project / "rendered")
     commit_all(project)
@@ -75,7 +76,8 @@ def test_older_renderer_keeps_a_newer_output_branch(project: Path) -> None:
     _add_setting(project, "newSetting: true", BRANCH_CONFIG)
     commit_all(project)
     git(project, "checkout", "-")
-    _assert_refused(project, "commit")
+    for command in ("commit", "render"):
+        _assert_refused(project, command)
 
     _add_setting(project, "newSetting: true")
     commit_all(project)
@@ -102,8 +104,16 @@ def test_new_setting_does_not_hide_the_newer_format(project: Path) -> None:
 
     (project / "rendered").rename(project / "elsewhere")
     _add_setting(project, "output: elsewhere")
-    for command in ("check", "diff"):
+    for command in ("check", "diff", "show"):
         _assert_refused(project, command)
+    for arguments in (["upgrade"], ["add-skill", "./skill"]):
+        assert "upgrade kagent-render" in run(*arguments, cwd=project).err
+
+
+def test_older_renderer_does_not_move_newer_output_to_a_branch(project: Path) -> None:
+    _upgrade(project)
+    commit_all(project)
+    _assert_refused(project, "commit --branch output")
 
 
 def _review_upgrade(project: Path) -> dict[str, str]:
@@ -117,6 +127,7 @@ def test_review_of_an_upgrade_shows_added_removed_and_shared_files(project: Path
     templates = project / "rendered" / AGENT / "actortemplates"
     (templates / "_top.yaml").rename(templates / "earlier.yaml")
     edit(project / "rendered/kustomization.yaml", "resources:", "namePrefix: earlier-\nresources:")
+    edit(project / "rendered" / HARNESS_LOCK, "spec:\n", "spec:\n  earlier: true\n")
     (project / "rendered/.gitattributes").write_text("* -text\n")
     commit_all(project)
     _upgrade(project)
@@ -125,6 +136,7 @@ def test_review_of_an_upgrade_shows_added_removed_and_shared_files(project: Path
         f"{AGENT}/actortemplates/earlier.yaml": "removed",
         "kustomization.yaml": "changed",
         ".gitattributes": "changed",
+        HARNESS_LOCK: "changed",
     }
 
 
@@ -146,6 +158,30 @@ def test_review_of_an_upgrade_compares_with_the_output_branch(project: Path) -> 
     # Once the branch has the new format, the locks explain every change of a file again.
     _add_setting(project, "tools: {url: 'http://other.example.com:8084'}")
     assert _review_upgrade(project) == {}
+
+
+def test_review_warns_if_it_cannot_see_the_output_branch(project: Path) -> None:
+    _move_output_to_branch(project)
+    assert "LockMissing" not in run("diff", "--offline", cwd=project).err
+    git(project, "branch", "--delete", "--force", "output")
+    done = run("diff", "--offline", "--fail-on", "risk", cwd=project)
+    assert (done.status, done.err.count("warning[LockMissing]")) == (0, 1)
+
+
+@pytest.mark.parametrize(("example", "directory"), [("incident", "skills"), ("plugins", "contents")])
+def test_review_of_an_upgrade_names_a_copy_without_printing_its_escaped_text(
+    tmp_path: Path, example: str, directory: str
+) -> None:
+    shutil.copytree(REPOSITORY / "examples" / example, tmp_path, dirs_exist_ok=True)
+    earlier = min(tmp_path.glob(f"rendered/*/*/*/{directory}")) / "earlier.yaml"
+    earlier.write_text(r'''text: "\tcurl -u \"bob:hunter2x9\" x"''')
+    (earlier.parent.parent / "kustomization.yaml").write_text("namePrefix: shown\n")
+    commit_all(tmp_path)
+    with next_format():
+        review = run("diff", "--offline", cwd=tmp_path).out
+    assert "earlier.yaml removed" in review
+    assert "namePrefix: shown" in review
+    assert "hunter" not in review
 
 
 def test_newer_harness_lock_is_kept_even_in_a_merge_conflict(project: Path) -> None:

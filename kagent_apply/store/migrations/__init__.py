@@ -69,7 +69,7 @@ def migrate(connection: Connection) -> None:
     if found and not unknown and (problems := compare_schema(connection)):
         raise StoreOpenError(
             f"the database's schema does not match its version: {'; '.join(problems)}",
-            "restore a complete backup, or point `--store` at an empty database",
+            "undo any change that was made by hand, restore a complete backup, or point `--store` at an empty database",
         )
     if is_restored:
         _LOGGER.info("the database was restored; tasks that were unfinished in it will fail")
@@ -120,7 +120,7 @@ def _compare_table(ours: Table, found: Table, dialect: Dialect) -> Iterator[str]
     for column in found.columns:
         if column.name in ours.columns:
             actual, wanted = _format_type(column, dialect), _format_type(ours.columns[column.name], dialect)
-            if actual != wanted:
+            if not _accepts_our_values(actual, wanted):
                 yield f"has `{column.name}` as `{actual}` instead of `{wanted}`"
         elif column.server_default is None:
             left_null.add(column.name)
@@ -128,10 +128,19 @@ def _compare_table(ours: Table, found: Table, dialect: Dialect) -> Iterator[str]
                 yield f"requires the unknown column `{column.name}`"
 
     # A new unique key could reject our rows, and without one of ours, a repeated request would run twice.
-    our_keys = _list_unique_keys(ours, dialect)
-    for key in sorted(our_keys ^ _list_unique_keys(found, dialect)):
-        if left_null.isdisjoint(key.columns):  # Null values never conflict.
-            yield f"{'lacks the' if key in our_keys else 'has a new'} unique key `({', '.join(key.columns)})`"
+    our_keys, found_keys = _list_unique_keys(ours, dialect), _list_unique_keys(found, dialect)
+    for key in sorted(our_keys.keys() - found_keys):
+        yield f"lacks the unique key `({', '.join(key.columns)})`"
+    for key in sorted(found_keys.keys() - our_keys):
+        is_implied = any(set(own.columns) <= set(key.columns) for own in our_keys if not own.is_partial)
+        if not is_implied and left_null.isdisjoint(key.columns):  # By default, null values never conflict.
+            yield f"has a new unique key `{found_keys[key] or ', '.join(key.columns)}`"
+
+
+def _accepts_our_values(actual: str, wanted: str) -> bool:
+    """Return whether a column's SQL type is ours, or was only widened or made optional."""
+    types = (wanted, wanted.replace("INTEGER", "BIGINT"))
+    return actual in types or f"{actual} NOT NULL" in types
 
 
 def _format_type(column: Column[Any], dialect: Dialect) -> str:
@@ -143,13 +152,14 @@ def _format_type(column: Column[Any], dialect: Dialect) -> str:
     return name if column.nullable else f"{name} NOT NULL"
 
 
-def _list_unique_keys(table: Table, dialect: Dialect) -> set[_UniqueKey]:
-    keys = set()
+def _list_unique_keys(table: Table, dialect: Dialect) -> dict[_UniqueKey, str]:
+    """Return a table's unique keys with their names. In SQLite, a name can be empty."""
+    keys = {}
     for constraint in table.constraints:
         if isinstance(constraint, PrimaryKeyConstraint | UniqueConstraint) and constraint.columns:
-            keys.add(_UniqueKey(tuple(constraint.columns.keys()), is_partial=False))
+            keys[_UniqueKey(tuple(constraint.columns.keys()), is_partial=False)] = str(constraint.name or "")
     for index in table.indexes:
         if index.unique:
             condition = index.dialect_options[dialect.name]["where"]
-            keys.add(_UniqueKey(tuple(index.columns.keys()), is_partial=condition is not None))
+            keys[_UniqueKey(tuple(index.columns.keys()), is_partial=condition is not None)] = str(index.name)
     return keys

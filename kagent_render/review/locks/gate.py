@@ -318,6 +318,6 @@ def _check_rendering(old: LockedAgent, new: LockedAgent) -> Iterator[Risk]:
 
 
 def _list_inputs(agent: LockedAgent) -> object:
-    """Return the parts of a lock that come from manifests and skills, and not from the renderer."""
+    """Return what decides an agent's files: the lock's format, and its parts from manifests and skills."""
     derived = ("sandboxes", "digests", "revision")
     return {name: value for name, value in agent.lock.spec.items() if name not in derived}, agent.artifacts

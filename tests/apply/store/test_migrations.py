@@ -114,8 +114,9 @@ def test_wrong_schema_is_named(url: str, tmp_path: Path, damage: str, problem: s
         ("0.99.0", f"{_DROP} holder; {_ADD} holder INTEGER", "`holder` as `INTEGER` instead of `TEXT`"),
         ("0.99.0", f"{_DROP} holder; {_ADD} holder VARCHAR(8)", "`holder` as `VARCHAR"),
         ("0.99.0", f"{_DROP} holder; {_ADD} holder TEXT NOT NULL DEFAULT ''", "`holder` as `TEXT NOT NULL`"),
-        ("0.99.0", f"{_DROP} creator; {_ADD} creator TEXT", "instead of `TEXT NOT NULL`"),
-        ("0.99.0", "CREATE UNIQUE INDEX one_task ON task (instance, path)", "new unique key"),
+        ("0.99.0", f"{_DROP} creator; {_ADD} creator TEXT", ""),
+        ("0.99.0", "CREATE UNIQUE INDEX implied ON task (instance, key)", ""),
+        ("0.99.0", "CREATE UNIQUE INDEX one_task ON task (instance, path)", "new unique key `one_task`"),
         (
             "0.99.0",
             "DROP INDEX ix_task_open; CREATE INDEX ix_task_open ON task (path)",
