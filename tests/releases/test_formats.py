@@ -173,7 +173,8 @@ def test_review_of_an_upgrade_names_a_copy_without_printing_its_escaped_text(
     tmp_path: Path, example: str, directory: str
 ) -> None:
     shutil.copytree(REPOSITORY / "examples" / example, tmp_path, dirs_exist_ok=True)
-    earlier = min(tmp_path.glob(f"rendered/*/*/*/{directory}")) / "earlier.yaml"
+    earlier = min(tmp_path.rglob("revision.lock.yaml")).parent / directory / "earlier.yaml"
+    earlier.parent.mkdir(exist_ok=True)
     earlier.write_text(r'''text: "\tcurl -u \"bob:hunter2x9\" x"''')
     (earlier.parent.parent / "kustomization.yaml").write_text("namePrefix: shown\n")
     commit_all(tmp_path)

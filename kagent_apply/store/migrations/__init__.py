@@ -69,7 +69,7 @@ def migrate(connection: Connection) -> None:
     if found and not unknown and (problems := compare_schema(connection)):
         raise StoreOpenError(
             f"the database's schema does not match its version: {'; '.join(problems)}",
-            "undo any change that was made by hand, restore a complete backup, or point `--store` at an empty database",
+            "undo any manual change, restore a complete backup, or point `--store` at an empty database",
         )
     if is_restored:
         _LOGGER.info("the database was restored; tasks that were unfinished in it will fail")
