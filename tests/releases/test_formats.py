@@ -167,6 +167,10 @@ def test_review_warns_if_it_cannot_see_the_output_branch(project: Path) -> None:
     done = run("diff", "--offline", "--fail-on", "risk", cwd=project)
     assert (done.status, done.err.count("warning[LockMissing]")) == (0, 1)
 
+    edit(project / "kagent-render.yaml", "  outputBranch: output\n", "")
+    commit_all(project)
+    assert "LockMissing" not in run("diff", "--offline", cwd=project).err
+
 
 @pytest.mark.parametrize(("example", "directory"), [("incident", "skills"), ("plugins", "contents")])
 def test_review_of_an_upgrade_names_a_copy_without_printing_its_escaped_text(
