@@ -96,12 +96,7 @@ def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None
         side: dataclasses.replace(project, output_files=branch if sources_only else project.files)
         for side, project in versions
     }
-    # Only the base may have a later format, as in the pull request that reverts an upgrade. If the head has
-    # one, that is the only error, because the base may have settings of the later release too.
-    if head in projects and (error := find_newer_output(projects[head])):
-        projects[head] = dataclasses.replace(projects[head], config=None, diagnostics=(error,))
-        if base in projects:
-            projects[base] = dataclasses.replace(projects[base], diagnostics=())
+    _refuse_newer_head(projects, base, head)
     # The head comes first, so that the base can reuse the agents whose files are the same.
     for side, project in reversed(projects.items()):
         # kagent's controller runs the manifests, and an output branch may be behind the base or ahead of it.
@@ -113,6 +108,18 @@ def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None
             # In a hook, the user may not have rendered yet. The render and check hooks report that.
             skips_output = sources_only or side.options.staged
             side.projects[path] = load_snapshot(project, side.options, progress, sources_only=skips_output)
+
+
+def _refuse_newer_head(projects: dict[Side, OpenedProject], base: Side, head: Side) -> None:
+    """Leave a single error in `projects` if a later release wrote the head's output.
+
+    The base alone may have a later format, as in the pull request that reverts an upgrade.
+    """
+    if head not in projects or not (error := find_newer_output(projects[head])):
+        return
+    projects[head] = dataclasses.replace(projects[head], config=None, diagnostics=(error,))
+    if base in projects:  # Its errors may be only about settings of the later release.
+        projects[base] = dataclasses.replace(projects[base], diagnostics=())
 
 
 def _open_output_branch(base: Side, versions: Sequence[tuple[Side, OpenedProject]]) -> Reader:
