@@ -74,12 +74,9 @@ def choose_template(report: ProjectReport, wanted: str) -> AgentTemplate:
     """Return the template called `NAME` or `NAMESPACE/NAME` or, without a name, the only root agent.
 
     Raises:
-        RenderError: The project could not be compiled, or there is not exactly one such template.
+        RenderError: There is not exactly one such template.
     """
-    if report.compilation is None:
-        error = report.diagnostics[0]
-        raise RenderError(f"{error.message} [{error.reason}]", error.hint)
-    templates = list_templates(report.compilation.preparation.index)
+    templates = list_templates(report.compilation.preparation.index) if report.compilation else []
     by_name = {f"{template.namespace}/{template.name}": template for template in templates}
     children = set[str]()
     for parent in templates:

@@ -72,6 +72,7 @@ class ControllerAdapter:
             diagnostics += _check_token_passthrough(bundle)
         return replace(
             output,
+            name=self.NAME,
             servers=tuple(servers),
             diagnostics=tuple(diagnostics),
             builtin_tools=self.builtin_tools,
