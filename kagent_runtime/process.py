@@ -67,7 +67,7 @@ def load_engine(name: str | None, variables: Mapping[str, str]) -> Engine:
             f"the `{config.engine}` engine is not installed",
             f"install `{extra}`, or use the image for this engine",
         )
-    from kagent_runtime.agent import AgentEngine
+    from kagent_runtime.agent.loop import AgentEngine
 
     return AgentEngine(config)
 

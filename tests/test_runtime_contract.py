@@ -30,7 +30,7 @@ from kagent_render.manifests.schemas.api_kagent_dev import connections
 from kagent_render.manifests.schemas.kagent_dev import modelconfig
 from kagent_render.upgrade.runtimes import ENGINES_LABEL, VERSION_LABEL
 from kagent_runtime.config import parse_config
-from kagent_runtime.python.models import create_model
+from kagent_runtime.models.python.models import create_model
 from tests.render.compiler import boundaries
 from tests.runtime.actors import NO_CA_BUNDLE
 from tests.sample_manifests import documents, model

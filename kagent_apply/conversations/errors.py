@@ -10,9 +10,10 @@ from __future__ import annotations
 from typing import Final
 
 from kagent_apply.errors import ApplyError
+from kagent_apply.model.enums import is_known
 from kagent_apply.model.errors import RpcReason
 from kagent_apply.model.instance import LifecycleStatus, State
-from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND
+from kagent_apply.model.lifecycle import INSTANCE_NOT_FOUND, UNKNOWN_STATE
 
 _STATUSES: Final = {
     RpcReason.INVALID_REQUEST: "INVALID_ARGUMENT",
@@ -91,6 +92,8 @@ def wrong_state(status: LifecycleStatus) -> ConversationError:
     """Build the error for a message to an instance that cannot accept it, such as a suspended one."""
     if status.state is State.DELETED:
         return instance_not_found()
+    if not is_known(status.state, status.operation):
+        return ConversationError(UNKNOWN_STATE.reason, UNKNOWN_STATE.message, UNKNOWN_STATE.hint)
     if status.operation is not None:
         message = f"a `{status.operation.name}` operation is in progress on the AgentInstance"
         return ConversationError(RpcReason.WRONG_STATE, message, "wait for the operation to finish")

@@ -62,7 +62,8 @@ def describe_turn(tasks: TaskStore, stored: StoredTask) -> Json:
     return {
         "id": task.id,
         "revision": stored.revision,
-        "state": a2a_pb2.TaskState.Name(task.status.state).removeprefix("TASK_STATE_"),
+        # A state that only a later release knows is shown as its number.
+        "state": str(MessageToDict(task.status).get("state", "UNSPECIFIED")).removeprefix("TASK_STATE_"),
         "message": "\n".join(describe(part) for message in task.history[:1] for part in message.parts),
         "calls": calls,
         "reply": protocol.reply_text(task),

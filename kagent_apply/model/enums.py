@@ -22,6 +22,6 @@ def read_enum(kind: type[_Member], value: int | str) -> _Member:
         return unknown
 
 
-def is_known(member: Enum) -> bool:
-    """Return whether a result of `read_enum` is a real member of its enum."""
-    return type(member).__members__.get(member.name) is member
+def is_known(*members: Enum | None) -> bool:
+    """Return whether each result of `read_enum` is a real member of its enum. None counts as known."""
+    return all(member is None or type(member).__members__.get(member.name) is member for member in members)

@@ -29,6 +29,13 @@ class StoreFullError(StoreError):
     reason = RpcReason.DATABASE_FULL
 
 
+class UnknownStateError(StoreError):
+    """An instance was not changed, because only a later release understands its state."""
+
+    status = StatusCode.FAILED_PRECONDITION
+    reason = RpcReason.WRONG_STATE
+
+
 class StoreOpenError(StoreError):
     """The store cannot be opened."""
 

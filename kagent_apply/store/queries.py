@@ -34,7 +34,6 @@ from sqlalchemy import (
 )
 from sqlalchemy.dialects import postgresql, sqlite
 
-from kagent_apply.model.enums import is_known
 from kagent_apply.model.instance import (
     AgentName,
     Instance,
@@ -44,8 +43,9 @@ from kagent_apply.model.instance import (
     PreparedRevision,
     State,
 )
+from kagent_apply.model.lifecycle import UNKNOWN_STATE
 from kagent_apply.model.requests import Page
-from kagent_apply.store.interface import LeaseRequest, StoreError, TaskOpenError
+from kagent_apply.store.interface import LeaseRequest, TaskOpenError, UnknownStateError
 from kagent_apply.store.schema import (
     AGENT_EPOCH,
     CHECKPOINT,
@@ -193,13 +193,8 @@ def replace_instance(
 
 def _require_known_state(instance: Instance) -> None:
     """Refuse to operate on an instance in a later release's state, as we cannot know which step is safe."""
-    steps = [member.progress for member in instance.members]
-    for value in (instance.status.state, instance.status.operation, *steps):
-        if value is not None and not is_known(value):
-            raise StoreError(
-                f"a newer release left the instance `{instance.id}` in a state that this one does not know",
-                "upgrade kagent-apply",
-            )
+    if not instance.has_known_state:
+        raise UnknownStateError(UNKNOWN_STATE.message, UNKNOWN_STATE.hint)
 
 
 def _may_hold_workers(before: Instance, after: Instance) -> bool:

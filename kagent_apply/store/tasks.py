@@ -107,6 +107,13 @@ class Conflict(Enum):
     WITHDRAWN = auto()
 
 
+class LastEvent(NamedTuple):
+    """The sequence number of a task's latest event, and whether that event has ended the task."""
+
+    number: int
+    is_final: bool
+
+
 class Status(NamedTuple):
     """The A2A state of a task, and the Unix time of that status in microseconds."""
 
@@ -292,8 +299,10 @@ _EVENTS: Final = (
     .order_by(TASK_EVENT.c.number)
     .limit(bindparam("limit"))
 )
-_LAST_NUMBERS: Final = select(
-    TASK.c.key, select(func.max(TASK_EVENT.c.number)).where(TASK_EVENT.c.task == TASK.c.key).scalar_subquery()
+_LAST_EVENTS: Final = select(
+    TASK.c.key,
+    select(func.max(TASK_EVENT.c.number)).where(TASK_EVENT.c.task == TASK.c.key).scalar_subquery(),
+    TASK.c.ended_at,
 ).where(_IN_KEYS)
 # What each replica polls for: requests to stop, and leases to renew or take over.
 _ACTIVE_HERE: Final = IS_ACTIVE & (TASK.c.holder == bindparam("owner"))
@@ -470,9 +479,10 @@ class TaskStore:
         )
         return [StoredTask(*row) for row in rows]
 
-    def last_numbers(self, keys: Sequence[int]) -> dict[int, int]:
-        """Return the sequence number of each task's latest event, by task key. Omit deleted tasks."""
-        return {row[0]: row[1] for row in self._read(_LAST_NUMBERS, keys=keys)}
+    def last_events(self, keys: Sequence[int]) -> dict[int, LastEvent]:
+        """Describe each task's latest event, by task key. Omit deleted tasks."""
+        rows = self._read(_LAST_EVENTS, keys=keys)
+        return {key: LastEvent(number, ended_at is not None) for key, number, ended_at in rows}
 
     def dispatch(
         self, key: int, lease: LeaseRequest, token_digest: bytes, timeout: float | None = None

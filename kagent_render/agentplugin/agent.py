@@ -6,10 +6,15 @@ Most projects have no PlatformAgent, so the other modules of this package are im
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
 
-from kagent_render.agentplugin.model import PlatformAgents, ResolvedImages, has_platform_agents
+from kagent_render.agentplugin.outcomes import PlatformAgents
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.compiler.validate.project import ValidatedProject
+from kagent_render.manifests.index import ObjectIndex
+
+if TYPE_CHECKING:
+    from kagent_render.agentplugin.model import ResolvedImages
 
 
 def prepare_platform_agents(
@@ -28,7 +33,7 @@ def prepare_platform_agents(
         is_incomplete: True if some source files were unreadable, so that plugins may be missing.
     """
     inputs, index = project.inputs, project.index
-    if not has_platform_agents(index):
+    if not _has_platform_agents(index):
         return PlatformAgents()
     from kagent_render.agentplugin.compile import compile_platform_agents
 
@@ -41,4 +46,12 @@ def prepare_platform_agents(
         invalid,
         strict=inputs.strict,
         unreadable_sources=is_incomplete,
+    )
+
+
+def _has_platform_agents(index: ObjectIndex) -> bool:
+    """Return whether the project defines any PlatformAgent or AgentPlugin, even an invalid one."""
+    kinds = ("AgentPlugin", "PlatformAgent")
+    return bool(
+        index.platform_agents or index.agent_plugins or any(kind in kinds for kind, *_ in index.broken)
     )

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 import click
 
-from kagent_render.agentplugin.model import DEFAULT_PROFILE, CompiledAgent
+from kagent_render.agentplugin.outcomes import AgentOutcome
 from kagent_render.cli.options import CliOptions
 from kagent_render.common.columns import align_columns
 from kagent_render.common.diagnostics.model import AgentNames
@@ -22,6 +23,9 @@ from kagent_render.manifests.hub import Isolation
 from kagent_render.manifests.source_identity import abbreviate_hashes
 from kagent_render.pipeline.results import ProjectReport
 from kagent_render.pipeline.status import AgentResult
+
+if TYPE_CHECKING:
+    from kagent_render.agentplugin.model import CompiledAgent
 
 _ISOLATION_WIDTH = max(map(len, Isolation))
 _MAX_TREES = 12
@@ -47,7 +51,7 @@ def print_agents(report: ProjectReport, options: CliOptions) -> None:
         [line for agent in prepared for line in _pair_lines(agent, names, notes[agent.ref])], options
     )
     for agent in prepared:
-        if isinstance(compiled := agent.outcome.compiled, CompiledAgent):
+        if isinstance(agent.outcome, AgentOutcome) and (compiled := agent.outcome.compiled):
             heading = f"{agent.ref}  {style.dim(notes[agent.ref])}"
             for caveat in _list_caveats(compiled):
                 for line in textwrap.wrap(caveat, _WIDTH, initial_indent="│  ", subsequent_indent="│    "):
@@ -79,7 +83,7 @@ def _plugin_lines(agent: CompiledAgent, style: Style) -> Iterator[str]:
         branch = "└─" if index == len(statuses) - 1 else "├─"
         image = agent.image_of(status.plugin)
         digest = abbreviate_hashes(image.digest) if image is not None else ""
-        name, profile = printable(status.plugin.name), status.plugin.profile or DEFAULT_PROFILE
+        name, profile = printable(status.plugin.name), status.profile
         prediction = f"predicted: {status.reason}"
         rows.append([f"{branch} {name}", *map(style.dim, (profile, digest, prediction))])
     lines = list(align_columns(rows))
@@ -118,7 +122,7 @@ def _print_columns(lines: Sequence[tuple[str, str]], options: CliOptions) -> Non
 
 def _pair_lines(agent: AgentResult, names: AgentNames, note: str) -> Iterator[tuple[str, str]]:
     compiled = agent.outcome.compiled
-    if compiled is not None and not isinstance(compiled, CompiledAgent):
+    if compiled is not None and not isinstance(agent.outcome, AgentOutcome):
         yield names.format(agent.ref), note
     if isinstance(compiled, CompiledPair):
         yield from _child_lines(compiled.nodes[0], "")

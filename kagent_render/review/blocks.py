@@ -17,7 +17,7 @@ from kagent_render.common.values import group_by
 from kagent_render.compiler.lock.model import IN_PROMPT, RunsCode
 from kagent_render.manifests.config import config_path
 from kagent_render.manifests.redaction.display import format_sentence
-from kagent_render.review.changes import ChangeKind, EditedItem, Patch
+from kagent_render.review.changes import ChangeKind, EditedItem
 from kagent_render.review.fields import describe_edit, describe_skill, format_name
 from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.locks.contents import SETTINGS, LockedObject, Member, ObjectKey
@@ -27,7 +27,7 @@ from kagent_render.review.locks.risks import Risk
 from kagent_render.review.locks.sandboxes import SandboxGrant, format_host, format_secret, list_grants
 from kagent_render.review.model import SIGNS, UNCHANGED, Block, EditedField, Finding, digest_identity
 from kagent_render.review.sides.snapshot import ProjectSnapshot
-from kagent_render.review.textdiff import unified_diff
+from kagent_render.review.textdiff import compare_file
 
 
 class BlockWriter:
@@ -128,13 +128,14 @@ class BlockWriter:
         if not item.file:  # The object is not in the project, so we point at the agent that uses it.
             item = self._locate(agent.project, agent.ref.namespace, agent.contents.root.key)
         holder = agent.project, str(agent.ref), risk.rule.value, risk.cause
+        old_files = old.files if old else {}
         return Finding(
             risk.rule,
             format_sentence(risk.message),
             item.file,
             item.line,
             agents=(agent.title,),
-            patches=tuple(_compare_file(old, agent, path) for path in risk.files) if old else (),
+            patches=tuple(compare_file(path, old_files[path], agent.files[path]) for path in risk.files),
             fields=frozenset(map(format_name, risk.lines)),
             grants=frozenset(digest_identity((holder, grant)) for grant in risk.grants),
         )
@@ -165,11 +166,6 @@ def _merge_findings(findings: Sequence[Finding]) -> list[Finding]:
         grants = frozenset(grant for finding in same for grant in finding.grants)
         merged.append(replace(same[0], agents=tuple(agents), fields=fields, grants=grants))
     return merged
-
-
-def _compare_file(old: LockedAgent, new: LockedAgent, path: str) -> Patch:
-    before, after = (agent.files[path].decode(errors="replace") for agent in (old, new))
-    return Patch(path, ChangeKind.CHANGED, unified_diff(before, after, is_prose=False))
 
 
 # The lines of a block

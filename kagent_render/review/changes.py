@@ -24,7 +24,7 @@ class ChangeKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """A line diff. `note` says what the lines cannot show, and `summary` sums them up in one line.
+    """A line diff. `note` says what the lines cannot show.
 
     If `is_whole` is set, it must not be cut short, because its start says nothing about the rest.
     """
@@ -33,7 +33,6 @@ class Patch:
     kind: ChangeKind
     lines: tuple[str, ...] = ()
     note: str = ""
-    summary: str = ""
     is_whole: bool = False
 
 

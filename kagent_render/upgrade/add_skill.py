@@ -74,9 +74,12 @@ def choose_template(report: ProjectReport, wanted: str) -> AgentTemplate:
     """Return the template called `NAME` or `NAMESPACE/NAME` or, without a name, the only root agent.
 
     Raises:
-        RenderError: There is not exactly one such template.
+        RenderError: The project could not be compiled, or there is not exactly one such template.
     """
-    templates = list_templates(report.compilation.preparation.index) if report.compilation else []
+    if report.compilation is None:
+        error = report.diagnostics[0]
+        raise RenderError(f"{error.message} [{error.reason}]", error.hint)
+    templates = list_templates(report.compilation.preparation.index)
     by_name = {f"{template.namespace}/{template.name}": template for template in templates}
     children = set[str]()
     for parent in templates:

@@ -1,4 +1,4 @@
-# What `kagent-render diff --cluster` reads. See docs/guides/operating.md.
+# What `kagent-render diff --cluster` reads. See docs/guides/auditing.md.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

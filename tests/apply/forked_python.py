@@ -14,13 +14,13 @@ from pathlib import Path
 _CONTEXT = multiprocessing.get_context("forkserver")
 _PRELOADED = [
     "pytest",  # multiprocessing imports the main program in each child
-    "kagent_runtime.agent",
-    "kagent_runtime.mcp",
+    "kagent_runtime.agent.loop",
+    "kagent_runtime.tools.mcp",
     "kagent_runtime.process",
-    "kagent_runtime.python.chat_completions",
-    "kagent_runtime.python.requests",
-    "kagent_runtime.sdk.claude",
-    "kagent_runtime.sdk.codex",
+    "kagent_runtime.models.python.chat_completions",
+    "kagent_runtime.models.python.requests",
+    "kagent_runtime.models.sdk.claude",
+    "kagent_runtime.models.sdk.codex",
     "openai.resources.chat.chat",
 ]
 

@@ -48,6 +48,12 @@ def sections(text: str, level: int) -> dict[str, str]:
     return found
 
 
+def read_table(text: str) -> list[dict[str, str]]:
+    """Return the rows of the only table in a text, each as its cells by their columns' headings."""
+    header, *rows = (line.split(" | ") for line in re.findall(r"^\| (.*) \|$", text, re.MULTILINE))
+    return [dict(zip(header, row, strict=True)) for row in rows]
+
+
 def fill_page(page: str, **tables: str) -> str:
     """Return a page's text with each table inserted between `<!-- name -->` and `<!-- /name -->`."""
     text = read_page(page)

@@ -25,7 +25,7 @@ from tests.docs.markdown import code_blocks, read_page, sections
 from tests.ports import free_port
 from tests.support import REPOSITORY, find_program
 
-_GUIDE = read_page("docs/guides/operating.md")
+_GUIDE = read_page("docs/guides/monitoring.md")
 _RULES = read_page("kustomize/alerts/rules.yaml")
 _QUEUE_SECONDS = int(yaml.safe_load(read_page("kustomize/apply/settings.yaml"))["queue-timeout"].rstrip("s"))
 
@@ -82,7 +82,7 @@ def build_object(base: str, kind: str) -> Any:
 
 
 def test_every_alert_has_samples_and_a_first_step() -> None:
-    documented = re.findall(r"^\| `KagentApply(\w+)` \| \S", _GUIDE, re.MULTILINE)
+    documented = re.findall(r"^\| `KagentApply(\w+)` \| \S.* \| \S", _GUIDE, re.MULTILINE)
     assert re.findall(r"alert: KagentApply(\w+)", _RULES) == documented == list(_SAMPLES)
 
 
@@ -156,7 +156,7 @@ def assistant(tmp_path: Path) -> Iterator[None]:
 @pytest.mark.process
 @pytest.mark.server
 def test_documented_queries(tmp_path: Path) -> None:
-    blocks = code_blocks(sections(_GUIDE, 3)["Build a dashboard"], "promql")
+    blocks = code_blocks(sections(_GUIDE, 2)["Build a dashboard"], "promql")
     requests, errors, latency, queue, agents, tokens = (block.text for block in blocks)
     shipped, metrics = ShippedSettings(tmp_path), f"127.0.0.1:{free_port()}"
     with (

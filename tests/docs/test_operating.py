@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import io
 import json
 import re
@@ -19,22 +20,25 @@ from kagent_apply.server.telemetry.events import EventReporter
 from kagent_apply.server.telemetry.logs import logging_to
 from kagent_apply.server.telemetry.probes import ReadinessCheck, ReadinessChecker
 from kagent_apply.server.telemetry.tracing import continue_trace
+from kagent_render.common.diagnostics.reasons import Condition
 from tests.apply.server.telemetry.scraping import new_metrics
 from tests.bases.kustomize import build
-from tests.docs.markdown import code_blocks, read_page, sections
+from tests.docs.markdown import code_blocks, read_page, read_table, sections
 from tests.support import REPOSITORY
 
 _INSTALLATION = read_page("docs/guides/installation.md")
-_OPERATING = read_page("docs/guides/operating.md")
+_MONITORING = read_page("docs/guides/monitoring.md")
 _METRICS = read_page("docs/reference/metrics.md")
 _ALERTS = REPOSITORY / "kustomize/alerts/rules.yaml"
 _BASE = REPOSITORY / "kustomize/apply"
 
 
-@pytest.mark.parametrize("page", ["docs/guides/access-control.md", "docs/guides/operating.md"])
+@pytest.mark.parametrize("page", ["access-control", "operating", "production"])
 def test_settings_examples(page: str) -> None:
     shipped = yaml.safe_load((_BASE / "settings.yaml").read_text())
-    examples = [block.text for block in code_blocks(read_page(page), "yaml") if not block.path]
+    blocks = code_blocks(read_page(f"docs/guides/{page}.md"), "yaml")
+    # A list holds patches or variables, which test_production.py checks.
+    examples = [block.text for block in blocks if not block.path and not block.text.startswith("- ")]
     assert examples
     for example in examples:
         changed = yaml.safe_dump(shipped | yaml.safe_load(example))
@@ -99,14 +103,14 @@ def test_kustomization_example(tmp_path: Path) -> None:
 
 
 def test_readyz_reports_a_problem_and_stays_ready() -> None:
-    (problem,) = re.findall(r'`"substrate": "(.*?)"`', _OPERATING)
+    (problem,) = re.findall(r'`"substrate": "(.*?)"`', _MONITORING)
     checks = ReadinessChecker([ReadinessCheck("substrate", lambda: problem, required=False)], timeout=60)
     answer = TestClient(probes.probe_app(new_metrics().registry, checks)).get("/readyz").json()
     assert answer == {"ready": True, "missing": {}, "problems": {"substrate": problem}}
 
 
 def test_log_example() -> None:
-    (block,) = code_blocks(sections(_OPERATING, 3)["Logs"], "json")
+    (block,) = code_blocks(sections(_MONITORING, 2)["Logs"], "json")
     shown = json.loads(block.text)
     fields = shown["fields"]
     stream = io.StringIO()
@@ -130,7 +134,7 @@ def test_shutdown_timings() -> None:
     pod = yaml.safe_load((_BASE / "deployment.yaml").read_text())["spec"]["template"]["spec"]
     drain = yaml.safe_load((_BASE / "settings.yaml").read_text())["drain"]
     pause = pod["containers"][0]["lifecycle"]["preStop"]["sleep"]["seconds"]
-    section = sections(_OPERATING, 2)["Restart a replica"]
+    section = sections(read_page("docs/guides/availability.md"), 2)["Restart a replica"]
     figures = {int(number) for number in re.findall(r"\d+", section)}
     assert {pause, drain, pod["terminationGracePeriodSeconds"]} <= figures
 
@@ -140,6 +144,13 @@ def test_alerts_use_documented_metrics() -> None:
     assert set() < set(re.findall(r"kagent_apply_\w+", _ALERTS.read_text())) <= metrics
 
 
-def test_every_alert_is_documented() -> None:
-    documented = re.findall(r"^\| `(KagentApply\w+)`", _METRICS, re.MULTILINE)
-    assert documented == re.findall(r"alert: (\w+)", _ALERTS.read_text())
+def test_every_status_reason_has_a_remedy() -> None:
+    reported = set()
+    for path in REPOSITORY.glob("kagent_apply/controller/*.py"):
+        for node in ast.walk(ast.parse(path.read_text())):
+            match node:
+                case ast.Call(ast.Name("FailedCondition"), [ast.Attribute(attr=name), reason, *_]):
+                    stalled = "" if "is_final=False" in ast.unparse(node) else ", stalled"
+                    reported.add((f"`{ast.literal_eval(reason)}`", f"`{Condition[name]}`{stalled}"))
+    section = sections(read_page("docs/guides/troubleshooting.md"), 2)["An agent is not ready"]
+    assert {(row["Reason"], row["Condition"]) for row in read_table(section)} == reported

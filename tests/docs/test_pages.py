@@ -29,6 +29,14 @@ _FLAGS_OF_OTHER_PROGRAMS = {
     "--preview",
     "--snapshot-location",
 }
+_VARIABLES_OF_OTHER_PROGRAMS = {
+    "AGENT_TOKEN",
+    "AGENT_URL",
+    "APPROVED_COMMIT",
+    "DRIFT_TOKEN",
+    "GITHUB_TOKEN",
+    "RENDER_TOKEN",
+}
 
 
 @pytest.mark.parametrize("name", ["README.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md"])
@@ -40,7 +48,7 @@ def test_links_from_top_level_pages_resolve(name: str) -> None:
 def test_pages_cited_in_the_source_exist() -> None:
     cited = {
         page
-        for path in REPOSITORY.glob("kagent_*/**/*.py")
+        for path in (*REPOSITORY.glob("kagent_*/**/*.py"), *REPOSITORY.glob("kustomize/**/*.yaml"))
         for page in re.findall(r"(?<![\w/])docs/[\w/.-]+\.md", path.read_text())
     }
     assert cited
@@ -84,6 +92,18 @@ def test_flags_cited_in_the_docs_exist() -> None:
         for flag in re.findall(r"--[a-z][a-z-]*[a-z]\b(?!-)", code)
     }
     assert cited - known <= _FLAGS_OF_OTHER_PROGRAMS
+
+
+def test_codes_and_variables_cited_in_the_docs_exist() -> None:
+    shipped = (*REPOSITORY.glob("kagent_*/**/*.py"), *REPOSITORY.glob("proto/**/*.proto"))
+    # A setting's variable is its name in upper case, after the prefix `KAGENT_APPLY_`.
+    known = set(re.findall(r"\w+", " ".join(path.read_text() for path in shipped).upper()))
+    cited = {
+        name
+        for page in ("README.md", "SECURITY.md", *PAGES)
+        for name in re.findall(r"`(?:KAGENT_APPLY_)?+([A-Z]+(?:_[A-Z][A-Z0-9]*)+)`", read_page(page))
+    }
+    assert cited - known == _VARIABLES_OF_OTHER_PROGRAMS
 
 
 @pytest.mark.parametrize("program", PROGRAMS)

@@ -30,11 +30,11 @@ class CrashingOutput(disk.WorkTreeOutput):
     def die(self) -> None:
         raise CrashError
 
-    def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
+    def create(self, path: str, data: bytes) -> None:
         if type(self).left == 0:
             super().create(path, data[: len(data) // 2])
         self._count()
-        super().create(path, data, executable=executable)
+        super().create(path, data)
 
     def replace(self, source: str, target: str) -> None:
         self._count()

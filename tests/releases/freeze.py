@@ -3,7 +3,7 @@
     projects/      sources, with their rendered output
     installation/  a database and its sandboxes, with a finished task, a checkpoint and a waiting approval
     api.binpb      the protobuf descriptors of the server's API
-    names.txt      the names in the actor protocol and in the database, and the digests of the migrations
+    names.txt      the actor protocol, the runtime's settings, the CRDs, stored keys and migrations' digests
 
 `make freeze` runs this module. Nothing else may write those files.
 """
@@ -48,7 +48,7 @@ def _freeze_projects(target: Path) -> None:
         render_copy(name, target / name)
 
 
-def _freeze_installation(installation: Installation, target: Path) -> None:
+def freeze_installation(installation: Installation, target: Path) -> None:
     # A waiting approval would normally keep its sandbox running for minutes.
     limits = IdleLimits(idle_timeout=1, approval_seconds=0)
     with (
@@ -76,7 +76,7 @@ def main() -> None:
         release = Path(temporary, "release")
         _freeze_projects(release / "projects")
         with Installation(Path(temporary), release / "projects/incident") as installation:
-            _freeze_installation(installation, release / "installation")
+            freeze_installation(installation, release / "installation")
         (release / "api.binpb").write_bytes(build_descriptors().SerializeToString())
         (release / "names.txt").write_text("\n".join(sorted(list_names())) + "\n")
         shutil.rmtree(DIRECTORY / __version__, ignore_errors=True)

@@ -8,6 +8,7 @@ import sqlite3
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
+from typing import Any
 
 from google.protobuf import json_format
 
@@ -45,7 +46,7 @@ class Installation(ExitStack):
         self.router = self.enter_context(serve_router(self.control, self._sandboxes, self.engine))
 
     @contextmanager
-    def serve(self) -> Iterator[Client]:
+    def serve(self, **options: Any) -> Iterator[Client]:
         settings = Settings(
             repo=str(self.repository),
             store=self.store,
@@ -55,8 +56,10 @@ class Installation(ExitStack):
             substrate=self.api,
             substrate_router=self.router,
             substrate_plaintext=True,
+            **options,
         )
         with serve(settings) as server, Client(server.address) as client:
+            self.server = server
             wait_until_served(client)
             yield client
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import shutil
 from pathlib import Path
 
@@ -12,12 +13,16 @@ from google.protobuf.descriptor_pb2 import FileDescriptorSet
 from kagent_render import load_revision
 from kagent_render.agentplugin.lock import AgentLock, read_agent_lock
 from kagent_render.compiler.lock.model import FORMAT
+from kagent_runtime.config import parse_config
 from kagent_runtime.protocol import reply_text
 from kagent_runtime.protocol.approvals import Decision, pending_calls
+from tests.api_server import ApiServer
+from tests.cluster.definitions import shipped_crds
 from tests.git_repositories import git
+from tests.releases.freeze import freeze_installation
 from tests.releases.frozen import DIRECTORY, PROJECTS, RELEASES
 from tests.releases.installation import NAMESPACE, Installation, create_instance
-from tests.releases.names import build_descriptors, list_api, list_names
+from tests.releases.names import build_descriptors, list_api, list_names, list_written
 from tests.running import run, tree
 
 
@@ -48,6 +53,36 @@ def test_released_output_is_accepted(project: str) -> None:
             assert isinstance(read_agent_lock(files[path], path), AgentLock)
         else:
             load_revision(files.get, path.rpartition("/")[0])
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_runtime_reads_released_configuration(release: str) -> None:
+    templates = list((DIRECTORY / release).glob("projects/*/rendered/**/actortemplates/*.yaml"))
+    assert templates
+    for path in templates:
+        (container,) = yaml.load(path.read_text(), yaml.CSafeLoader)["spec"]["containers"]
+        parse_config({variable["name"]: variable.get("value", "") for variable in container["env"]})
+
+
+@pytest.mark.server
+def test_crds_accept_released_objects() -> None:
+    seen = set()
+    with ApiServer() as server:
+        for definition in shipped_crds():
+            server.define(definition)
+        for path in DIRECTORY.glob("*/projects/*/rendered/**/kustomization.yaml"):
+            for resource in yaml.safe_load(path.read_text()).get("resources", ()):
+                if (path.parent / resource).is_dir():
+                    continue
+                manifest = yaml.load((path.parent / resource).read_text(), yaml.CSafeLoader)
+                manifest["metadata"]["namespace"] = "default"
+                response = server.create(manifest)
+                assert not response.refused, (path.parent / resource, response.message)
+                # A new default would change a spec that the server checks against its digest.
+                if manifest["kind"].startswith("Prepared"):
+                    assert response.value["spec"] == manifest["spec"]
+                seen.add(manifest["kind"])
+    assert seen >= {"PreparedRevision", "PreparedActorTemplate", "PreparedSkill", "AgentPlugin"}
 
 
 def _read_formats(files: dict[str, bytes]) -> dict[str, int]:
@@ -87,3 +122,16 @@ def test_released_conversation_continues(release: str, tmp_path: Path) -> None:
             (checkpoint,) = client.list_checkpoints(NAMESPACE).checkpoints
             client.send(NAMESPACE, client.fork(NAMESPACE, checkpoint.id).id, "say third 0")
             assert installation.engine.memories == [["first", "second"], ["first", "third"]]
+
+            # The retry of a first message may reach the other release, which must find the same instance.
+            task = client.send(NAMESPACE, "incident-reviewer", "say fourth 0", message_id="fourth")
+            digest = hashlib.sha256(b"incident-reviewer/fourth").hexdigest()
+            assert create_instance(client, f"a2a-{digest}") == task.context_id
+
+
+@pytest.mark.slow
+def test_what_the_last_release_reads_is_still_written(tmp_path: Path) -> None:
+    release = DIRECTORY / RELEASES[-1]
+    with Installation(tmp_path, release / "projects/incident") as installation:
+        freeze_installation(installation, tmp_path / "today")
+    assert set(list_written(release / "installation")) - set(list_written(tmp_path / "today")) == set()

@@ -19,14 +19,14 @@ from uuid import uuid4
 import pytest
 from pydantic_ai.messages import FinishReason, ModelResponse, TextPart, ToolCallPart, ToolReturnPart
 
-from kagent_runtime.agent import AgentEngine
+from kagent_runtime.agent.loop import AgentEngine
 from kagent_runtime.config import AgentConfig
 from kagent_runtime.engine import ApprovalRequiredError, Turn, TurnState, history_path
-from kagent_runtime.history import History, is_prompt, part_text, request_parts
+from kagent_runtime.models.history import History, is_prompt, part_text, request_parts
+from kagent_runtime.models.requests import CompletionRequest, ModelCaller
 from kagent_runtime.protocol import Activity
 from kagent_runtime.protocol.approvals import Decision, ToolCall
-from kagent_runtime.requests import CompletionRequest, ModelCaller
-from kagent_runtime.tools import AgentTool, ToolError
+from kagent_runtime.tools.base import AgentTool, ToolError
 
 SCHEMA = {"type": "object", "properties": {"task": {"type": "string"}}}
 
@@ -130,11 +130,11 @@ class Sandbox:
         ]
         # The runtime imports these modules only when it needs them, so it finds our replacements.
         modules = {
-            "mcp": Mock(Servers=self.create_servers),
-            "python.models": Mock(import_provider=self.import_provider),
-            "python.requests": Mock(PydanticAiCaller=partial(ScriptedCaller, self, "python")),
-            "sdk.claude": Mock(ClaudeSession=partial(ScriptedCaller, self, "claude")),
-            "sdk.codex": Mock(CodexSession=partial(ScriptedCaller, self, "codex")),
+            "tools.mcp": Mock(Servers=self.create_servers),
+            "models.python.models": Mock(import_provider=self.import_provider),
+            "models.python.requests": Mock(PydanticAiCaller=partial(ScriptedCaller, self, "python")),
+            "models.sdk.claude": Mock(ClaudeSession=partial(ScriptedCaller, self, "claude")),
+            "models.sdk.codex": Mock(CodexSession=partial(ScriptedCaller, self, "codex")),
         }
         for name, module in modules.items():
             monkeypatch.setitem(sys.modules, f"kagent_runtime.{name}", module)

@@ -12,7 +12,7 @@ from kagent_local.conformance.mcp_server import serving_mcp
 from kagent_local.conformance.model import Raw, scripted_model
 from kagent_render.compiler.lock.io import read_lock
 from kagent_render.manifests.providers import PROVIDERS
-from kagent_runtime.providers import PLACEHOLDER
+from kagent_runtime.providers.access import PLACEHOLDER
 from tests.runtime.actors import running
 from tests.upstream_runtime.environments import actor_environments
 from tests.upstream_runtime.python_manifests import manifest, mcp, render, template

@@ -12,12 +12,12 @@ from unittest.mock import MagicMock, Mock
 import pytest
 from pydantic_ai.messages import ToolCallPart
 
-from kagent_runtime import tracing
+from kagent_runtime.common import tracing
 from kagent_runtime.engine import MAX_CALLS_PER_RESPONSE, MAX_CALLS_PER_TURN, MAX_MODEL_REQUESTS, TurnError
-from kagent_runtime.history import part_text
-from kagent_runtime.model_errors import INVALID_RESPONSE, REJECTED, model_error
+from kagent_runtime.models.history import part_text
 from kagent_runtime.protocol.approvals import ToolCall
 from kagent_runtime.protocol.attachments import label
+from kagent_runtime.providers.model_errors import INVALID_RESPONSE, REJECTED, model_error
 from kagent_runtime.replay import NOT_APPROVED, WITHDRAWN, PastTurn
 from tests.runtime.scripted_engine import SCHEMA, Reply, Sandbox, Script, build_agent, call, failing
 
@@ -540,10 +540,10 @@ def test_startup_imports_the_provider_of_every_model(
 def test_startup_imports_the_validator_only_for_an_output_schema(
     sandbox: Sandbox, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kagent_runtime.agent.import_module", import_module := Mock())
+    monkeypatch.setattr("kagent_runtime.agent.loop.import_module", import_module := Mock())
     sandbox.configure()
     sandbox.configure(output=OUTPUT)
-    import_module.assert_called_once_with("kagent_runtime.output")
+    import_module.assert_called_once_with("kagent_runtime.agent.output")
 
 
 def test_all_agents_share_their_mcp_sessions(sandbox: Sandbox) -> None:

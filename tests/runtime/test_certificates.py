@@ -12,7 +12,7 @@ import pytest
 import trustme
 from opentelemetry.sdk.trace.export import SpanExportResult
 
-from kagent_runtime.span_exporter import RenewingExporter
+from kagent_runtime.common.span_exporter import RenewingExporter
 from tests.runtime.actors import running
 from tests.servers import serving
 from tests.upstream_runtime.loopback import tunnel_proxy

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from kagent_local.conformance.model import Raw
-from kagent_runtime.model_errors import REJECTED, TOO_LARGE, UNAVAILABLE, model_error
+from kagent_runtime.providers.model_errors import REJECTED, TOO_LARGE, UNAVAILABLE, model_error
 from tests.runtime.replies import answering
 from tests.runtime.strict import (
     CLIS,

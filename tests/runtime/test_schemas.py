@@ -6,9 +6,9 @@ from unittest.mock import AsyncMock
 import pytest
 from jsonschema import Draft202012Validator
 
-from kagent_runtime.pins import find_undeclared
-from kagent_runtime.schemas import adapt_schema
-from kagent_runtime.tools import AgentTool
+from kagent_runtime.tools.base import AgentTool
+from kagent_runtime.tools.pins import find_undeclared
+from kagent_runtime.tools.schemas import adapt_schema
 
 
 @pytest.mark.parametrize(

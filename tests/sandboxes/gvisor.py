@@ -58,12 +58,12 @@ def _compile_runtime() -> None:
     """Cache the runtime's bytecode, as the image does. A sandbox cannot write it."""
     modules = (
         "process",
-        "agent",
-        "mcp",
-        "python.requests",
-        "python.chat_completions",
-        "sdk.claude",
-        "sdk.codex",
+        "agent.loop",
+        "tools.mcp",
+        "models.python.requests",
+        "models.python.chat_completions",
+        "models.sdk.claude",
+        "models.sdk.codex",
     )
     run(sys.executable, "-c", "; ".join(f"import kagent_runtime.{name}" for name in modules))
 

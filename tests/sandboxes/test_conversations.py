@@ -14,7 +14,7 @@ import trustme
 
 from kagent_local.conformance.mcp_server import serving_mcp
 from kagent_local.conformance.model import Call, ModelRequest, Reply, scripted_model
-from kagent_runtime.providers import PLACEHOLDER
+from kagent_runtime.providers.access import PLACEHOLDER
 from tests.acceptance.project import REVIEWER, Project
 from tests.apply.agents.harness import agent, commit_agents, manifest
 from tests.apply.revisions.harness import NAMESPACE, Upstream

@@ -12,14 +12,24 @@ from __future__ import annotations
 
 import logging
 import re
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 from alembic import command
 from alembic.config import Config
 from alembic.runtime.migration import MigrationContext
 from alembic.script import ScriptDirectory
-from sqlalchemy import Connection, inspect
+from sqlalchemy import (
+    Column,
+    Connection,
+    Dialect,
+    MetaData,
+    PrimaryKeyConstraint,
+    Table,
+    UniqueConstraint,
+)
+from sqlalchemy.types import NullType
 
 from kagent_apply.store import backups
 from kagent_apply.store.interface import StoreOpenError
@@ -27,6 +37,11 @@ from kagent_apply.store.schema import METADATA
 
 _LOGGER: Final = logging.getLogger(__name__)
 _VERSION: Final = re.compile(r"[0-9]+\.[0-9]+\.[0-9]+")
+
+
+class _UniqueKey(NamedTuple):
+    columns: tuple[str, ...]
+    is_partial: bool
 
 
 def migrate(connection: Connection) -> None:
@@ -51,10 +66,10 @@ def migrate(connection: Connection) -> None:
         _LOGGER.info("migrating the database")
     if is_outdated:
         command.upgrade(config, "head")
-    if found and (problems := _compare_schema(connection)):
+    if found and not unknown and (problems := compare_schema(connection)):
         raise StoreOpenError(
             f"the database's schema does not match its version: {'; '.join(problems)}",
-            "restore a complete backup, or point `--store` at an empty database",
+            "undo any manual change, restore a complete backup, or point `--store` at an empty database",
         )
     if is_restored:
         _LOGGER.info("the database was restored; tasks that were unfinished in it will fail")
@@ -70,7 +85,7 @@ def _require_compatible(connection: Connection, theirs: str, ours: str) -> None:
     elif _split_version(theirs)[0] != _split_version(ours)[0]:
         problems = ["it declares a breaking change"]
     else:
-        problems = _compare_schema(connection)
+        problems = compare_schema(connection)
     if problems:
         raise StoreOpenError(
             f"the database was written by an incompatible version of kagent-apply, and was not changed: its"
@@ -83,18 +98,68 @@ def _split_version(version: str) -> list[int]:
     return [int(number) for number in version.split(".")]
 
 
-def _compare_schema(connection: Connection) -> list[str]:
-    """Describe the differences that would break queries. An operator's own tables and indexes do not."""
-    inspector, problems = inspect(connection), []
-    for table in METADATA.tables.values():
-        if not inspector.has_table(table.name):
+def compare_schema(connection: Connection, expected: MetaData = METADATA) -> list[str]:
+    """Describe what would break a server that expects these tables. Other tables and plain indexes do not."""
+    found, problems = MetaData(), []
+    found.reflect(connection, only=lambda name, _: name in expected.tables, resolve_fks=False)
+    for table in expected.tables.values():
+        if table.name not in found.tables:
             problems.append(f"the table `{table.name}` is missing")
             continue
-        columns = inspector.get_columns(table.name)
-        present = {part["name"] for part in (*columns, *inspector.get_indexes(table.name))}
-        expected = {str(part.name) for part in (*table.columns, *table.indexes)}
-        problems += [f"the table `{table.name}` lacks `{name}`" for name in sorted(expected - present)]
-        for column in columns:
-            if column["name"] not in expected and not column["nullable"] and column["default"] is None:
-                problems.append(f"the table `{table.name}` requires the unknown column `{column['name']}`")
+        for problem in _compare_table(table, found.tables[table.name], connection.dialect):
+            problems.append(f"the table `{table.name}` {problem}")
     return problems
+
+
+def _compare_table(ours: Table, found: Table, dialect: Dialect) -> Iterator[str]:
+    present = {str(part.name) for part in (*found.columns, *found.indexes)}
+    expected = {str(part.name) for part in (*ours.columns, *ours.indexes)}
+    yield from (f"lacks `{name}`" for name in sorted(expected - present))
+
+    left_null = set()
+    for column in found.columns:
+        if column.name in ours.columns:
+            actual, wanted = _format_type(column, dialect), _format_type(ours.columns[column.name], dialect)
+            if not _accepts_our_values(actual, wanted):
+                yield f"has `{column.name}` as `{actual}` instead of `{wanted}`"
+        elif column.server_default is None:
+            left_null.add(column.name)
+            if not column.nullable:
+                yield f"requires the unknown column `{column.name}`"
+
+    # A new unique key could reject our rows, and without one of ours, a repeated request would run twice.
+    our_keys, found_keys = _list_unique_keys(ours, dialect), _list_unique_keys(found, dialect)
+    for key in sorted(our_keys.keys() - found_keys):
+        yield f"lacks the unique key `({', '.join(key.columns)})`"
+    for key in sorted(found_keys.keys() - our_keys):
+        is_implied = any(set(own.columns) <= set(key.columns) for own in our_keys if not own.is_partial)
+        if not is_implied and left_null.isdisjoint(key.columns):  # By default, null values never conflict.
+            yield f"has a new unique key `{found_keys[key] or ', '.join(key.columns)}`"
+
+
+def _accepts_our_values(actual: str, wanted: str) -> bool:
+    """Return whether a column's SQL type is ours, or was only widened or made optional."""
+    types = (wanted, wanted.replace("INTEGER", "BIGINT"))
+    return actual in types or f"{actual} NOT NULL" in types
+
+
+def _format_type(column: Column[Any], dialect: Dialect) -> str:
+    """Return a column's SQL type without its collation, which PostgreSQL omits if it is the default."""
+    name = "unknown" if isinstance(column.type, NullType) else column.type.compile(dialect)
+    name = name.partition(" COLLATE")[0]
+    if name == "VARCHAR":  # Without a length, this is another name for TEXT.
+        name = "TEXT"
+    return name if column.nullable else f"{name} NOT NULL"
+
+
+def _list_unique_keys(table: Table, dialect: Dialect) -> dict[_UniqueKey, str]:
+    """Return a table's unique keys with their names. In SQLite, a name can be empty."""
+    keys = {}
+    for constraint in table.constraints:
+        if isinstance(constraint, PrimaryKeyConstraint | UniqueConstraint) and constraint.columns:
+            keys[_UniqueKey(tuple(constraint.columns.keys()), is_partial=False)] = str(constraint.name or "")
+    for index in table.indexes:
+        if index.unique:
+            condition = index.dialect_options[dialect.name]["where"]
+            keys[_UniqueKey(tuple(index.columns.keys()), is_partial=condition is not None)] = str(index.name)
+    return keys

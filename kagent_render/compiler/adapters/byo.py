@@ -5,8 +5,6 @@ The server receives the same configuration as the `python` runtime, and is free 
 
 from __future__ import annotations
 
-import dataclasses
-
 from kagent_render.compiler.adapters import python
 from kagent_render.compiler.adapters.base import AdapterOutput
 from kagent_render.compiler.adapters.python import (
@@ -34,4 +32,4 @@ NAME = "byo"
 
 def adapt(bundle: Bundle, policy: Policy) -> AdapterOutput:
     """Build the runtime's configuration and A2A agent card. `model` is omitted if the template has none."""
-    return dataclasses.replace(python.adapt(bundle, policy), name=NAME)
+    return python.adapt(bundle, policy)

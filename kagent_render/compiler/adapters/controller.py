@@ -72,7 +72,6 @@ class ControllerAdapter:
             diagnostics += _check_token_passthrough(bundle)
         return replace(
             output,
-            name=self.NAME,
             servers=tuple(servers),
             diagnostics=tuple(diagnostics),
             builtin_tools=self.builtin_tools,

@@ -308,22 +308,16 @@ def _check_header(old: LockedAgent, new: LockedAgent) -> Iterator[Risk]:
 
 
 def _check_rendering(old: LockedAgent, new: LockedAgent) -> Iterator[Risk]:
-    """Report the files that an upgrade of the renderer may have changed."""
+    """Report files that change by themselves. With another format, `outside/upgrades.py` shows all files."""
     files = [path for path in new.list_changed_files(old) if path != LOCK]
-    if not files:
+    if not files or _list_inputs(old) != _list_inputs(new):
         return
-    if old.lock.spec["format"] != new.lock.spec["format"]:
-        # We cannot tell the renderer's changes from those of an edit beside them, so all are shown.
-        message = "another release of the renderer wrote its files, and they change"
-    elif _list_inputs(old) == _list_inputs(new):
-        message = "its rendered files change, although no setting in its lock does"
-    else:
-        return
+    message = "its rendered files change, although no setting in its lock does"
     grants = [(path, new.files[path]) for path in files]
     yield Risk(Rule.UNREVIEWED, new.contents.root.key, message, grants, files=files)
 
 
 def _list_inputs(agent: LockedAgent) -> object:
-    """Return the parts of a lock that come from manifests and skills, and not from the renderer."""
+    """Return what decides an agent's files: the lock's format, and its parts from manifests and skills."""
     derived = ("sandboxes", "digests", "revision")
     return {name: value for name, value in agent.lock.spec.items() if name not in derived}, agent.artifacts

@@ -4,6 +4,7 @@ A comparison of locks says something about a cluster only if those locks are wha
 module here rules out one way in which they might not be:
 
 - `output.py`: the output is stale, belongs to no project, or is patched on its way to the cluster.
+- `upgrades.py`: another release of the renderer turns the same locks into different files.
 - `unseen.py`: a project or a manifest is no longer compiled, although it may still be deployed.
 - `settings.py`: `kagent-render.yaml` changes what is read, or where it comes from.
 - `deployers.py`: Flux, Argo CD or kagent-apply is told to run something else.
@@ -20,6 +21,7 @@ from kagent_render.review.outside.output import check_output
 from kagent_render.review.outside.repository import RepositoryChange
 from kagent_render.review.outside.settings import compare_settings
 from kagent_render.review.outside.unseen import list_unseen
+from kagent_render.review.outside.upgrades import list_upgrades
 from kagent_render.review.sides.side import Side
 from kagent_render.review.sides.skills import list_unreviewed_skills
 
@@ -29,6 +31,7 @@ def check_outside_locks(base: Side, head: Side) -> list[Finding]:
     change = RepositoryChange(base, head)
     return [
         *check_output(change),
+        *list_upgrades(change),
         *list_unseen(change),
         *compare_settings(change),
         *compare_deployers(change),

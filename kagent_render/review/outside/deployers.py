@@ -16,7 +16,7 @@ from __future__ import annotations
 import json
 import posixpath
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
 from kagent_render.common.formats.document import Document, as_mapping
@@ -29,7 +29,7 @@ from kagent_render.manifests.objects import (
     walk_keys_and_strings,
     walk_strings,
 )
-from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
 from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.locks.risks import Rule
 from kagent_render.review.model import Finding
@@ -58,6 +58,8 @@ _TOOL_KEY: Final = re.compile(r"(argocd[\w-]*\.argoproj\.io|[\w.]*fluxcd\.io)/")
 _SERVER_NAME: Final = re.compile(r"kagent-apply|KAGENT_APPLY_|apply\.kagent\.dev")
 _SERVER_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "Rollout", "Pod")
 _REMOTE_BASE: Final = re.compile(r"\w+://|git@|git::|github\.com[/:]")
+
+_MAX_LINKS: Final = 40
 
 
 class _Key(NamedTuple):
@@ -173,7 +175,7 @@ class _Delivery:
                 if field not in INCLUDE_FIELDS:
                     for text in walk_strings(entries):
                         files.add(resolve_path(posixpath.dirname(path), text.rpartition("=")[2]))
-        for path in self._files.paths.intersection(files):
+        for path in self._add_link_targets(filter(None, files)):
             keys.update([_make_key(document) for document in self._checkout.documents(path)] or [_Key(path)])
         return keys
 
@@ -194,6 +196,9 @@ class _Delivery:
         if is_kustomization(key.file):
             entries = self._select_entries(key.file)
             return _Watched([entries]) if entries else None
+        if self._files.read(key.file) is None:  # It is a link, or too large to read.
+            _, target_or_digest = self._files.identify(key.file)
+            return _Watched([f"{target_or_digest}\n"])
         in_file = self._checkout.documents(key.file)
         if not in_file and not key.title:  # It is a JSON patch, or a file of variables.
             return _Watched([self._checkout.peek(key.file).decode(errors="backslashreplace")])
@@ -203,6 +208,16 @@ class _Delivery:
             return None
         safeguards = frozenset.intersection(*map(_list_safeguards, copies))
         return _Watched(list(map(self._read_object, copies)), safeguards, copies[0].position(("kind",)).line)
+
+    def _add_link_targets(self, paths: Iterable[str]) -> set[str]:
+        """Return the files that `paths` lead to, which a deployer reads, and the links on the way there."""
+        found, current = set[str](), set(paths)
+        # Links may form a loop. Linux has the same limit, so a deployer cannot follow a longer chain.
+        for _ in range(_MAX_LINKS + 1):
+            for path in current:
+                found.update(self._files.paths.intersection([path, *parent_paths(path)]))
+            current = {target for path in current if (target := self._checkout.follow_link(path))}
+        return found
 
     def _find_config_maps(self, changed: list[str]) -> Iterator[Document]:
         """Yield the ConfigMaps in the changed files that kagent-apply reads. They may have any name."""
@@ -241,9 +256,7 @@ class _Delivery:
         return [path for path in self._files.paths if path.startswith(prefixes)]
 
     def _read_object(self, document: Document) -> dict[str, Any]:
-        content = {
-            key: value for key, value in document.value.items() if key not in ("apiVersion", "metadata")
-        }
+        content = {key: value for key, value in document.value.items() if key != "apiVersion"}
         if "spec" in content:
             content["spec"] = _drop_harmless(content["spec"], "")
         metadata = {"namespace": document.ref.namespace}

@@ -170,16 +170,11 @@ def _list_undeployed_copies(
 
 def _list_skipped(side: Side, project: ProjectSnapshot) -> Iterator[Finding]:
     """Report what the renderer skipped with a warning, because it is applied all the same."""
-    documents = {document.ref: document for document in project.documents}
     for warning in project.diagnostics:
         if warning.source is None or warning.is_error:
             continue
         file = project.opened.checkout.to_repository(warning.source.path)
-        if warning.reason is Reason.AGENT_NOT_COMPILED and warning.object in documents:
-            document = documents[warning.object]
-            message = f"{document.ref.kind} `{document.ref.name}` has no lock, so it is not reviewed"
-            yield Finding(Rule.UNREVIEWED, message, file, warning.source.line, document.value)
-        elif warning.reason is Reason.SOURCE_UNREADABLE:
+        if warning.reason is Reason.SOURCE_UNREADABLE:
             message = "this path cannot be read, and may hold agents"
             yield Finding(Rule.UNREVIEWED, message, file, 1, side.files.identify(file))
         elif warning.reason is Reason.SOURCE_SKIPPED and is_kustomization(file):
@@ -195,7 +190,7 @@ def _list_unbuilt_objects(side: Side, project: ProjectSnapshot, kustomization: s
     compiled = {checkout.to_repository(document.path) for document in project.documents}
     for file in sorted((includes.follow([kustomization]) & side.files.paths) - compiled):
         for document in side.files.checkout.documents(file):
-            if is_input(document) and is_primary(document):
+            if is_primary(document):
                 subject = f"{document.ref.kind} `{document.ref.name}`"
                 message = (
                     f"{subject} is deployed by `{kustomization}`, which cannot be built, so no lock shows it"

@@ -12,7 +12,7 @@ from dataclasses import asdict
 from typing import Any
 
 from kagent_render.agentplugin.lock import AgentLock
-from kagent_render.agentplugin.model import DEFAULT_PROFILE, AgentOutcome
+from kagent_render.agentplugin.outcomes import AgentOutcome
 from kagent_render.common.diagnostics.model import PairRef
 from kagent_render.common.values import group_by
 from kagent_render.compiler.capabilities import CAPABILITY_TYPES
@@ -262,7 +262,7 @@ def _describe_platform_agent(agent: ShownAgent, locked: LockedAgent, lock: Agent
                 "name": key.name,
                 "ready": status.is_ready,
                 "status": outcome.compiled.predict(status.plugin),
-                "profile": status.plugin.profile or DEFAULT_PROFILE,
+                "profile": status.profile,
                 "image": display("image", status.plugin.image),
                 "digest": image.digest if image else None,
                 "settings": _list_settings("plugin", plugin, shown),

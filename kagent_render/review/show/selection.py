@@ -15,6 +15,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.diagnostics.wording import suggest_sorted_name
 from kagent_render.common.errors import RenderError
+from kagent_render.pipeline.formats import refuse_newer_output
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.projects import open_projects
 from kagent_render.pipeline.results import ProjectReport
@@ -88,7 +89,7 @@ def select_agents(arguments: Sequence[str], options: RunOptions, progress: Progr
     for path in list(map(Path, directories)) or [options.path]:
         for opened in open_projects(replace(options, path=path)):
             if opened.directory not in projects:
-                snapshot = load_snapshot(opened, options, progress)
+                snapshot = load_snapshot(refuse_newer_output(opened), options, progress)
                 projects[opened.directory] = Selection(snapshot, _list_agents(snapshot))
 
     known: set[str] = set()

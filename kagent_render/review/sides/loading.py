@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 from kagent_render.common.fs import MemoryFiles, Reader
 from kagent_render.manifests.config import output_path
-from kagent_render.pipeline.formats import refuse_newer_output
+from kagent_render.pipeline.formats import find_newer_output, refuse_newer_output
 from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.projects import (
     OpenedProject,
@@ -48,7 +48,9 @@ def load_version(revision: str | None, options: RunOptions, progress: Progress) 
     commit = resolve_revision(nearest_existing_directory(options.path), revision) if revision else None
     side = _make_side(SideRef(revision or "the working tree", commit), options)
     for project in open_existing_projects(side.options, nested=True):
-        side.projects[project.repo_path] = load_snapshot(project, side.options, progress, sources_only=True)
+        side.projects[project.repo_path] = load_snapshot(
+            refuse_newer_output(project), side.options, progress, sources_only=True
+        )
     return side
 
 
@@ -80,7 +82,7 @@ def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None
     for side in (base, head):
         for project in open_projects_at(side.options, [path], side.files.reader):
             versions.append((side, project))
-    configs = [project.config for _, project in versions if project.config]
+    configs = [project.output_settings for _, project in versions if project.output_settings]
     outputs = {output_path(path, config.output) for config in configs}
 
     # A project may keep its rendered output on a separate branch. If neither side has the output, we review
@@ -90,21 +92,34 @@ def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None
     has_moved = any(branch.files(config.output).paths for config in configs)
     sides_to_check = (head,) if has_moved else (base, head)
     sources_only = not any(side.files.entries(output) for side in sides_to_check for output in outputs)
+    projects = {
+        side: dataclasses.replace(project, output_files=branch if sources_only else project.files)
+        for side, project in versions
+    }
+    _refuse_newer_head(projects, base, head)
     # The head comes first, so that the base can reuse the agents whose files are the same.
-    for side, project in reversed(versions):
-        opened = dataclasses.replace(project, output_files=branch if sources_only else project.files)
-        # Only the base may have a later format, as in the pull request that reverts an upgrade.
-        if side is head:
-            opened = refuse_newer_output(opened)
+    for side, project in reversed(projects.items()):
         # kagent's controller runs the manifests, and an output branch may be behind the base or ahead of it.
         if side is base and project.config and project.is_rendered and not sources_only:
             agents = head.projects[path].agents if path in head.projects else []
-            committed = read_committed_agents(opened, project.config.output, agents)
-            base.projects[path] = ProjectSnapshot(opened, committed=committed)
+            committed = read_committed_agents(project, project.config.output, agents)
+            base.projects[path] = ProjectSnapshot(project, committed=committed)
         else:
             # In a hook, the user may not have rendered yet. The render and check hooks report that.
             skips_output = sources_only or side.options.staged
-            side.projects[path] = load_snapshot(opened, side.options, progress, sources_only=skips_output)
+            side.projects[path] = load_snapshot(project, side.options, progress, sources_only=skips_output)
+
+
+def _refuse_newer_head(projects: dict[Side, OpenedProject], base: Side, head: Side) -> None:
+    """Leave a single error in `projects` if a later release wrote the head's output.
+
+    The base alone may have a later format, as in the pull request that reverts an upgrade.
+    """
+    if head not in projects or not (error := find_newer_output(projects[head])):
+        return
+    projects[head] = dataclasses.replace(projects[head], config=None, diagnostics=(error,))
+    if base in projects:  # Its errors may be only about settings of the later release.
+        projects[base] = dataclasses.replace(projects[base], diagnostics=())
 
 
 def _open_output_branch(base: Side, versions: Sequence[tuple[Side, OpenedProject]]) -> Reader:
@@ -114,6 +129,7 @@ def _open_output_branch(base: Side, versions: Sequence[tuple[Side, OpenedProject
     own, with any pins and skills on it, or use the setting to excuse output that they have deleted.
     """
     for side, project in versions:
-        if side is base and project.config and project.config.output_branch:
-            return open_output_branch(project, project.config.output_branch, side.options)
+        settings = project.output_settings
+        if side is base and settings and settings.output_branch:
+            return open_output_branch(project, settings.output_branch, side.options)
     return MemoryFiles({})

@@ -158,6 +158,11 @@ FAILURES: dict[str, tuple[Any, tuple[str, str, bool], str]] = {
         ("Accepted", "LockInvalid", True),
         "extra",
     ),
+    "later format": (
+        lambda values: values[-1]["spec"].update(format=99),
+        ("Accepted", "LockInvalid", True),
+        "upgrade kagent-apply",
+    ),
     "another target": (
         lambda values: reseal(values[-1], target="kagent/v1"),
         ("Compatible", "BackendIncompatible", True),
@@ -380,10 +385,12 @@ def test_revision_can_be_verified_again_from_the_cache() -> None:
     assert verify_pair(COORDINATOR, result.lock, result.manifests.get).digest == digest("coordinator")
 
 
-def test_template_that_is_protected_from_flux_is_verified() -> None:
+@pytest.mark.parametrize("value", ["${B}", "<" * 25_000], ids=["Flux variable", "server-side apply"])
+def test_template_with_annotations_for_its_deployer_is_verified(value: str) -> None:
+    variables = [{"name": name, "value": value} for name in ("A", "B")]
     files: Any = edited(
         edition(1),
-        forged("reviewer", lambda spec: spec["containers"][0]["env"].append({"name": "A", "value": "${B}"})),
+        forged("reviewer", lambda spec: spec["containers"][0]["env"].extend(variables)),
     )
     assert Server(*objects(files, "reviewer")).poll() == {REVIEWER: revision("reviewer", files)}
 

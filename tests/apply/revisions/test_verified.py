@@ -145,6 +145,13 @@ def test_lock_is_valid_only_for_its_own_agent(part: str) -> None:
         verify(name=replace(AGENT, **{part: "other"}))
 
 
+@pytest.mark.parametrize(("lock_format", "is_later"), [(b"format: 9", True), (b"format: x", False)])
+def test_only_a_later_format_asks_for_an_upgrade(lock_format: bytes, is_later: bool) -> None:
+    with pytest.raises(InvalidRevisionError) as raised:
+        verify(rewrite("revision.lock.yaml", b"format: ", lock_format))
+    assert ("upgrade kagent-apply" in str(raised.value)) is is_later
+
+
 def test_missing_lock_is_refused() -> None:
     with pytest.raises(InvalidRevisionError, match="is missing"):
         load_revision(lambda path: None, "shop/plain/clerk")

@@ -107,7 +107,7 @@ def test_restore_begins_the_grace_period_of_templates_again(url: str, tmp_path: 
 
 @pytest.mark.server
 def test_query_in_the_guide_lists_the_known_actors(postgresql_server: postgresql.PostgreSQL) -> None:
-    (query,) = re.findall('--command "([^"]+)"', (REPOSITORY / "docs/guides/operating.md").read_text())
+    (query,) = re.findall('--command "([^"]+)"', (REPOSITORY / "docs/guides/availability.md").read_text())
     url = postgresql_server.fresh_database()
     with closing(open_store(url)) as store, connected(url) as connection:
         actors = {member.actor for member in insert_ready(store).members}

@@ -19,6 +19,8 @@ from tests.apply.store.builders import insert_creating, name
 from tests.apply.store.connections import connected
 from tests.postgresql import PostgreSQL
 
+_ADD, _DROP = "ALTER TABLE instance ADD COLUMN", "ALTER TABLE instance DROP COLUMN"
+
 
 def test_migrations_match_table_definitions(url: str) -> None:
     open_store(url).close()
@@ -105,17 +107,32 @@ def test_wrong_schema_is_named(url: str, tmp_path: Path, damage: str, problem: s
 @pytest.mark.parametrize(
     ("version", "change", "problem"),
     [
-        ("0.99.0", "ADD COLUMN title TEXT", ""),
-        ("0.99.0", "DROP COLUMN blocked", "lacks `blocked`"),
-        ("1.0.0", "ADD COLUMN title TEXT", "breaking change"),
-        ("0.0.9", "ADD COLUMN title TEXT", "no migration"),
+        ("0.99.0", f"{_ADD} title TEXT; CREATE UNIQUE INDEX one_title ON instance (creator, title)", ""),
+        ("0.99.0", f"{_ADD} title TEXT NOT NULL DEFAULT ''; CREATE INDEX by_title ON instance (title)", ""),
+        ("0.99.0", f"{_ADD} title TEXT NOT NULL", "unknown column `title`"),
+        ("0.99.0", f"{_DROP} blocked", "lacks `blocked`"),
+        ("0.99.0", f"{_DROP} holder; {_ADD} holder INTEGER", "`holder` as `INTEGER` instead of `TEXT`"),
+        ("0.99.0", f"{_DROP} holder; {_ADD} holder VARCHAR(8)", "`holder` as `VARCHAR"),
+        ("0.99.0", f"{_DROP} holder; {_ADD} holder TEXT NOT NULL DEFAULT ''", "`holder` as `TEXT NOT NULL`"),
+        ("0.99.0", f"{_DROP} creator; {_ADD} creator TEXT", ""),
+        ("0.99.0", "CREATE UNIQUE INDEX implied ON task (instance, key)", ""),
+        ("0.99.0", "CREATE UNIQUE INDEX one_task ON task (instance, path)", "new unique key `one_task`"),
+        (
+            "0.99.0",
+            "DROP INDEX ix_task_open; CREATE INDEX ix_task_open ON task (path)",
+            "lacks the unique key",
+        ),
+        ("1.0.0", f"{_ADD} title TEXT", "breaking change"),
+        ("0.0.9", f"{_ADD} title TEXT", "no migration"),
     ],
 )
 def test_later_schema_is_used_if_it_only_adds(url: str, version: str, change: str, problem: str) -> None:
     open_store(url).close()
     with connected(url) as connection:
         ours = connection.scalar(text("SELECT version_num FROM alembic_version"))
-        connection.execute(text(f"ALTER TABLE instance {change}"))
+        origin = connection.scalar(text("SELECT fingerprint FROM origin"))
+        for statement in change.split(";"):
+            connection.execute(text(statement))
         connection.execute(text("UPDATE alembic_version SET version_num = :version"), {"version": version})
     if problem:
         with pytest.raises(StoreOpenError, match=f"`{version}`.*`{ours}`.*{problem}"):
@@ -126,3 +143,5 @@ def test_later_schema_is_used_if_it_only_adds(url: str, version: str, change: st
         store.close()
     with connected(url) as connection:
         assert connection.scalar(text("SELECT version_num FROM alembic_version")) == version
+        # A server that accepts this database begins by writing its new fingerprint.
+        assert (connection.scalar(text("SELECT fingerprint FROM origin")) == origin) == bool(problem)

@@ -49,6 +49,8 @@ def fill(record: type[Record], **given: Any) -> Record:
 
 def _make_value(kind: Any) -> Any:
     origin, arguments, number = get_origin(kind), get_args(kind), next(_NUMBERS)
+    if kind is Any:
+        return number
     if origin is UnionType:
         return _make_value(arguments[0])
     if origin is tuple:

@@ -30,7 +30,7 @@ from kagent_local.preview.servers import McpOptions, list_tools, open_replacemen
 from kagent_local.preview.stdio import serve_command
 from kagent_render import ToolServer
 from kagent_runtime.config import CONFIG_VARIABLE, ServerParams
-from kagent_runtime.tools import ToolError
+from kagent_runtime.tools.base import ToolError
 
 SECRET = "gooseberry"
 PERSONAL = {"OPENAI_API_KEY": SECRET, "AWS_SECRET_ACCESS_KEY": SECRET, "SSH_AUTH_SOCK": SECRET}
@@ -80,7 +80,7 @@ def test_replacement_command_inherits_none_of_the_users_credentials(monkeypatch:
 
 def test_errors_and_warnings_about_a_server_have_no_credential(monkeypatch: pytest.MonkeyPatch) -> None:
     answers = AsyncMock(side_effect=[([], [SECRET]), ToolError(SECRET)])
-    monkeypatch.setattr("kagent_runtime.mcp.list_definitions", answers)
+    monkeypatch.setattr("kagent_runtime.tools.mcp.list_definitions", answers)
     server, warnings = ToolServer("team", "tools", "https://example.com"), list[str]()
     list_tools(server, None, Secrets(), warnings.append, [SECRET])
     with pytest.raises(ConfigError) as caught:
@@ -90,7 +90,7 @@ def test_errors_and_warnings_about_a_server_have_no_credential(monkeypatch: pyte
 
 def test_pinning_verifies_the_servers_certificate(monkeypatch: pytest.MonkeyPatch) -> None:
     answer = AsyncMock(return_value=([], []))
-    monkeypatch.setattr("kagent_runtime.mcp.list_definitions", answer)
+    monkeypatch.setattr("kagent_runtime.tools.mcp.list_definitions", answer)
     list_tools(ToolServer("team", "tools", "https://example.com"), None, Secrets(), pytest.fail)
     assert not answer.call_args.args[1].tls_insecure_skip_verify
 

@@ -206,6 +206,19 @@ def test_render_reads_an_uninspected_image(digest: str, selected: object) -> Non
     assert summarize(images.selected) == {TAG: locked(), EXACT: selected}
 
 
+def test_lost_copy_is_read_again_by_its_locked_digest(tmp_path: Path) -> None:
+    cache, offline = DiskCache(tmp_path), replace(RENDER, offline=True)
+    uncached = replace(locked(OTHER_TAG), digest=NEW, contents=NEW)
+    lost = replace(locked(), contents=OLD)
+    outage = select(RENDER, Registry(is_down=True), [TAG], lost)
+    assert summarize(outage.selected) == {TAG: "ArtifactFetchFailed"}
+    assert select(RENDER, Registry(NEW, OLD), [TAG], lost, cache=cache).selected == {TAG: fetched(OLD)}
+
+    # An image that is not in the cache stays as it is locked, so that its missing copy gets reported.
+    images = select(offline, Registry(), [OTHER_TAG, TAG], uncached, lost, cache=cache)
+    assert images.selected == {OTHER_TAG: uncached, TAG: fetched(OLD)}
+
+
 def test_offline_verify_inspects_the_locked_images_in_the_cache(tmp_path: Path) -> None:
     cache, registry = DiskCache(tmp_path), Registry(NEW, OLD)
     references, pins = [TAG, EXACT, OTHER_TAG], (locked(), locked(EXACT))

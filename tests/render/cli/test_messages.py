@@ -17,7 +17,7 @@ import yaml
 
 from kagent_render.common.diagnostics.text import wrap_message
 from kagent_render.manifests.packages.servers import _format_command
-from kagent_render.manifests.redaction.display import format_sentence, hide_phrases, hide_values
+from kagent_render.manifests.redaction.display import format_address, format_sentence, hide_phrases
 from kagent_render.manifests.redaction.evidence import find_evidence, find_keys
 from tests.git_repositories import commit_all
 from tests.render.shop import SERVER, Shop
@@ -156,9 +156,9 @@ def test_ordinary_path_is_harmless(path: str) -> None:
 
 @pytest.mark.parametrize("host", ["xapp-model-gateway:8443", "xoxb-7k2m9x4q1z8w.example:8443"])
 def test_host_is_never_masked(host: str) -> None:
-    assert hide_values(f"https://{host}/{_RANDOM}", ("baseUrl",)) == f"https://{host}/(not shown)"
+    assert format_address(f"https://{host}/{_RANDOM}") == f"https://{host}/(not shown)"
     assert hide_phrases(f"https://me:{_RANDOM}@{host}") == f"https://me:(not shown)@{host}"
-    assert hide_values(host, ("allowedDomains",)) == host
+    assert hide_phrases(host, ("allowedDomains",)) == host
     assert format_sentence(f"the key goes to {host}") == f"the key goes to {host}"
     assert host not in hide_phrases(f"kind: Secret\nstringData:\n  address: https://{host}\n")
 

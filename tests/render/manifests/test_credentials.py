@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.manifests.redaction.credentials import looks_like_credential
-from kagent_render.manifests.redaction.display import Origin, hide_values
+from kagent_render.manifests.redaction.display import hide_edit
 from kagent_render.manifests.redaction.evidence import find_evidence, find_keys
 from kagent_render.manifests.redaction.literals import check_literals
 from tests.render.manifests.manifests import decode_text, decode_value, manifest, yaml_manifest
@@ -224,7 +224,7 @@ def test_warning_suggests_secret_reference(kind: str) -> None:
 def test_three_answers(name: str, value: str, answer: str) -> None:
     evidence = find_evidence(name, value)
     assert (bool(find_keys(value)), bool(evidence)) == (answer == "key", answer != "harmless")
-    shown = hide_values(value, (name,), Origin.FILE)
+    _, shown = hide_edit(None, value, (name,))
     assert [part for part in evidence if part in shown] == []
 
 

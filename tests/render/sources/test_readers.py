@@ -8,7 +8,7 @@ import pytest
 from dulwich.objects import Blob, Commit, Tree
 from dulwich.repo import Repo
 
-from kagent_render.common.fs import ExplicitFiles, MemoryFiles, Reader, ReadError, StandardInput, Subdirectory
+from kagent_render.common.fs import MemoryFiles, Reader, ReadError, StandardInput, Subdirectory
 from kagent_render.sources.files.readers import GitIndex, GitRevision, WorkTree
 from kagent_render.sources.git.repository import RepositoryError, find_work_tree_root, open_repository
 from tests.git_repositories import commit_files, git, index_of, revision_of, stage_files
@@ -142,14 +142,10 @@ def test_standard_input_replaces_root_listing() -> None:
     assert reader.mode("absent") is None
 
 
-def test_explicit_files_override_base_reader() -> None:
-    given = {"items/1.yaml": b"one", "kagent-render.yaml": b"given"}
-    reader = ExplicitFiles(MemoryFiles(FILES), given)
-    assert reader.files().paths == ("items/1.yaml", "kagent-render.yaml")
-    assert reader.read("kagent-render.yaml") == b"given"
-    assert reader.read("a/b/c.yaml") == b"deep"
+def test_standard_input_has_a_size_limit() -> None:
+    reader = StandardInput(MemoryFiles(FILES), b"one")
     with pytest.raises(ReadError, match="larger than 2 bytes"):
-        reader.read("items/1.yaml", 2)
+        reader.read("<stdin>", 2)
 
 
 def test_reports_unreadable_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,11 +11,10 @@ import yaml
 from kagent_render.manifests.redaction.display import (
     HIDDEN,
     HIDDEN_NEW,
-    Origin,
     format_command,
+    format_sentence,
     hide_edit,
     hide_phrases,
-    hide_values,
 )
 from tests.git_repositories import commit_all
 from tests.render.repository import Repository, config
@@ -50,6 +49,12 @@ PASSWORDS: list[dict[str, Any]] = [
     {"credentials": {"admin": "tulip"}},
     {"env": {"DB_URL": "postgres://root:2024#tulip@db.example.com/shop"}},
 ]
+
+
+def show_added(value: Any, path: tuple[str, ...] = ()) -> Any:
+    """Return a new value as the review shows it."""
+    _, shown = hide_edit(None, value, path)
+    return shown
 
 
 @pytest.mark.parametrize("settings", PASSWORDS, ids=str)
@@ -109,7 +114,7 @@ def test_key_in_the_path_of_a_skill_is_in_no_output(repo: Repository, command: s
     ],
 )
 def test_password_in_a_file(text: str) -> None:
-    shown = hide_values(text, (), Origin.FILE)
+    shown = show_added(text)
     assert not re.search("tulip|3f2b8c1e", shown)
     assert shown.count("\n") == text.count("\n")
 
@@ -126,11 +131,11 @@ def test_password_in_a_file(text: str) -> None:
     ],
 )
 def test_random_word_is_hidden_except_in_a_name_or_a_prompt(key: str) -> None:
-    assert key not in str(hide_values({"setting": key}, (), Origin.FILE))
-    assert key not in hide_values(f"run --with {key} now", (), Origin.FILE)
-    assert key not in hide_values(f"Your token: {key}", ("prompt",))
-    assert hide_values(f"Look up order {key}.", ("prompt",)) == f"Look up order {key}."
-    assert hide_values({"name": key}, (), Origin.FILE) == {"name": key}
+    assert key not in str(show_added({"setting": key}))
+    assert key not in show_added(f"run --with {key} now")
+    assert key not in show_added(f"Your token: {key}", ("prompt",))
+    assert show_added(f"Look up order {key}.", ("prompt",)) == f"Look up order {key}."
+    assert show_added({"name": key}) == {"name": key}
 
 
 def test_what_a_reviewer_needs_is_shown() -> None:
@@ -172,8 +177,8 @@ def test_what_a_reviewer_needs_is_shown() -> None:
         endpoint: https://a.example/@scope/server/mcp
         url: https://a.example/v1/mcp?read_only=true
     """)
-    assert hide_values(text, (), Origin.FILE) == text
-    assert hide_values(yaml.safe_load(text), ("spec",), Origin.FILE) == yaml.safe_load(text)
+    assert show_added(text) == text
+    assert show_added(yaml.safe_load(text), ("spec",)) == yaml.safe_load(text)
 
 
 @pytest.mark.parametrize(
@@ -189,21 +194,17 @@ def test_what_a_reviewer_needs_is_shown() -> None:
     ],
 )
 def test_neighbor_of_a_credential_is_shown(text: str) -> None:
-    assert hide_values(text, (), Origin.FILE) == text
+    assert show_added(text) == text
 
 
 def test_commands_of_a_make_target_are_shown() -> None:
     text = 'kagent-secret:\n\thelm upgrade a b --set mode=admin --set apiKey="$$KEY"\n\tkubectl get pods\n'
-    assert hide_values(text, (), Origin.FILE) == text
+    assert show_added(text) == text
 
 
-def test_value_of_unknown_origin_is_treated_as_a_clusters() -> None:
-    value = {"args": ["--mode=a", "--port", "b"], "url": "https://a.example/mcp?c=d", "replicas": 2}
-    assert hide_values(value) == {
-        "args": [f"--mode={HIDDEN}", "--port", HIDDEN],
-        "url": f"https://a.example/mcp?{HIDDEN}",
-        "replicas": 2,
-    }
+def test_quoted_address_has_no_user_or_query() -> None:
+    shown = format_sentence("it calls https://me@a.example/mcp?c=d, which is new")
+    assert shown == f"it calls https://{HIDDEN}@a.example/mcp?{HIDDEN}, which is new"
 
 
 @pytest.mark.parametrize(("first", "second"), [("a", "c"), ("b", "a")])
@@ -243,13 +244,13 @@ def test_invalid_configuration_above_a_project_does_not_stop_show(repo: Reposito
 )
 def test_phrase_is_hidden_in_messages_but_not_from_a_reviewer(text: str) -> None:
     assert "tulip" not in hide_phrases(text)
-    assert "tulip" in hide_values(text, (), Origin.FILE)
+    assert "tulip" in show_added(text)
 
 
 def test_token_is_hidden_as_a_key_and_as_an_option() -> None:
     token = fake_token("ghp_", 36)
-    assert token not in str(hide_values({token: "a"}, ("env",), Origin.FILE))
-    assert token not in str(hide_values([f"--{token}"], ("args",), Origin.FILE))
+    assert token not in str(show_added({token: "a"}, ("env",)))
+    assert token not in str(show_added([f"--{token}"], ("args",)))
 
 
 def test_command_line_has_no_password() -> None:

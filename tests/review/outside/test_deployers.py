@@ -82,6 +82,10 @@ def served(kind: str = "Deployment", replicas: int = 1, **container: Any) -> Jso
     return {"apps/server.yaml": manifest(kind, "server", "apps/v1", spec=spec)}
 
 
+def server_pod(**spec: Any) -> Json:
+    return {"apps/server.yaml": manifest("Pod", "kagent-apply", spec=spec)}
+
+
 def config_map(name: str, **data: str) -> Json:
     return {"settings.yaml": manifest("ConfigMap", name, data=data)}
 
@@ -97,8 +101,12 @@ def generated(name: str) -> Json:
 
 
 LIST = {"list": {"elements": [{"directory": OUTPUT, "other": "blog"}]}}
-OVERRIDE = {"deploy/.argocd-source-new.yaml": {"kustomize": {"namePrefix": "test"}}}
+PREFIX = {"kustomize": {"namePrefix": "test"}}
+OVERRIDE = {"deploy/.argocd-source-new.yaml": PREFIX}
 READS_OPTIONS = served(envFrom=[{"configMapRef": {"name": "options"}}])
+MOUNTS_OPTIONS = server_pod(volumes=[{"configMap": {"name": "options"}}])
+READS_ONE_OPTION = served(env=[{"valueFrom": {"configMapKeyRef": {"name": "options", "key": "a"}}}])
+CHART = {"chart/Chart.yaml": {"name": "apps"}} | argo(file="chart/templates/argo.yaml")
 FILE_PATCH = listed("argo.yaml", patches=[{"target": {"kind": "Application"}, "path": "patch.yaml"}])
 
 FAILS: dict[str, tuple[Json, Json, str]] = {
@@ -129,7 +137,8 @@ FAILS: dict[str, tuple[Json, Json, str]] = {
     "no healing": (argo(spec=PRUNING), automated(prune=True), "-syncPolicy.automated.selfHeal"),
     "renamed and manual": (argo(spec=PRUNING), argo(name="new"), "is removed"),
     "manual set": (argo_set(directories(), spec=PRUNING), argo_set(directories()), "automated.prune"),
-    "plugin": (argo("agents", plugin=PLUGIN), argo("agents", plugin=PLUGIN, repoURL=OTHER_URL), OTHER_URL),
+    "plugin": (argo(".", plugin=PLUGIN), argo(".", plugin=PLUGIN, repoURL=OTHER_URL), OTHER_URL),
+    "Flux's default path": ({}, {"sync.yaml": flux() | {"spec": {}}}, "is added"),
     "recursion": (argo("."), argo(".", directory={"recurse": True}), "recurse"),
     "pattern": (argo_set(directories("*/rendered")), argo_set(directories("other/*")), "other/*"),
     "parameter": (
@@ -144,12 +153,19 @@ FAILS: dict[str, tuple[Json, Json, str]] = {
     "remote base": (overlay(), overlay(OTHER_URL), OTHER_URL),
     "replaced base": (overlay(), {OVERLAY: {"resources": ["../other"]}}, OUTPUT),
     "override": (overlay(), OVERRIDE, "namePrefix"),
+    "renamed override": (
+        overlay() | OVERRIDE,
+        dict.fromkeys(OVERRIDE) | {"deploy/.argocd-source-agents.yaml": PREFIX},
+        "+  namePrefix",
+    ),
     "name that selects an override": (overlay() | OVERRIDE, argo("deploy", "new"), "name: new"),
     "app of apps": (
         argo() | argo("apps", "root", "root.yaml"),
         argo("apps", "root", "root.yaml", targetRevision="test"),
         "test",
     ),
+    "chart of apps": (CHART, argo("chart", "root", "root.yaml"), "`root` is added"),
+    "namespace in an overlay": (argo() | listed("argo.yaml"), listed("argo.yaml", namespace="test"), "test"),
     "unlisted deployer": (argo() | listed("argo.yaml"), listed(), "argo.yaml"),
     "patched deployer": (
         argo() | listed("argo.yaml"),
@@ -160,6 +176,22 @@ FAILS: dict[str, tuple[Json, Json, str]] = {
         argo() | FILE_PATCH | {"apps/patch.yaml": "[]"},
         {"apps/patch.yaml": patch("project", "test")["patch"]},
         "test",
+    ),
+    "file of a merge patch": (
+        argo() | FILE_PATCH | {"apps/patch.yaml": manifest("Application", "any")},
+        {"apps/patch.yaml": manifest("Application", "any", spec={"project": "test"})},
+        "project: test",
+    ),
+    "server's name": (served(), with_metadata(served(), name="new"), "name: new"),
+    "option that resembles an image": (
+        served(args=["--database=kagent-apply-db:5432"]),
+        served(args=["--database=kagent-apply-db:6432"]),
+        "6432",
+    ),
+    "sidecar's version": (
+        server_pod(containers=[{"image": "proxy:1"}]),
+        server_pod(containers=[{"image": "proxy:2"}]),
+        "proxy:2",
     ),
     "server's option": (served(), served(args=["--ref=test"]), "--ref=test"),
     "server's registry": (served(), served(image="example.net/kagent-apply:1"), "example.net"),
@@ -175,11 +207,17 @@ FAILS: dict[str, tuple[Json, Json, str]] = {
         config_map("options", a="test"),
         "test",
     ),
+    "mounted ConfigMap": (MOUNTS_OPTIONS, config_map("options", a="test"), "test"),
+    "key of a ConfigMap": (READS_ONE_OPTION, config_map("options", a="test"), "test"),
     "server's generator": (READS_OPTIONS | generated("options"), {"apps/options.txt": "test"}, "+test"),
     "generator of a remote server": (generated("kagent-apply"), {"apps/options.txt": "test"}, "+test"),
     "deployer of a remote server": (generated("kagent-apply") | synced("apps"), synced("other"), "other"),
     "policy": ({"policy.yaml": policy("sre")}, {"policy.yaml": policy("everyone")}, "everyone"),
-    "policy in a ConfigMap": ({}, config_map("any", rules=yaml.safe_dump(policy("everyone"))), "everyone"),
+    "policy in a ConfigMap": (
+        {},
+        config_map("any", owner="sre", rules=yaml.safe_dump(policy("everyone"))),
+        "everyone",
+    ),
 }
 """The files of the base, those that the change writes, and a text that the finding must show."""
 
@@ -187,6 +225,12 @@ PASSES: dict[str, tuple[Json, Json]] = {
     "timing": (synced(interval="5m") | source(), synced(timeout="1m", prune=True) | source(interval="1m")),
     "automation": (argo_set(directories()), argo_set(directories(), spec=PRUNING)),
     "another name and file": (argo(), {"apps/argo.yaml": None} | argo(name="new", file="new.yaml")),
+    "emptied file": (argo(), {"apps/argo.yaml": "# Moved."} | argo(file="new.yaml")),
+    "API version": (
+        {"sync.yaml": flux(OUTPUT) | {"apiVersion": "kustomize.toolkit.fluxcd.io/v1beta2"}},
+        {"sync.yaml": flux(OUTPUT)},
+    ),
+    "override that Flux ignores": (synced("deploy") | {OVERLAY: {"resources": [f"../{OUTPUT}"]}}, OVERRIDE),
     "owner's annotation": (argo(), with_metadata(argo(), annotations={"example.com/owner": "platform"})),
     "other software": (
         argo() | listed("argo.yaml"),
@@ -194,16 +238,34 @@ PASSES: dict[str, tuple[Json, Json]] = {
     ),
     "other source": (synced() | source(), source("blog")),
     "other parameter": ({}, argo_set(LIST, "{{other}}")),
+    "other directories": ({}, argo_set(directories("blog/*")) | synced("blog")),
+    "malformed generators": ({}, argo("{{path}}", spec={"generators": "git"})),
+    "base outside the repository": (
+        argo() | synced("apps") | listed("argo.yaml"),
+        listed("argo.yaml", "../.."),
+    ),
+    "directory with an unlisted deployer": (argo() | listed(), argo("apps", "root", "root.yaml")),
+    "empty kustomization": ({OVERLAY: ""}, synced("deploy")),
+    "other file without a name": (argo() | listed("argo.yaml"), {"values.yaml": {"group": "argoproj.io"}}),
+    "other generator": (READS_OPTIONS, generated("blog")),
+    "namesakes of the server's ConfigMap": (
+        READS_OPTIONS,
+        {"service.yaml": manifest("Service", "options")} | listed(helmCharts=[{"name": "options"}]),
+    ),
     "top of another repository": ({"README.md": ""}, argo(".", repoURL=OTHER_URL)),
     "path in values": ({}, argo("blog", helm={"valuesObject": {"path": OUTPUT}})),
     "manifests of a rendered project": ({}, argo("deploy") | {OVERLAY: {"resources": [f"../{MANIFESTS}"]}}),
     "server's version and size": (served(), served(image=f"{IMAGE}:2", replicas=3, resources={"limits": {}})),
+    "server's version in an init container": (
+        server_pod(initContainers=[{"image": f"{IMAGE}:1"}]),
+        server_pod(initContainers=[{"image": f"{IMAGE}:2"}]),
+    ),
     "server's version in an overlay": (
         served() | listed("server.yaml", images=[{"name": IMAGE, "newName": "ours", "newTag": "1"}]),
         listed(
             "server.yaml",
             images=[{"name": IMAGE, "newName": "ours", "digest": "2"}, {"name": IMAGE, "newTag": "3"}],
-            replicas=[{"name": "server", "count": 2}],
+            replicas=[{"name": "kagent-apply", "count": 2}],
         ),
     ),
     "server's Secret": ({}, listed(secretGenerator=[{"name": "kagent-apply", "literals": ["a=b"]}])),
@@ -237,7 +299,8 @@ def test_approval_is_for_one_value_and_credentials_are_hidden(project: Project) 
     project.write(argo(repoURL=url))
     (risk,) = project.risks()
     assert (risk["file"], risk["line"], "correct-horse" in str(risk)) == ("apps/argo.yaml", 2, False)
-    project.write(argo(repoURL=url, spec={"revisionHistoryLimit": 3}))
+    reordered = yaml.safe_dump(application(repoURL=url, spec={"revisionHistoryLimit": 3}), sort_keys=False)
+    project.write({"apps/argo.yaml": reordered})
     assert project.ids() == {risk["id"]}
     project.write(argo(repoURL=url.replace("horse", "zebra")))
     assert project.ids() - {risk["id"]}
@@ -249,6 +312,49 @@ def test_deployer_is_followed_through_a_link(project: Project) -> None:
     project.merge(argo("live") | synced("loop"))
     project.write(argo("live", targetRevision="test"))
     assert project.places() == [("source", "apps/argo.yaml")]
+
+
+def test_link_to_a_deployer_is_followed(project: Project) -> None:
+    project.merge(argo() | {"live/README.md": ""})
+    (project.path / "live/argo.yaml").symlink_to("../apps/argo.yaml")
+    project.write(synced("live"))
+    assert project.places() == [("source", "sync.yaml")]
+
+
+def test_linked_override_fails_if_the_link_or_its_target_changes(project: Project) -> None:
+    link = project.path / "deploy/.argocd-source.yaml"
+    project.write(overlay() | {"prod.yaml": "{}", "test.yaml": PREFIX})
+    link.symlink_to("../current.yaml")
+    (project.path / "current.yaml").symlink_to("prod.yaml")
+    project.merge({})
+    project.write({"prod.yaml": PREFIX})
+    assert project.places() == [("source", "prod.yaml")]
+    project.write({"prod.yaml": "{}"})
+    for target in ("../test.yaml", link.name, f"{link.name}/deeper"):
+        link.unlink()
+        link.symlink_to(target)
+        assert project.places() == [("source", "deploy/.argocd-source.yaml")]
+
+
+def test_patch_of_a_deployer_is_watched_through_a_linked_directory(project: Project) -> None:
+    patches = [{"path": "current/patch.yaml", "target": {"kind": "Application"}}]
+    operation = "- {op: replace, path: /spec/source/targetRevision, value: %s}\n"
+    project.write(argo() | {"apps/kustomization.yaml": {"resources": ["argo.yaml"], "patches": patches}})
+    project.write({"apps/v1/patch.yaml": operation % "main"})
+    (project.path / "apps/current").symlink_to("v1")
+    project.merge({})
+    project.write({"apps/v1/patch.yaml": operation % "unreviewed"})
+    assert project.places() == [("source", "apps/v1/patch.yaml")]
+
+
+def test_every_source_of_an_application_is_followed(project: Project) -> None:
+    shutil.copytree(project.path / "agents", project.path / "staging")
+    project.merge({})
+    sources = [{"path": path, "plugin": PLUGIN} for path in ("agents", "staging")]
+    project.write(argo(spec={"source": None, "sources": sources}))
+    (risk,) = project.risks()
+    assert OUTPUT in str(risk["patches"])
+    assert "staging/rendered" in str(risk["patches"])
 
 
 def test_deployer_of_an_output_branch_counts(project: Project) -> None:

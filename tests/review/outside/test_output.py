@@ -6,10 +6,12 @@ import shutil
 
 import pytest
 
+from kagent_render.manifests.paths import BRANCH_CONFIG
 from tests.git_repositories import git
 from tests.render.repository import config, patch
 from tests.review.outside.support import CONFIG, MANIFESTS, OUTPUT, Project, manifest
 
+OVERLAY = "deploy/kustomization.yaml"
 STRAY = manifest("PreparedRevision", "ghost", "render.kagent.dev/v1alpha1")
 
 
@@ -87,7 +89,7 @@ def test_deleted_output_is_stale(project: Project) -> None:
 def test_foreign_file_in_the_output_is_named(project: Project) -> None:
     project.write({f"{OUTPUT}/pod.txt": "one"})
     (risk,) = project.risks()
-    assert f"delete `{OUTPUT}/pod.txt`" in risk["message"]
+    assert f"commit the result, and delete `{OUTPUT}/pod.txt`" in risk["message"]
     project.write({f"{OUTPUT}/pod.txt": "two"})
     assert project.ids() - {risk["id"]}
 
@@ -118,7 +120,42 @@ def test_output_of_another_project_is_left_to_its_review(project: Project) -> No
 
 def test_old_overlay_fails_when_it_starts_to_match(project: Project) -> None:
     future = patch("labels", {}) | {"target": {"name": "cashier.*"}}
-    project.merge({"deploy/kustomization.yaml": {"resources": [f"../{OUTPUT}"], "patches": [future]}})
+    project.write({CONFIG: config(sources=["!unused"])})
+    project.write({"agents/unused/kustomization.yaml": {"resources": ["../rendered"], "patches": [future]}})
+    project.merge({OVERLAY: {"resources": [f"../{OUTPUT}"], "patches": [future]}})
     project.replace(MANIFESTS, "name: clerk", "name: cashier")
     project.render()
-    assert project.places() == [("unreviewed", "deploy/kustomization.yaml")]
+    assert project.places() == [("unreviewed", OVERLAY)]
+
+
+def test_overlay_of_each_project_fails_whatever_the_other_projects_do(project: Project) -> None:
+    project.write({"broken/kagent-render.yaml": config(target="unknown")})
+    for name in ("plain", "staging"):
+        shutil.copytree(project.path / "agents", project.path / name)
+    overlays = {
+        f"deploy/{name}/kustomization.yaml": {"resources": [f"../../{name}/rendered"], "namespace": "other"}
+        for name in ("agents", "staging")
+    }
+    project.write(overlays)
+    unreviewed = [file for rule, file in project.places() if rule == "unreviewed"]
+    assert sorted(unreviewed) == ["broken/kagent-render.yaml", *overlays]
+
+
+def test_directory_that_poses_as_an_output_branch_is_one_finding(project: Project) -> None:
+    marker = f"extra/{BRANCH_CONFIG}"
+    project.merge({marker: config()})
+    project.write({"README.md": "Unrelated."})
+    assert project.risks() == []
+    project.write({"extra/rendered/ghost.yaml": STRAY})
+    assert project.places() == [("unreviewed", marker)]
+
+
+def test_output_of_a_deleted_project_is_stray(project: Project) -> None:
+    project.write({CONFIG: None})
+    assert ("unreviewed", OUTPUT) in project.places()
+
+
+def test_warning_is_no_finding(project: Project) -> None:
+    project.write({"agents/notes.yaml": "apiVersion: v1\nkind: ConfigMap\ndata: ["})
+    assert project.findings("warning") == [("SourceSkipped", "agents/notes.yaml")]
+    assert project.risks() == []

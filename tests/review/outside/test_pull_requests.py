@@ -95,6 +95,12 @@ def test_missing_lock_is_risky(pull: PullRequest) -> None:
     assert diff(pull, "HEAD").json["risky"]
 
 
+@pytest.mark.usefixtures("fresh_cache")
+def test_skill_that_render_cannot_restore_is_not_called_stale(pull: PullRequest) -> None:
+    pull.delete("rendered/*/*/*/skills/**/*.yaml")
+    assert rules(diff(pull)) == {"unreviewed"}
+
+
 def test_abandoned_output_is_risky(pull: PullRequest) -> None:
     pull.apply("move output", "render")
     review = diff(pull, "HEAD").json

@@ -10,7 +10,16 @@ import yaml
 
 from tests.git_repositories import git
 from tests.render.repository import OLD_AGENTS, config, flux
-from tests.review.outside.support import CONFIG, MANIFESTS, MANIFESTS_BY_TARGET, OUTPUT, Json, Project
+from tests.review.outside.support import (
+    CONFIG,
+    MANIFESTS,
+    MANIFESTS_BY_TARGET,
+    OTHER_URL,
+    OUTPUT,
+    Json,
+    Project,
+    manifest,
+)
 
 MODEL, CLERK = OLD_AGENTS.split("---\n")
 SECOND, CASHIER = "agents/team/cashier.yaml", CLERK.replace("clerk", "cashier")
@@ -49,6 +58,10 @@ REMOVALS: dict[str, tuple[Json, str | None]] = {
         None,
     ),
     "commented out": ({SECOND: "# " + CASHIER.replace("\n", "\n# ")}, None),
+    "replaced": (
+        {SECOND: manifest("ClusterRole", "a", rules=[{"apiGroups": ["kagent.dev/v1alpha2"]}])},
+        None,
+    ),
     "renamed": ({SECOND: None, "agents/new.yaml": CASHIER.replace("cashier", "teller")}, None),
     "outside the project": ({SECOND: None, "apps/a.yaml": CASHIER}, "apps/a.yaml"),
     "hidden": ({SECOND: None, "agents/.team/a.yaml": CASHIER}, "agents/.team/a.yaml"),
@@ -62,7 +75,10 @@ REMOVALS: dict[str, tuple[Json, str | None]] = {
         TEMPLATE,
     ),
     "posing as a patch": (
-        {"agents/unused/kustomization.yaml": {"patches": [{"path": "../team/cashier.yaml"}]}},
+        {
+            "agents/unused/kustomization.yaml": {"patches": [{"path": "../team/cashier.yaml"}]},
+            SECOND: f"{CASHIER}---\n{yaml.safe_dump(manifest('Pod', 'web'))}",
+        },
         SECOND,
     ),
 }
@@ -87,7 +103,7 @@ def test_unlisted_agent_is_removed_unless_a_deployer_applies_it(tmp_path: Path, 
     settings = config(target="kagent/v0", sources=["none"], entrypoints=[{"kustomize": "."}])
     files = {CONFIG: settings, SECOND: CASHIER, LIST: {"resources": ["clerk.yaml", "team/cashier.yaml"]}}
     project = Project.create(tmp_path, "kagent/v0", files)
-    project.merge({"sync.yaml": flux("agents/team" if is_deployed else "agents")})
+    project.merge({"sync.yaml": flux("agents/team" if is_deployed else "blog")})
     project.write({LIST: {"resources": ["clerk.yaml"]}})
     project.render()
     assert project.places() == [("unreviewed", SECOND)] * is_deployed
@@ -97,18 +113,27 @@ def test_unlisted_agent_is_removed_unless_a_deployer_applies_it(tmp_path: Path, 
 def test_object_of_a_skipped_build_fails_when_it_changes(tmp_path: Path) -> None:
     web, hidden = "agents/web/kustomization.yaml", "agents/web/model.yaml"
     unbuildable = {"helmCharts": [{"name": "web"}]}
-    project = Project.create(
-        tmp_path, "kagent/v0", {LIST: {"resources": ["clerk.yaml", "web"]}, web: unbuildable}
-    )
+    settings = config(target="kagent/v0", sources=["!drafts"])
+    files = {CONFIG: settings, LIST: {"resources": ["clerk.yaml", "web"]}, web: unbuildable}
+    project = Project.create(tmp_path, "kagent/v0", files)
     other = MODEL.replace("name: model", "name: other")
     project.write(
-        {web: unbuildable | {"resources": ["model.yaml"]}, hidden: other.replace("openai", "admin")}
+        {
+            web: unbuildable | {"resources": ["model.yaml", "theme.yaml", OTHER_URL]},
+            hidden: other.replace("openai", "admin"),
+            "agents/web/theme.yaml": manifest("ConfigMap", "theme"),
+            "agents/unused/kustomization.yaml": unbuildable | {"resources": ["../drafts/model.yaml"]},
+            "agents/drafts/model.yaml": other,
+        }
     )
     assert project.places() == [("unreviewed", hidden)]
     project.merge({})
     assert project.risks() == []
     project.replace(hidden, "admin", "root")
     assert project.places() == [("unreviewed", hidden)]
+    # An error in another file does not hide the warning.
+    project.write({"agents/broken.yaml": CASHIER + "["})
+    assert project.places() == [("unreviewed", "agents/broken.yaml"), ("unreviewed", hidden)]
 
 
 @pytest.mark.parametrize("target", ["kagent/v0", "ateapi/v1"])
@@ -145,3 +170,71 @@ def test_object_that_flux_does_not_update_fails_until_it_is_merged(tmp_path: Pat
     project.merge({})
     project.write({".sourceignore": "*.yaml"})
     assert (project.places(), project.run("diff").json["uncovered"]) == ([], [".sourceignore"])
+
+
+@pytest.mark.oracle
+def test_namesake_in_an_unlisted_kustomization_does_not_fail_a_locked_agent(tmp_path: Path) -> None:
+    agents = OLD_AGENTS.replace("metadata: {", "metadata: {namespace: shop, ")
+    files = {
+        CONFIG: config(target="kagent/v0", entrypoints=[{"kustomize": "."}]),
+        LIST: {"resources": ["clerk.yaml"]},
+        MANIFESTS: agents,
+        "agents/staging/kustomization.yaml": {"resources": ["clerk.yaml"]},
+        "agents/staging/clerk.yaml": agents,
+    }
+    project = Project.create(tmp_path, "kagent/v0", files)
+    project.replace(MANIFESTS, "Help.", "Assist.")
+    assert ("AgentNotCompiled", "agents/staging/clerk.yaml") in project.findings("warning")
+    assert project.risks() == []
+
+
+def test_unreadable_manifest_or_configuration_is_one_finding(tmp_path: Path) -> None:
+    project = Project.create(tmp_path, "kagent/v0")
+    for path in (MANIFESTS, CONFIG):
+        project.replace(path, "spec:", "spec: [")
+        assert project.places() == [("unreviewed", path)]
+
+
+def test_agent_cannot_hide_behind_a_link(tmp_path: Path) -> None:
+    project = Project.create(tmp_path, "kagent/v0", {SECOND: CASHIER, "drafts/cashier.yaml": CASHIER})
+    shutil.rmtree(tmp_path / "agents/team")
+    project.render()
+    (tmp_path / "agents/team").symlink_to("../drafts")
+    assert ("unreviewed", SECOND) in project.places()
+
+
+def test_agent_that_moves_to_another_project_is_left_to_its_review(tmp_path: Path) -> None:
+    project = Project.create(tmp_path, "kagent/v0", {SECOND: CASHIER})
+    project.write({SECOND: None})
+    project.render()
+    project.write({"other/kagent-render.yaml": config(target="kagent/v0"), "other/cashier.yaml": CASHIER})
+    assert project.risks("--path=agents") == []
+
+
+@pytest.mark.oracle
+def test_built_manifest_cannot_stay_behind_when_its_project_moves(tmp_path: Path) -> None:
+    project = Project.create(tmp_path, "kagent/v0", {LIST: {"resources": ["clerk.yaml"]}})
+    git(tmp_path, "mv", "agents", "moved")
+    git(tmp_path, "checkout", "HEAD", MANIFESTS, LIST)
+    assert project.places() == [("unreviewed", MANIFESTS)]
+
+
+@pytest.mark.oracle
+def test_built_agent_may_use_an_external_model(tmp_path: Path) -> None:
+    project = Project.create(tmp_path, "kagent/v0", {LIST: {"resources": ["clerk.yaml"]}})
+    project.write({MANIFESTS: CLERK, "agents/.kagent/external/model.yaml": MODEL})
+    project.render()
+    assert "unreviewed" not in dict(project.places())
+
+
+@pytest.mark.oracle
+def test_agents_of_a_chart_and_of_plain_files_need_no_deployer(tmp_path: Path) -> None:
+    settings = config(target="kagent/v0", entrypoints=[{"helm": {"chart": "chart"}}])
+    chart = {"apiVersion": "v2", "name": "agents", "version": "1.0.0"}
+    files = {CONFIG: settings, MANIFESTS: "", "agents/chart/Chart.yaml": chart, TEMPLATE: OLD_AGENTS}
+    project = Project.create(tmp_path, "kagent/v0", files)
+    project.replace(TEMPLATE, "clerk", "teller")
+    # A built ConfigMap of the same name does not make the plain agent a built one.
+    project.write({SECOND: CASHIER, "agents/chart/templates/b.yaml": manifest("ConfigMap", "cashier")})
+    project.render()
+    assert project.risks() == []

@@ -46,7 +46,7 @@ class Killed(DiskOutput):
         if self.left < 0:
             os.kill(os.getpid(), signal.SIGKILL)
 
-    def create(self, path, data, *, executable=False):
+    def create(self, path, data):
         self.count()
         super().create(path, data)
 
@@ -214,7 +214,7 @@ def test_symlink_created_during_write_is_not_followed(tmp_path: Path) -> None:
     outside.mkdir()
 
     class Raced(DiskOutput):
-        def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
+        def create(self, path: str, data: bytes) -> None:
             if path.startswith("a/py/one/.revision"):
                 (tmp_path / "rendered/a/py/one").rename(tmp_path / "moved")
                 (tmp_path / "rendered/a/py/one").symlink_to(outside)
@@ -269,13 +269,13 @@ def test_write_error_leaves_no_partial_file(
     assert files(tmp_path / "rendered") == AFTER.files
 
 
-def test_executable_mode_ignores_umask(tmp_path: Path, output: DiskOutput) -> None:
+def test_mode_of_a_new_file_ignores_umask(tmp_path: Path, output: DiskOutput) -> None:
     umask = os.umask(0o077)
     try:
-        output.create("bin/run", b"#!/bin/sh\n", executable=True)
+        output.create("a/b", b"")
     finally:
         os.umask(umask)
-    assert stat.S_IMODE((tmp_path / "rendered/bin/run").stat().st_mode) == 0o755
+    assert stat.S_IMODE((tmp_path / "rendered/a/b").stat().st_mode) == 0o644
 
 
 def test_replace_does_not_overwrite_directory(tmp_path: Path, output: DiskOutput) -> None:
@@ -287,9 +287,10 @@ def test_replace_does_not_overwrite_directory(tmp_path: Path, output: DiskOutput
     assert files(tmp_path / "rendered") == {"old/a/b": b"new", "new/a/b": b"newer"}
 
 
-def test_listing_stops_at_max_depth(tmp_path: Path) -> None:
+def test_listing_stops_at_max_depth(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kagent_render.pipeline.disk.MAX_OUTPUT_DEPTH", 1)
     create_files(tmp_path, {"store/a/b/c": b"", "store/d": b""})
-    with DiskOutput(tmp_path, "store", max_depth=1) as directory:
+    with DiskOutput(tmp_path, "store") as directory:
         assert sorted(directory.entries()) == [OutputEntry("a", OutputEntryKind.OTHER), OutputEntry("d")]
 
 

@@ -390,7 +390,7 @@ def test_blocked_path_fails_before_any_write() -> None:
 @pytest.mark.parametrize("moment", range(0, 30, 5))
 def test_full_disk_leaves_output_consistent(moment: int) -> None:
     class Full(MemoryOutput):
-        def create(self, path: str, data: bytes, *, executable: bool = False) -> None:
+        def create(self, path: str, data: bytes) -> None:
             if self.changes >= moment:
                 raise OutputError(path, "cannot be written: the disk is full")
             super().create(path, data)

@@ -7,7 +7,7 @@ import pytest
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.packages.published import read_published_skill
 from kagent_render.manifests.packages.skill import read_skill
-from kagent_runtime.tools import _skill_description
+from kagent_runtime.tools.base import _skill_description
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ import yaml
 from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.manifests.packages.selection import select_skill
 from kagent_render.manifests.packages.servers import read_servers
-from kagent_runtime.tools import _skill_description
+from kagent_runtime.tools.base import _skill_description
 from tests.git_repositories import commit_all
 from tests.publishing import AGENT, PLUGIN_MANIFEST, Shop, skill_text, source
 from tests.running import run

@@ -1,0 +1,47 @@
+"""The results that the pipeline holds for every project, including one without any PlatformAgent."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
+
+if TYPE_CHECKING:
+    from kagent_render.agentplugin.model import CompiledAgent, PluginStatus
+
+
+@dataclass(frozen=True, slots=True)
+class AgentOutcome:
+    """The result of compiling one PlatformAgent.
+
+    On failure `compiled` is None. `blocked` is true if the agent was skipped because a manifest is invalid.
+    That manifest's errors are reported by validation and are not repeated here. `statuses` has the
+    predictions for the plugins of an agent that failed because of one of them.
+    """
+
+    ref: PlatformAgentRef
+    compiled: CompiledAgent | None
+    errors: tuple[Diagnostic, ...] = ()
+    blocked: bool = False
+    statuses: tuple[PluginStatus, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class PlatformAgents:
+    """The results of compiling all PlatformAgents in a project.
+
+    Attributes:
+        diagnostics: The warnings and notes, and the errors of plugins that belong to no agent.
+        orphans: The statuses of plugins whose agent does not exist.
+    """
+
+    outcomes: tuple[AgentOutcome, ...] = ()
+    diagnostics: tuple[Diagnostic, ...] = ()
+    orphans: tuple[PluginStatus, ...] = ()
+
+    @property
+    def errors(self) -> list[Diagnostic]:
+        """The errors that prevent the output files of PlatformAgents from being written."""
+        errors = [error for outcome in self.outcomes for error in outcome.errors]
+        return errors + [diagnostic for diagnostic in self.diagnostics if diagnostic.is_error]

@@ -1,0 +1,1 @@
+"""Observe the calls to both models and tools: trace them, and check the bodies of their responses."""

@@ -1,0 +1,303 @@
+"""Classify and describe the errors of model providers, in one way for all engines.
+
+Each engine passes `model_error` the HTTP status, the provider's error, and the reason that its own client
+suggests. `_classify` then chooses the reason code, on which retries and `agent/recovery.py` base their
+decisions.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import math
+import os
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+from urllib.parse import urlsplit
+
+from kagent_runtime.engine import TurnError, redact
+from kagent_runtime.providers.access import PLACEHOLDER
+
+INVALID_RESPONSE: Final = "MODEL_RESPONSE_INVALID"
+RATE_LIMITED: Final = "MODEL_RATE_LIMITED"
+REFUSED: Final = "MODEL_REPLY_FILTERED"
+REJECTED: Final = "MODEL_REQUEST_REJECTED"
+TOO_LARGE: Final = "MODEL_CONTEXT_EXCEEDED"
+UNAUTHORIZED: Final = "MODEL_AUTHENTICATION_FAILED"
+UNAVAILABLE: Final = "MODEL_UNAVAILABLE"
+
+_PROBLEMS: Final = {
+    UNAUTHORIZED: ("rejected the credentials", "check the API key and its permissions"),
+    "MODEL_KEY_MISSING": ("has no usable credentials", "provide an API key or cloud credentials"),
+    RATE_LIMITED: (
+        "is over its rate limit or quota",
+        "try again later; if only this conversation keeps failing, raise the limit or start a new one",
+    ),
+    TOO_LARGE: ("exceeded its context window", "send less text, or use fewer tools"),
+    REJECTED: ("rejected the request", "check the model's name, URL and options"),
+    UNAVAILABLE: ("is unavailable", "check the URL and that its server is running, or try again later"),
+    REFUSED: ("refused to answer, or its reply was filtered", "rephrase the message"),
+    "MODEL_OUTPUT_LIMIT": (
+        "ran out of output tokens, so its reply is cut off",
+        "ask the agent to continue, or raise the token limit in the ModelConfig",
+    ),
+    INVALID_RESPONSE: ("sent an invalid response", "check that the URL serves the provider's API"),
+}
+
+_GATEWAY_CAUSES: Final = {
+    403: "the Secret is missing, or the credential provider's policy does not grant its namespace",
+    503: "the host has a private CA, or the credential provider is unreachable",
+}
+
+_OVERFLOW: Final = re.compile(
+    r"context[ _](length|window|size|limit)"  # "context_length_exceeded"
+    r"|max(imum)?[ _](model[ _]len|context|(number of )?(input|prompt))"  # "max_model_len"
+    r"|(prompt|input|request|payload|message)s?( \w+){0,3}[ _]too[ _](long|large|big)"  # "prompt is too long"
+    r"|too many (input )?tokens"
+    r"|(input|prompt) (token count|length|tokens)"  # "the input token count exceeds ..."
+    r"|reduce the (length|number)"  # "please reduce the length of the messages"
+    r"|must be <= \d+\. given",  # "must be <= 4096. Given: 5000"
+    re.IGNORECASE,
+)
+"""Matches the error messages with which model servers reject a request as too large."""
+
+_TIMED_OUT: Final = re.compile(
+    r"timed[ _]out|deadline[ _]exceeded"  # "context deadline exceeded"
+    r"|(took|takes|taking|ran|waited|queued)( for)? too long"  # "the request took too long"
+    # The word alone may be the name of an option, as in "unknown parameter: request_timeout".
+    r"|(read|request|idle|gateway|litellm)[ .]?timeout"  # "ReadTimeout"
+    r"|\btimeout (while|after|during|waiting|exceeded|reached)",
+    re.IGNORECASE,
+)
+_UNKNOWN_MODEL: Final = re.compile(
+    r"\bmodel\b.{0,200}(not found|does not exist)"  # "model 'qwen3' not found"
+    r"|(invalid|unknown|no such) model"  # "Invalid model name passed in"
+    r"|^model: \S+$",  # Anthropic's whole message
+    re.IGNORECASE,
+)
+_THROTTLED: Final = re.compile(
+    r"(?i)rate[ _-]?limit(ed|[ _]?(error|reached|exceeded))|exceed.{0,40}rate limit|throttling[ _]?(exc|err)"
+    r"|too many requests|too many tokens, please wait|tokens per min|resource[ _]exhausted|token (rate|quota)"
+)
+"""Matches the ways to report a rate limit, such as "rate_limit_error" or "ThrottlingException"."""
+_QUOTATION: Final = re.compile(r"""['"](input|content|text)['"]:|input_value=""")
+"""Where an error starts to quote the conversation, which may itself be about rate limits or filters."""
+_TOKEN_QUOTA: Final = re.compile(r"\b([1-9][\d,]{0,14}) (input )?tokens per min")
+"""Captures the quota in a message such as "the rate limit of 30,000 input tokens per minute"."""
+_TOKEN_COUNTS: Final = re.compile(
+    r"(?i)\blimit:? (?P<limit>\d{1,12}),(?: used:? \d+,)? requested:? ~?(?P<requested>\d{1,12})"
+)
+"""How OpenAI and Groq compare a request with a limit of tokens per minute."""
+_NEVER_FITS: Final = re.compile(
+    r"(?i)(request|prompt|input)( is)?[ _]too[ _](large|long)|context_length_exceeded|maximum context length"
+)
+"""Matches a rate limit that blames the size of one request, as in "Request too large"."""
+_POLICY: Final = re.compile(
+    r"(?i)content[ _]?(filter|policy|management)|usage polic|moderation|guardrail|flagged"
+)
+"""Matches the mention of a content filter, as in "content_filter" or "flagged by moderation"."""
+
+_CAUSE_FIELDS: Final = (
+    "error",
+    "errors",
+    "message",
+    "msg",
+    "detail",
+    "metadata",
+    "raw",
+    "innererror",
+    "fault",
+    "faultstring",
+)
+"""The fields that hold a message or another error. OpenRouter has the provider's in `metadata.raw`."""
+_REQUEST_FIELDS: Final = ("input", "content", "text", "prompt", "tools", "system", "instructions")
+"""The fields in which an error echoes our request, as FastAPI's validation errors do in `input`."""
+_MAX_NESTING: Final = 12
+_ENCODED_FILE: Final = re.compile(r"(?<=base64,)[\w+/=.-]+|[\w+/=-]{80,}", re.ASCII)
+"""Matches a quoted file: what follows `data:image/png;base64,`, or any long run of base64."""
+
+_logger = logging.getLogger(__name__)
+
+
+class ModelError(TurnError):
+    """A request to a model failed.
+
+    Attributes:
+        retry_after: The seconds that the provider asks us to wait: 0 if it does not say, and infinity if
+            waiting cannot help, as when an account has no credit.
+        token_quota: The tokens per minute that the provider allows, or 0 if it does not say.
+        is_timeout: Whether the server, a gateway or our own client gave up waiting for the model.
+        as_refusal: The error to report if the latest input turns out to be the cause. It is set if an HTTP
+            error names a content filter, which may instead be misconfigured or object to an earlier turn.
+    """
+
+    retry_after = 0.0
+    token_quota = 0
+    is_timeout = False
+    as_refusal: ModelError | None = None
+
+
+def model_error(
+    reason: str, model: str, url: str, status: int, body: object, *, provider: str = ""
+) -> ModelError:
+    """Build the error for a failed model request, and log all that the provider said.
+
+    Args:
+        reason: The reason code that the engine's client suggests. The status and the body can override it.
+        model: The model's name.
+        url: The model's endpoint, or an empty string.
+        status: The HTTP status, or 0 if there is none.
+        body: The provider's error, as text or as parsed JSON.
+        provider: The type of the provider, such as `openai` or `anthropic`.
+    """
+    is_about_key = reason == UNAUTHORIZED or status in (401, 403)
+    whole = str(body or "")
+    cause = ": ".join(dict.fromkeys(_list_causes(body)))
+    all_fields = " ".join(_QUOTATION.split(text)[0] for text in _list_causes(body, every_field=True))
+    # In an error of an unknown shape, any field may hold the message.
+    own_words = _QUOTATION.split(cause)[0] if cause else all_fields
+    subject = f"model `{model}`" + (f" at {urlsplit(url).netloc.rpartition('@')[2]}" if url else "")
+    code = f" (HTTP {status})" if status else ""
+    detail = f": {sanitize_error(cause or whole, is_about_key=is_about_key)}" if whole else ""
+    _logger.warning("%s failed%s: %s", subject, code, sanitize_error(whole, is_about_key=is_about_key))
+
+    def describe(reason: str) -> ModelError:
+        return ModelError(
+            reason,
+            f"{subject} {_PROBLEMS[reason][0]}{code}{detail}",
+            _hint(reason, provider, url, status, own_words),
+        )
+
+    error = describe(_classify(UNAUTHORIZED if is_about_key else reason, status, own_words, all_fields))
+    error.is_timeout = _is_timeout(status, own_words)
+    if status == 402:  # Payment Required
+        error.retry_after = math.inf
+    if quota := _TOKEN_QUOTA.search(own_words):
+        error.token_quota = int(quota[1].replace(",", ""))
+    if _POLICY.search(own_words) and error.failure.reason != TOO_LARGE:
+        error.as_refusal = describe(REFUSED)
+    return error
+
+
+def _classify(suggested: str, status: int, cause: str, all_fields: str) -> str:
+    """Return the reason code of a failed request. `all_fields` has more of the error than its `cause`."""
+    if suggested in (REFUSED, "MODEL_KEY_MISSING"):
+        return suggested
+    # A gateway may pass on a provider's rate limit under any status. Only the text tells then.
+    if suggested == RATE_LIMITED or status in (402, 429) or _THROTTLED.search(cause):
+        return TOO_LARGE if _can_never_fit(cause) else RATE_LIMITED
+    if suggested == UNAUTHORIZED:
+        return suggested
+    # A timeout's message may advise a shorter prompt, but the conversation must not be shortened for good.
+    # A conflict (409) is temporary too.
+    if _is_timeout(status, cause) or status == 409:
+        return UNAVAILABLE
+    if suggested == TOO_LARGE or status == 413:
+        return TOO_LARGE
+    # An overloaded server can also say "Too many tokens", so trust such words only in a client error. They
+    # may be in a field other than the message, such as `code`.
+    if 400 <= status < 500:
+        return TOO_LARGE if _OVERFLOW.search(f"{cause} {all_fields}") else REJECTED
+    # A filter that stops a stream has no status, and would count as an outage.
+    if status < 400 and _POLICY.search(cause):
+        return REFUSED
+    return suggested
+
+
+def _is_timeout(status: int, cause: str) -> bool:
+    return status in (408, 504, 524) or bool(_TIMED_OUT.search(cause))  # 524 is Cloudflare's.
+
+
+def _can_never_fit(cause: str) -> bool:
+    """Return whether a rate limit's message says that the request exceeds even an unused quota."""
+    if counts := _TOKEN_COUNTS.search(cause):
+        return 0 < int(counts["limit"]) < int(counts["requested"])
+    return bool(_NEVER_FITS.search(cause))
+
+
+def _list_causes(error: object, depth: int = 0, *, every_field: bool = False) -> Iterator[str]:
+    """Yield the messages in an error, from the gateway's to the provider's.
+
+    With `every_field`, also yield its other texts, such as `code`, except those in `_REQUEST_FIELDS`.
+    """
+    if depth > _MAX_NESTING:
+        return
+    if isinstance(error, Mapping):
+        fields = {str(name).lower(): value for name, value in error.items()}
+        names = [name for name in fields if name not in _REQUEST_FIELDS] if every_field else _CAUSE_FIELDS
+        for name in names:
+            yield from _list_causes(fields.get(name), depth + 1, every_field=every_field)
+    elif isinstance(error, list):
+        for item in error:
+            yield from _list_causes(item, depth + 1, every_field=every_field)
+    elif isinstance(error, str) and error.strip():
+        # A gateway or a CLI often appends the provider's JSON to a text of its own.
+        prefix, brace, rest = error.partition("{")
+        try:
+            wrapped = list(_list_causes(json.loads(brace + rest), depth + 1, every_field=every_field))
+        except (ValueError, RecursionError):
+            wrapped = []
+        if not wrapped:
+            yield error.strip()
+        elif prefix.strip():
+            yield prefix.strip(" :-")
+        yield from wrapped
+
+
+def sanitize_error(text: str, *, is_about_key: bool) -> str:
+    """Return a provider's text on one line, without the credentials and files that it may quote."""
+    text = _ENCODED_FILE.sub("[data]", " ".join(redact(text).split()))
+    # Providers quote parts of a rejected key, and behind the egress gateway we do not know the key at all.
+    return re.sub(r"[\w*.…+/=-]+", _hide_possible_key, text) if is_about_key else text
+
+
+def _hide_possible_key(found: re.Match[str]) -> str:
+    """Keep a plain word such as `InvalidKey`, `API` or `401`, and redact any other, such as `sk-a1***9z`."""
+    is_ordinary = re.fullmatch(r"(([A-Z]?[a-z]{1,16}+){1,4}|[A-Z]{1,12}|\d{1,3}|\W)\.?", found[0])
+    return found[0] if is_ordinary else "[redacted]"
+
+
+def explain_gateway_status(status: int) -> str:
+    """Return why Substrate's egress gateway may have sent an HTTP status itself, or "" if it cannot have."""
+    if status in _GATEWAY_CAUSES and any(PLACEHOLDER in value for value in os.environ.values()):
+        return f"Substrate's egress gateway answers {status} if {_GATEWAY_CAUSES[status]}"
+    return ""
+
+
+def _hint(reason: str, provider: str, url: str, status: int, cause: str) -> str:
+    if not status and "CERTIFICATE_VERIFY_FAILED" in cause:  # OpenSSL's name for the error
+        return "check the certificate of the server or the egress gateway, and the CAs in `SSL_CERT_FILE`"
+    hint = _PROBLEMS[reason][1]
+    if denial := explain_gateway_status(status):
+        return f"{denial}; otherwise {hint}"
+    if reason == UNAUTHORIZED and not _has_credentials():
+        return "no API key was sent; provide the ModelConfig's Secret (for a local run, with `--secrets`)"
+    if reason == UNAVAILABLE and _is_timeout(status, cause):
+        return f"{hint}; if the model is slow, raise the timeout of the ModelConfig or the gateway"
+    if reason == REJECTED and _UNKNOWN_MODEL.search(cause):
+        return (
+            "name a model that the server has (for a local run, pass `--model` as well as `--base-url`),"
+            " or download this one, as with `ollama pull`"
+        )
+    if "does not support tools" in cause:  # Ollama's words
+        return "choose a model that supports tools, which an agent also needs for skills and sub-agents"
+    if status == 404 and url:
+        return hint + _advise_on_path(provider, urlsplit(url).path.rstrip("/"))
+    return hint
+
+
+def _advise_on_path(provider: str, path: str) -> str:
+    """Return advice to append to the hint if a server does not know a path below the model's URL."""
+    if provider == "anthropic" and path.endswith("/v1"):
+        return "; remove `/v1` from the end of the URL, because Anthropic's clients add it"
+    if provider == "anthropic":
+        return "; the server must offer Anthropic's Messages API"
+    if provider in ("openai", "mistral") and not path:
+        return "; most OpenAI-compatible servers need `/v1` at the end of the URL"
+    return ""
+
+
+def _has_credentials() -> bool:
+    marks = "_API_KEY", "_ACCESS_KEY", "_TOKEN", "_CREDENTIALS"
+    return any(value for name, value in os.environ.items() if any(mark in name for mark in marks))
