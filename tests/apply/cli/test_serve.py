@@ -191,10 +191,13 @@ def test_exits_when_terminal_closes(tmp_path: Path) -> None:
 
 @pytest.mark.process
 def test_version_imports_only_click() -> None:
-    code = (
-        "import sys; from kagent_apply.cli.main import main; sys.argv[1:] = ['--version']\ntry:\n    main()\n"
-    )
-    code += "except SystemExit: print(sorted({name.split('.')[0] for name in sys.modules}))"
+    code = """
+import atexit, sys
+atexit.register(lambda: print(sorted({name.split('.')[0] for name in sys.modules})))
+from kagent_apply.cli.main import main
+sys.argv[1:] = ['--version']
+main()
+"""
     done = subprocess.run(
         [sys.executable, "-c", code], capture_output=True, text=True, check=True, cwd=REPOSITORY
     )
