@@ -47,9 +47,18 @@ class Run:
         return [item for item in self.json["diagnostics"] if item["severity"] == "error"]
 
 
-def run(*args: str, cwd: Path, stdin: bytes | None = None, env: Mapping[str, str] | None = None) -> Run:
-    """Run a command in `cwd`. Unexpected exceptions propagate to the test."""
-    with _chdir(cwd), _collect_actor_templates(), network_guard(args):
+def run(
+    *args: str,
+    cwd: Path,
+    stdin: bytes | None = None,
+    env: Mapping[str, str] | None = None,
+    guard_network: bool = True,
+) -> Run:
+    """Run a command in `cwd`. Unexpected exceptions propagate to the test.
+
+    The guard of an offline command covers every thread, so turn it off if a server may run in this process.
+    """
+    with _chdir(cwd), _collect_actor_templates(), network_guard(args if guard_network else ()):
         result = CliRunner().invoke(program, args, input=stdin, env=env, prog_name="kagent-render")
     if result.exception is not None and not isinstance(result.exception, SystemExit):
         raise result.exception

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from unittest.mock import Mock, patch
+from uuid import uuid4
 
 import pytest
 
@@ -81,10 +83,17 @@ def test_quiet_watch_continues_from_its_bookmark(
     cluster: Cluster, watcher: Watcher, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kagent_apply.controller.client._WATCH_SECONDS", 4)
+
+    def has_advanced() -> bool:
+        # The watch gets no event for another namespace, so only a bookmark can advance its version. The API
+        # server sends none for a change from before the watch was opened, so one change may not be enough.
+        metadata = {"namespace": "other", "name": "unseen"}
+        cluster.apply([{**_template("", note=str(uuid4())), "metadata": metadata}])
+        time.sleep(0.2)
+        return len({call.args[1] for call in watcher.api.watch.call_args_list}) > 1
+
     watcher.read()
-    # The watch gets no event for another namespace, so only a bookmark can advance its version.
-    cluster.apply([{**_template(""), "metadata": {"namespace": "other", "name": "unseen"}}])
-    until(lambda: len({call.args[1] for call in watcher.api.watch.call_args_list}) > 1)
+    until(has_advanced)
     cluster.apply([_template("new")])
     until(lambda: watcher.read() == {"new": 1})
     assert watcher.api.list.call_count == 1

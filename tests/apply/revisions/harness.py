@@ -62,7 +62,7 @@ def edition(number: int, example: Path = EXAMPLE, *, epoch: int = 0) -> Mapping[
                     header, f"{header}  annotations: {{render.kagent.dev/epoch: '{epoch}'}}\n"
                 )
             source.write_text(text.replace("Coordinate the", f"Coordinate, {number}, the"))
-        done = run("render", "--offline", ".", cwd=root)
+        done = run("render", "--offline", ".", cwd=root, guard_network=False)
         assert done.status == 0, done.err
         return tree(root)
 
