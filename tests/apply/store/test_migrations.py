@@ -20,6 +20,7 @@ from tests.apply.store.connections import connected
 from tests.postgresql import PostgreSQL
 
 _ADD, _DROP = "ALTER TABLE instance ADD COLUMN", "ALTER TABLE instance DROP COLUMN"
+_RETYPE_EPOCH = "ALTER TABLE prepared_revision DROP epoch; ALTER TABLE prepared_revision ADD epoch {}"
 
 
 def test_migrations_match_table_definitions(url: str) -> None:
@@ -115,6 +116,8 @@ def test_wrong_schema_is_named(url: str, tmp_path: Path, damage: str, problem: s
         ("0.99.0", f"{_DROP} holder; {_ADD} holder VARCHAR(8)", "`holder` as `VARCHAR"),
         ("0.99.0", f"{_DROP} holder; {_ADD} holder TEXT NOT NULL DEFAULT ''", "`holder` as `TEXT NOT NULL`"),
         ("0.99.0", f"{_DROP} creator; {_ADD} creator TEXT", ""),
+        ("0.99.0", _RETYPE_EPOCH.format("BIGINT"), ""),
+        ("0.99.0", _RETYPE_EPOCH.format("SMALLINT"), "`epoch` as `SMALLINT`"),
         ("0.99.0", "CREATE UNIQUE INDEX implied ON task (instance, key)", ""),
         ("0.99.0", "CREATE UNIQUE INDEX one_task ON task (instance, path)", "new unique key `one_task`"),
         (
