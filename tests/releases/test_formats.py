@@ -11,6 +11,7 @@ import pytest
 
 from kagent_render import load_revision
 from kagent_render.common.errors import InvalidRevisionError
+from kagent_render.common.fs import MAX_READ_BYTES
 from kagent_render.compiler.lock.model import FORMAT
 from kagent_render.compiler.targets import ateapi_v1
 from kagent_render.compiler.targets.base import ActorTemplate
@@ -138,6 +139,18 @@ def test_review_of_an_upgrade_shows_added_removed_and_shared_files(project: Path
         ".gitattributes": "changed",
         HARNESS_LOCK: "changed",
     }
+
+
+def test_review_of_an_upgrade_names_empty_and_unreadable_files(project: Path) -> None:
+    (project / "rendered/empty.yaml").touch()
+    for name in ("large.yaml", ".gitattributes"):
+        (project / "rendered" / name).write_bytes(b"#" * (MAX_READ_BYTES + 1))
+    commit_all(project)
+    for name in ("empty.yaml", "large.yaml", ".gitattributes"):
+        (project / "rendered" / name).unlink()
+    _upgrade(project)
+    expected = {"empty.yaml": "removed", "large.yaml": "removed", ".gitattributes": "changed"}
+    assert _review_upgrade(project) == expected
 
 
 def test_review_of_an_upgrade_follows_a_moved_project_and_goes_on_after_a_deleted_one(tmp_path: Path) -> None:

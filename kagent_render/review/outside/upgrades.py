@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, Severity
@@ -38,17 +37,22 @@ def list_upgrades(change: RepositoryChange) -> Iterator[Finding]:
         head = change.head.projects.get(path)
         if head is None or head.compilation is None or not has_other_format(base.opened):
             continue
-        old, new = _read_output(base.opened), head.compilation.plan.files
+        old, unreadable = _read_output(base.opened)
+        new = head.compilation.plan.files
         directory = output_path(path, head.compilation.config.output)
-        for file in sorted(old.keys() | new.keys()):
-            before, after = old.get(file, b""), new.get(file, b"")
+        for file in sorted(old.keys() | unreadable | new.keys()):
+            before, after = old.get(file), new.get(file)
             # The comparison of committed locks shows these lines once for all agents.
-            if base.committed:
+            if base.committed and before and after:
                 before, after = _VERSION_LINE.sub(b"", before), _VERSION_LINE.sub(b"", after)
-            if before == after:
+            if file in unreadable:
+                kind = ChangeKind.CHANGED if file in new else ChangeKind.REMOVED
+                patch = Patch(file, kind, note="the earlier file cannot be read, so see Git's diff")
+            elif before != after:
+                patch = _describe_file(file, old.get(file), new.get(file))
+            else:
                 continue
             message = "another release of the renderer wrote the earlier output, and this file differs"
-            patch = _describe_file(file, old.get(file), new.get(file))
             yield Finding(Rule.UNREVIEWED, message, f"{directory}/{file}", 1, new.get(file), patches=(patch,))
 
 
@@ -74,11 +78,17 @@ def _describe_file(path: str, old: bytes | None, new: bytes | None) -> Patch:
     return compare_file(path, old, new)
 
 
-def _read_output(project: OpenedProject) -> dict[str, bytes]:
-    """Return every file of the output by its path there, including those that this release does not know."""
-    directory, files = locate_output(project), {}
+def _read_output(project: OpenedProject) -> tuple[dict[str, bytes], set[str]]:
+    """Return every file of the output by its path there, and the paths of those that cannot be read.
+
+    This includes the files that this release does not know.
+    """
+    directory = locate_output(project)
+    files, unreadable = {}, set()
     for path in project.output_files.files(directory, hidden=True).paths:
-        # If the old version cannot be read, all of the new one is shown.
-        with suppress(ReadError):
-            files[path.removeprefix(f"{directory}/")] = project.output_files.read(path)
-    return files
+        relative = path.removeprefix(f"{directory}/")
+        try:
+            files[relative] = project.output_files.read(path)
+        except ReadError:
+            unreadable.add(relative)
+    return files, unreadable
