@@ -29,7 +29,7 @@ from kagent_render.manifests.objects import (
     walk_keys_and_strings,
     walk_strings,
 )
-from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.review.changes import ChangeKind, Patch
 from kagent_render.review.locks.risks import Rule
 from kagent_render.review.model import Finding
@@ -58,8 +58,6 @@ _TOOL_KEY: Final = re.compile(r"(argocd[\w-]*\.argoproj\.io|[\w.]*fluxcd\.io)/")
 _SERVER_NAME: Final = re.compile(r"kagent-apply|KAGENT_APPLY_|apply\.kagent\.dev")
 _SERVER_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "Rollout", "Pod")
 _REMOTE_BASE: Final = re.compile(r"\w+://|git@|git::|github\.com[/:]")
-
-_MAX_LINKS: Final = 40
 
 
 class _Key(NamedTuple):
@@ -211,13 +209,11 @@ class _Delivery:
 
     def _add_link_targets(self, paths: Iterable[str]) -> set[str]:
         """Return the files that `paths` lead to, which a deployer reads, and the links on the way there."""
-        found, current = set[str](), set(paths)
-        # Links may form a loop. Linux has the same limit, so a deployer cannot follow a longer chain.
-        for _ in range(_MAX_LINKS + 1):
-            for path in current:
-                found.update(self._files.paths.intersection([path, *parent_paths(path)]))
-            current = {target for path in current if (target := self._checkout.follow_link(path))}
-        return found
+        found = set[str]()
+        for path in paths:
+            for step in (path, *self._checkout.trace_links(path)):
+                found.add(self._checkout.find_link(step) or step)
+        return found & self._files.paths
 
     def _find_config_maps(self, changed: list[str]) -> Iterator[Document]:
         """Yield the ConfigMaps in the changed files that kagent-apply reads. They may have any name."""

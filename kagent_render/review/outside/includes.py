@@ -91,10 +91,10 @@ class Includes:
         if path in self._files_below:
             kustomization = self._checkout.find_kustomization(path)
             return [kustomization] if kustomization else self._files_below[path]
-        # A link to a directory below itself would lead to ever longer paths.
-        target = self._checkout.follow_link(path)
-        if target is not None and (target in self._files.paths or target in self._files_below):
-            return [target]
+        # Only a path that exists counts, because a link to a place below itself leads to ever longer ones.
+        for target in self._checkout.trace_links(path):
+            if target in self._files.paths or target in self._files_below:
+                return [target]
         included = []
         if is_kustomization(path):
             for document in self._checkout.documents(path):

@@ -347,6 +347,24 @@ def test_patch_of_a_deployer_is_watched_through_a_linked_directory(project: Proj
     assert project.places() == [("source", "apps/v1/patch.yaml")]
 
 
+def test_patch_is_watched_through_as_many_links_as_kustomize_follows(project: Project) -> None:
+    patches = [{"path": "patch-255", "target": {"kind": "Application"}}]
+    project.write(argo() | {"apps/kustomization.yaml": {"resources": ["argo.yaml"], "patches": patches}})
+    for number in range(255):
+        (project.path / f"apps/patch-{number + 1}").symlink_to(f"patch-{number}")
+    project.merge({"apps/patch-0": "[]"})
+    project.write({"apps/patch-0": "- {op: replace, path: /spec/source/targetRevision, value: test}"})
+    assert project.places() == [("source", "apps/patch-0")]
+
+
+def test_deployer_is_followed_through_two_linked_directories(project: Project) -> None:
+    (project.path / "live").symlink_to("current")
+    (project.path / "current").symlink_to("agents")
+    project.merge(argo("live/rendered"))
+    project.write(argo("live/rendered", targetRevision="test"))
+    assert project.places() == [("source", "apps/argo.yaml")]
+
+
 def test_every_source_of_an_application_is_followed(project: Project) -> None:
     shutil.copytree(project.path / "agents", project.path / "staging")
     project.merge({})
