@@ -346,6 +346,11 @@ def test_patch_of_a_deployer_is_watched_through_a_linked_directory(project: Proj
     project.write({"apps/v1/patch.yaml": operation % "unreviewed"})
     assert project.places() == [("source", "apps/v1/patch.yaml")]
 
+    project.merge({"apps/v2/patch.yaml": operation % "other"})
+    (project.path / "apps/current").unlink()
+    (project.path / "apps/current").symlink_to("v2")
+    assert project.places() == [("source", "apps/current")]
+
 
 def test_patch_is_watched_through_as_many_links_as_kustomize_follows(project: Project) -> None:
     patches = [{"path": "patch-255", "target": {"kind": "Application"}}]
