@@ -134,6 +134,7 @@ def writing_statuses(call: Trouble) -> Pass:
             "namespace": agent.namespace,
             "name": agent.agent_template,
             "generation": 1,
+            "uid": f"{agent.namespace}-{agent.agent_template}",
             "resourceVersion": "1",
         }
         harnesses.append({"metadata": metadata, "status": {}, "statusManagers": []})
