@@ -2,10 +2,6 @@
 
 pre-commit runs the same command at every stage, and names a range of commits in the environment.
 See https://pre-commit.com/#pre-push.
-
-Merges need care. A developer who merges `main` into a branch stages every risk that was accepted on `main` in
-the meantime, and the hook must not fail on those. So we also compare the result with each merged commit, and
-keep only the risks that none of the parents had.
 """
 
 from __future__ import annotations
@@ -20,6 +16,7 @@ from kagent_render.pipeline.options import Progress, RunOptions
 from kagent_render.pipeline.projects import EMPTY_TREE
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.model import Review
+from kagent_render.review.outside.merges import keep_common_findings, list_published_parents
 from kagent_render.sources.git.command import GitRunner
 from kagent_render.sources.git.repository import find_work_tree_root, read_commit_ids
 
@@ -35,7 +32,7 @@ def diff_staged(options: RunOptions, progress: Progress) -> Review:
     merged: list[str] = []
     if pushed := os.environ.get("PRE_COMMIT_LOCAL_BRANCH"):
         # A push replaces the remote's commit, even if it is forced. The first push has no range.
-        merged = _list_published_parents(git, base, head) if base and head else []
+        merged = list_published_parents(git, base, head) if base and head else []
         base, head = base or EMPTY_TREE, head or pushed
     elif base and head:
         # As pre-commit does, start from the merge base unless a shallow clone lacks it.
@@ -50,31 +47,5 @@ def diff_staged(options: RunOptions, progress: Progress) -> Review:
         if review.is_risky:
             click.echo(f"note: risks that {parent[:12]} already had are left out", err=True)
             other = diff_revisions(parent, head, options, progress, use_fork_point=False)
-            review = _keep_common_findings(review, other) if other.is_risky else other
+            review = keep_common_findings(review, other) if other.is_risky else other
     return review
-
-
-def _list_published_parents(git: GitRunner, base: str, head: str) -> list[str]:
-    """List the remote's commits that a push brings in, as after merging `main` or rebasing onto it."""
-    remote = f"--remotes={os.environ.get('PRE_COMMIT_REMOTE_NAME')}"
-    pushed = set(git.run("rev-list", f"{base}..{head}", "--").text.split())
-    unpublished = set(git.run("rev-list", head, "--not", base, remote, "--").text.split())
-    is_forced = bool(git.run("rev-list", "--max-count=1", f"{head}..{base}", "--").text)
-    brought = set()
-    for line in git.run("rev-list", "--parents", f"{base}..{head}", "--").text.splitlines():
-        commit, *parents = line.split()
-        if commit in unpublished:
-            # A rebase has the other branch as its first parent.
-            brought.update(parents if is_forced else parents[1:])
-    return sorted(brought & (pushed - unpublished))
-
-
-def _keep_common_findings(review: Review, other: Review) -> Review:
-    """Keep the findings that grant something which neither parent of a merge had."""
-    new_to_other = {part for finding in other.findings for part in finding.parts}
-    blocks = []
-    for block in review.blocks:
-        # One finding can name a tool from the other parent together with one that the merge itself adds.
-        findings = [finding for finding in block.findings if finding.parts & new_to_other]
-        blocks.append(replace(block, findings=findings))
-    return replace(review, blocks=blocks)

@@ -10,9 +10,8 @@ from kagent_render.agentplugin.contents import withhold_text
 from kagent_render.agentplugin.model import PluginImage
 from kagent_render.agentplugin.output import render_platform_agent
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.review.compare import list_risks
 from kagent_render.review.locks.agent import LockedAgent
-from kagent_render.review.locks.gate import Comparison, Neighbours
+from kagent_render.review.locks.gate import Comparison, Neighbours, find_risks
 from kagent_render.review.locks.risks import Rule
 from tests.render.agentplugin.builders import agent_plugin, compiled_agent
 from tests.render.agentplugin.copies import TOKEN, Layer, pin_image
@@ -42,7 +41,7 @@ def lock_agent(image: PluginImage) -> LockedAgent:
 
 def judge(new: LockedAgent, old: PluginImage | None = None) -> set[Rule]:
     change = Comparison(lock_agent(old or pin_image(V1, FILES)), new, Neighbours())
-    return {risk.rule for risk in list_risks(change)}
+    return {risk.rule for risk in find_risks(change)}
 
 
 @pytest.mark.parametrize(("edit", "rules"), SCENARIOS.values(), ids=SCENARIOS)
