@@ -6,9 +6,8 @@
   entry: kagent-render render --staged --exit-code
   language: python
   # pre-commit does not pass deleted files to hooks, but deleting a manifest changes the output, so the hook
-  # always runs. `files` applies only if you set `always_run: false`.
+  # always runs. docs/guides/hook.md shows how to limit it to some paths.
   always_run: true
-  files: '(^|/)kagent-render\.yaml$|\.(ya?ml|json)$|(^|/)\.kagent/|(^|/)\.gitattributes$'
   pass_filenames: false
   require_serial: true
   stages: [pre-commit, pre-merge-commit, manual]
@@ -21,7 +20,6 @@
   entry: kagent-render check --staged --frozen
   language: python
   always_run: true
-  files: '(^|/)kagent-render\.yaml$|\.(ya?ml|json)$|(^|/)\.kagent/|(^|/)\.gitattributes$'
   pass_filenames: false
   require_serial: true
   stages: [pre-commit, pre-merge-commit, manual]
@@ -34,7 +32,6 @@
   entry: kagent-render diff --staged --fail-on risk
   language: python
   always_run: true
-  files: '(^|/)kagent-render\.yaml$|\.(ya?ml|json)$|(^|/)\.kagent/|(^|/)\.gitattributes$'
   pass_filenames: false
   require_serial: true
   stages: [pre-commit, pre-merge-commit, pre-push, manual]

@@ -7,6 +7,7 @@ See https://pre-commit.com/#pre-push.
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,7 +19,12 @@ from kagent_render.review.diff import diff_revisions
 from kagent_render.review.model import Review
 from kagent_render.review.outside.merges import keep_common_findings, list_published_parents
 from kagent_render.sources.git.command import GitRunner
-from kagent_render.sources.git.repository import find_work_tree_root, read_commit_ids
+from kagent_render.sources.git.repository import (
+    RepositoryError,
+    find_work_tree_root,
+    merge_base,
+    read_commit_ids,
+)
 
 
 def diff_staged(options: RunOptions, progress: Progress) -> Review:
@@ -36,7 +42,8 @@ def diff_staged(options: RunOptions, progress: Progress) -> Review:
         base, head = base or EMPTY_TREE, head or pushed
     elif base and head:
         # As pre-commit does, start from the merge base unless a shallow clone lacks it.
-        base = git.run("merge-base", "--end-of-options", base, head, accept=None).text or base
+        with suppress(RepositoryError):
+            base = merge_base(git.repository, base, head)
     else:
         # During `pre-merge-commit`, Git has not written MERGE_HEAD yet, but sets GITHEAD_<commit>.
         merged = [name.removeprefix("GITHEAD_") for name in os.environ if name.startswith("GITHEAD_")]

@@ -217,7 +217,9 @@ def test_tag_does_not_replace_the_base_branch(github: GitHub) -> None:
     git(github.path, "update-ref", "refs/remotes/origin/main", "main")
     git(github.path, "tag", "main", github.gain())
     commit_all(github.path)
-    assert github.job.review("workflow_dispatch", {}, INPUT_BASE="main") == 1
+    assert github.job.review("workflow_dispatch", {}, INPUT_BASE="main") == 2
+    assert "names both a branch and a tag" in github.job.log
+    assert github.job.review("workflow_dispatch", {}, INPUT_BASE="refs/heads/main") == 1
 
 
 @pytest.mark.parametrize(("gate", "status"), [("risk", 1), ("never", 0), ("ability", 2)])

@@ -69,26 +69,6 @@ def test_hooks_run_once_on_every_commit() -> None:
         assert hook["language"] == "python"
 
 
-@pytest.mark.parametrize(
-    ("path", "matches"),
-    [
-        ("kagent-render.yaml", True),
-        ("teams/search/kagent-render.yaml", True),
-        ("agents/lead.yml", True),
-        ("agents/lead.json", True),
-        ("teams/a/.kagent/external/team.yaml", True),
-        ("rendered/.gitattributes", True),
-        ("rendered/team/runtime/lead/revision.lock.yaml", True),
-        ("src/main.py", False),
-        ("docs/yaml.md", False),
-        ("kagent/notes.txt", False),
-    ],
-)
-def test_hook_file_pattern(path: str, matches: bool) -> None:
-    for hook in _HOOKS:
-        assert bool(re.search(hook["files"], path)) == matches
-
-
 def test_shows_hook_commands() -> None:
     assert f"exec {_HOOKS[0]['entry']}\n" in _text(".git/hooks/pre-commit")
     assert f"`{_HOOKS[1]['entry']}`" in _PAGE

@@ -238,3 +238,15 @@ def test_agents_of_a_chart_and_of_plain_files_need_no_deployer(tmp_path: Path) -
     project.write({SECOND: CASHIER, "agents/chart/templates/b.yaml": manifest("ConfigMap", "cashier")})
     project.render()
     assert project.risks() == []
+
+
+@pytest.mark.oracle
+def test_unlisted_agent_may_still_be_deployed_by_an_application_set(tmp_path: Path) -> None:
+    settings = config(target="kagent/v0", sources=["none"], entrypoints=[{"kustomize": "."}])
+    files = {CONFIG: settings, SECOND: CASHIER, LIST: {"resources": ["clerk.yaml", "team/cashier.yaml"]}}
+    project = Project.create(tmp_path, "kagent/v0", files)
+    spec = {"template": {"spec": {"source": {"path": "agents/{{team}}"}}}}
+    project.merge({"set.yaml": manifest("ApplicationSet", "teams", "argoproj.io/v1alpha1", spec=spec)})
+    project.write({LIST: {"resources": ["clerk.yaml"]}})
+    project.render()
+    assert project.places() == [("unreviewed", SECOND)]
