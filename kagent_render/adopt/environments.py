@@ -16,7 +16,7 @@ from dataclasses import replace
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.manifests.config import EntryPoint
-from kagent_render.manifests.objects import find_config_map_names, is_primary
+from kagent_render.manifests.objects import find_used_names, is_primary, is_used
 
 
 def group_environments(entrypoints: Sequence[EntryPoint]) -> dict[str, list[EntryPoint]]:
@@ -99,12 +99,8 @@ def _fits(entry: EntryPoint, others: Sequence[EntryPoint]) -> bool:
 
 def _conflict(one: EntryPoint, other: EntryPoint) -> bool:
     """Return whether two entry points have different definitions of an object that agents may use."""
-    used = find_config_map_names((*one.documents, *other.documents))
-    values = {
-        document.ref: document.value
-        for document in one.documents
-        if is_primary(document) or document.ref.name in used
-    }
+    used = find_used_names((*one.documents, *other.documents))
+    values = {document.ref: document.value for document in one.documents if is_used(document, used)}
     return one is not other and any(
         values.get(document.ref, document.value) != document.value for document in other.documents
     )

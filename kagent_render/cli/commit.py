@@ -64,12 +64,6 @@ from kagent_render.pipeline.results import exit_code_for
     help="Allow the removal of every agent. Without this option, the command stops if it finds no"
     " agents left, because that is often caused by a wrong path.",
 )
-@click.option(
-    "--forward",
-    is_flag=True,
-    help="Do nothing if the branch was already rendered from a newer commit, so that rerunning an old"
-    " CI job cannot overwrite newer output. Needs the full Git history.",
-)
 @click.option("--dry-run", is_flag=True, help="Show what would change without committing.")
 def command(
     options: CliOptions,
@@ -78,7 +72,6 @@ def command(
     message: str | None,
     keep_going: bool,
     allow_empty: bool,
-    forward: bool,
     dry_run: bool,
 ) -> None:
     """Render a commit and save the output on a separate branch.
@@ -92,7 +85,7 @@ def command(
 
     \b
     Example:
-      kagent-render commit --push --forward
+      kagent-render commit --push
     """
     if options.offline and remote is not None:
         raise click.UsageError("`--push` cannot be used with `--offline`")
@@ -101,7 +94,6 @@ def command(
         remote,
         message,
         keep_going=keep_going,
-        forward=forward,
         dry_run=dry_run or options.locked,
         allow_empty=allow_empty,
     )
@@ -147,8 +139,6 @@ def _print_json(result: CommitResult) -> None:
 def _describe_result(result: CommitResult) -> str:
     count = len(result.update.changes)
     branch, files, source = f"`{result.branch}`", plural(count, "file"), result.source[:12]
-    if result.superseded:
-        return f"{branch} was not updated: it was rendered from a commit newer than {source}"
     if result.dry_run:
         return f"{files} on {branch} would change" if count else f"{branch} is up to date"
     if result.new is None:

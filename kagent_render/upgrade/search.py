@@ -24,9 +24,12 @@ from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.config import EntryPoint, RenderConfig
 from kagent_render.manifests.external import is_external
 from kagent_render.manifests.objects import get_field, walk_fields
+from kagent_render.pipeline.inputs import read_sources
+from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.preparation import Preparation
 from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.builds.built import SourceTrace
-from kagent_render.sources.discovery import Sources, discover_sources
+from kagent_render.sources.discovery import Sources
 from kagent_render.sources.files.checkout import Checkout
 from kagent_render.sources.files.edits import EditedFiles
 from kagent_render.upgrade.pins import Occurrence, Pin
@@ -52,9 +55,13 @@ def find_config_pins(project: OpenedProject) -> list[Pin]:
     return list(_PinFinder(project.checkout).find_pins(documents))
 
 
-def find_manifest_pins(project: OpenedProject, config: RenderConfig, sources: Sources) -> list[Pin]:
+def find_manifest_pins(
+    project: OpenedProject, config: RenderConfig, options: RunOptions, sources: Sources | Preparation
+) -> list[Pin]:
     """Return the pins in a project's objects, except for the saved copies in `.kagent/external/`."""
-    finder = _PinFinder(project.checkout, sources.entrypoints, partial(_rebuild_objects, project, config))
+    finder = _PinFinder(
+        project.checkout, sources.entrypoints, partial(_rebuild_objects, project, config, options)
+    )
     return list(finder.find_pins(sources.documents))
 
 
@@ -146,7 +153,7 @@ class _PinFinder:
 
 
 def _rebuild_objects(
-    project: OpenedProject, config: RenderConfig, texts: Mapping[str, str]
+    project: OpenedProject, config: RenderConfig, options: RunOptions, texts: Mapping[str, str]
 ) -> Sequence[Document]:
     """Return the objects that a project would have if some files had other contents. Nothing is written."""
     contents = {
@@ -160,4 +167,4 @@ def _rebuild_objects(
             project.repository_files, project.repository or Path(project.directory.anchor), contents
         ),
     )
-    return discover_sources(edited.reader, config, checkout=edited.checkout).documents
+    return read_sources(edited, config, options).documents

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shutil
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
@@ -17,19 +16,6 @@ from tests.running import run
 from tests.support import REPOSITORY
 
 _PAGE = read_page("docs/guides/branches.md")
-
-
-def test_deploy_job_has_valid_flags(tmp_path: Path) -> None:
-    job: Any = next(
-        yaml.safe_load(block.text)
-        for block in code_blocks(_PAGE, "yaml")
-        if block.path.endswith("deploy.yaml")
-    )
-    lines = job["jobs"]["commit"]["steps"][-1]["run"].splitlines()
-    (command,) = [line.split() for line in lines if line.startswith("kagent-render")]
-    done = run(*command[1:], "--help", cwd=tmp_path)
-    assert done.status == 0
-    assert {argument for argument in command if argument.startswith("--")} <= set(done.out.split())
 
 
 def test_names_source_trailer() -> None:
@@ -51,7 +37,7 @@ def oncall(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def test_output_moves_to_a_branch_and_rolls_back_without_the_skills_source(oncall: Path) -> None:
     def publish() -> None:
-        assert run("commit", "--push", "--forward", cwd=oncall).status == 0
+        assert run("commit", "--push", cwd=oncall).status == 0
 
     def commit_edit(path: str, old: str, new: str) -> None:
         (oncall / path).write_text((oncall / path).read_text().replace(old, new))
@@ -79,3 +65,37 @@ def test_branch_takes_over_output_that_was_already_removed(oncall: Path) -> None
     git(oncall, "commit", "--quiet", "--message", "remove the output")
     assert run("commit", "--branch", "deploy", "--offline", cwd=oncall).status == 0
     assert git(oncall, "rev-parse", "deploy:rendered") == git(oncall, "rev-parse", "HEAD~:rendered")
+
+
+def test_rerunning_the_job_of_a_reverted_change_is_harmless(
+    oncall: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (block,) = (block for block in code_blocks(_PAGE, "yaml") if block.path.endswith("deploy.yaml"))
+    workflow = yaml.safe_load(block.text)
+    assert "${{" not in workflow["concurrency"], "all jobs must wait in one queue"
+    checkout, *_, publish = workflow["jobs"]["commit"]["steps"]
+    remote = oncall.with_name("remote")
+    git(remote, "config", "uploadpack.allowFilter", "true")
+    monkeypatch.delenv("GIT_NO_LAZY_FETCH", raising=False)
+
+    def merge(path: str, old: str, new: str) -> str:
+        (oncall / path).write_text((oncall / path).read_text().replace(old, new))
+        git(oncall, "commit", "--quiet", "--all", "--message", f"Edit {path}")
+        git(oncall, "push", "--quiet", "origin", "HEAD:refs/heads/main")
+        return git(oncall, "rev-parse", "HEAD")
+
+    def run_job(trigger: str) -> str:
+        """Run the job in a partial clone. Without `ref`, actions/checkout takes the commit `trigger`."""
+        clone = oncall.with_name(trigger)
+        git(oncall, "clone", "--quiet", "--filter=blob:none", remote.as_uri(), str(clone))
+        git(clone, "checkout", "--quiet", checkout["with"].get("ref", trigger))
+        done = run(*publish["run"].splitlines()[-1].split()[1:], cwd=clone)
+        assert done.status == 0, done.err
+        return git(remote, "rev-parse", "deploy")
+
+    # The first job must download the skill's copy from the history, and later ones from the output branch.
+    git(oncall, "rm", "-r", "--quiet", "rendered")
+    deployed = run_job(merge("kagent-render.yaml", "\nspec:\n", "\nspec:\n  outputBranch: deploy\n"))
+    mistake = merge("agents/assistant.yaml", "gpt-6.1-terra", "gpt-6.2-sol")
+    revert = merge("agents/assistant.yaml", "gpt-6.2-sol", "gpt-6.1-terra")
+    assert run_job(revert) == run_job(mistake) == deployed

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Final
@@ -24,7 +24,7 @@ from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import BuildOrigin, Document
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.manifests.config import EntryPoint
-from kagent_render.manifests.objects import get_field, unwrap_lists, walk_fields
+from kagent_render.manifests.objects import get_field, unwrap_lists, walk_fields, with_default_namespace
 from kagent_render.sources.builds.selectors import may_select
 from kagent_render.sources.files.checkout import Checkout, read_shared, resolve_path
 
@@ -239,26 +239,6 @@ def may_be_source(written: Document, built: Document) -> bool:
     """Return whether `built` could be the object `written`, renamed by a prefix, suffix or variable."""
     name = (written.ref.name or "").partition("${")[0]
     return written.ref.kind == built.ref.kind and name in (built.ref.name or "")
-
-
-def with_metadata(document: Document, metadata: Mapping[str, Any]) -> Document:
-    """Return a copy of an object in which the given fields of `metadata` are replaced."""
-    existing = document.value.get("metadata")
-    if not isinstance(existing, dict):
-        return document
-    return replace(document, value={**document.value, "metadata": {**existing, **metadata}})
-
-
-def with_default_namespace(document: Document, namespace: str | None) -> Document:
-    """Put an object into `namespace` unless it names a namespace itself."""
-    if not namespace or get_field(document.value, "metadata", "namespace"):
-        return document
-    ref = document.ref
-    # Our own kinds never reach a cluster, and a kind such as ClusterRole is not namespaced.
-    has_no_namespace = (
-        ref.group == "render.kagent.dev" or ref.kind == "Namespace" or ref.kind.startswith("Cluster")
-    )
-    return document if has_no_namespace else with_metadata(document, {"namespace": namespace})
 
 
 def merge_entrypoints(

@@ -27,13 +27,18 @@ from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.common.values import fingerprint
-from kagent_render.manifests.objects import PRIMARY_KINDS, SUPPORTING_KINDS, get_field, get_list
+from kagent_render.manifests.objects import (
+    PRIMARY_KINDS,
+    SUPPORTING_KINDS,
+    get_field,
+    get_list,
+    with_default_namespace,
+    with_metadata,
+)
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
 from kagent_render.sources.builds.built import (
     build_diagnostic,
     build_warning,
-    with_default_namespace,
-    with_metadata,
 )
 from kagent_render.sources.builds.kustomize import BuildPlan, Planner
 from kagent_render.sources.files.checkout import (
@@ -384,6 +389,8 @@ def _may_target_agents(rule: object) -> bool:
     kind = str(get_field(rule, "target", "kind") or "")
     if not kind.isalnum():  # The kind is missing or is a pattern, so it may match anything.
         return True
+    if kind == "Service":  # Other controllers fill in its addresses, so such a rule is usual.
+        return False
     return "Agent" in kind or any(kind == known for _, known in PRIMARY_KINDS | SUPPORTING_KINDS)
 
 

@@ -63,6 +63,6 @@ def _has_any(repository: Path, *names: str) -> bool:
 
 def _open(repository: Path, commit: str) -> Reader:
     try:
-        return GitRevision(repository, commit)
+        return GitRevision(repository, commit, offline=True)
     except RepositoryError:
         return MemoryFiles({})  # A first commit has no parent, and unrelated histories have no base.

@@ -235,13 +235,13 @@ def history(tmp_path: Path) -> dict[str, str]:
     ],
 )
 def test_resolves_revision(tmp_path: Path, history: dict[str, str], revision: str, commit: str) -> None:
-    assert GitRevision(tmp_path, revision).commit == history[commit]
+    assert GitRevision(tmp_path, revision, offline=True).commit == history[commit]
 
 
 def test_resolves_full_and_abbreviated_hash(tmp_path: Path, history: dict[str, str]) -> None:
     second = history["second"]
-    assert GitRevision(tmp_path, second).read("f") == b"2"
-    assert GitRevision(tmp_path, second[:8]).commit == second
+    assert GitRevision(tmp_path, second, offline=True).read("f") == b"2"
+    assert GitRevision(tmp_path, second[:8], offline=True).commit == second
 
 
 @pytest.mark.parametrize(
@@ -250,26 +250,26 @@ def test_resolves_full_and_abbreviated_hash(tmp_path: Path, history: dict[str, s
 )
 def test_rejects_unknown_revision(tmp_path: Path, history: dict[str, str], revision: str) -> None:
     with pytest.raises(RepositoryError):
-        GitRevision(tmp_path, revision)
+        GitRevision(tmp_path, revision, offline=True)
 
 
 def test_rejects_tree_or_blob_as_revision(tmp_path: Path, history: dict[str, str]) -> None:
     for name in ("HEAD^{tree}", "HEAD:f"):
         with pytest.raises(RepositoryError):
-            GitRevision(tmp_path, git(tmp_path, "rev-parse", name))
+            GitRevision(tmp_path, git(tmp_path, "rev-parse", name), offline=True)
 
 
 def test_packed_objects_and_refs_are_read(tmp_path: Path, history: dict[str, str]) -> None:
     git(tmp_path, "gc", "--quiet", "--aggressive")
-    assert GitRevision(tmp_path, "old").read("f") == b"1"
-    assert GitRevision(tmp_path, history["second"][:7]).read("f") == b"2"
+    assert GitRevision(tmp_path, "old", offline=True).read("f") == b"1"
+    assert GitRevision(tmp_path, history["second"][:7], offline=True).read("f") == b"2"
 
 
 def test_bare_repository_has_revisions_and_no_index(tmp_path: Path) -> None:
     (tmp_path / "work").mkdir()
     commit_files(tmp_path / "work", {"a/f": b"1"})
     git(tmp_path, "clone", "--quiet", "--bare", "work", "bare.git")
-    assert GitRevision(tmp_path / "bare.git", "main").read("a/f") == b"1"
+    assert GitRevision(tmp_path / "bare.git", "main", offline=True).read("a/f") == b"1"
     with pytest.raises(RepositoryError, match="no index"):
         GitIndex(tmp_path / "bare.git")
 
@@ -282,8 +282,8 @@ def test_linked_worktree_has_separate_head_and_index(tmp_path: Path) -> None:
     linked = tmp_path / "linked"
     commit_files(linked, {"f": b"2"})
     stage_files(linked, {"g": b"3"})
-    assert GitRevision(linked, "HEAD").read("f") == b"2"
-    assert GitRevision(linked, "main").read("f") == b"1"
+    assert GitRevision(linked, "HEAD", offline=True).read("f") == b"2"
+    assert GitRevision(linked, "main", offline=True).read("f") == b"1"
     assert GitIndex(linked).files().paths == ("f", "g")
     assert GitIndex(main).files().paths == ("f",)
     assert find_work_tree_root(linked) == linked.resolve()
@@ -291,7 +291,7 @@ def test_linked_worktree_has_separate_head_and_index(tmp_path: Path) -> None:
 
 def test_directory_outside_of_git_has_no_repository(tmp_path: Path) -> None:
     with pytest.raises(RepositoryError, match="not in a Git repository"):
-        GitRevision(tmp_path, "HEAD")
+        GitRevision(tmp_path, "HEAD", offline=True)
     assert find_work_tree_root(tmp_path) is None
 
 
@@ -299,7 +299,7 @@ def test_repository_without_commits_has_an_empty_index(tmp_path: Path) -> None:
     git(tmp_path, "init", "--quiet", ".")
     assert GitIndex(tmp_path).files().paths == ()
     with pytest.raises(RepositoryError):
-        GitRevision(tmp_path, "HEAD")
+        GitRevision(tmp_path, "HEAD", offline=True)
 
 
 def test_file_in_a_merge_conflict_is_listed_and_cannot_be_read(tmp_path: Path) -> None:
@@ -341,8 +341,8 @@ def test_skips_submodules(tmp_path: Path) -> None:
     commit = commit_files(tmp_path, {"f": b"1"})
     git(tmp_path, "update-index", "--add", "--cacheinfo", f"160000,{commit},sub")
     git(tmp_path, "commit", "--quiet", "--message", "submodule")
-    assert GitRevision(tmp_path, "HEAD").files().paths == ("f",)
-    assert GitRevision(tmp_path, "HEAD").files("sub").paths == ()
+    assert GitRevision(tmp_path, "HEAD", offline=True).files().paths == ("f",)
+    assert GitRevision(tmp_path, "HEAD", offline=True).files("sub").paths == ()
 
 
 def test_reports_missing_or_corrupt_object(tmp_path: Path) -> None:
@@ -352,7 +352,7 @@ def test_reports_missing_or_corrupt_object(tmp_path: Path) -> None:
         path = tmp_path / ".git" / "objects" / identifier[:2] / identifier[2:]
         path.chmod(0o644)
         path.unlink() if damage is None else path.write_bytes(damage)
-    reader = GitRevision(tmp_path, "HEAD")
+    reader = GitRevision(tmp_path, "HEAD", offline=True)
     for name, words in (("f", "missing"), ("g", "corrupt")):
         with pytest.raises(ReadError, match=words):
             reader.read(name)
@@ -371,4 +371,4 @@ def test_skips_unsafe_names_in_malicious_tree(tmp_path: Path) -> None:
     commit.message = b"hostile"
     for found in (blob, tree, commit):
         repository.object_store.add_object(found)
-    assert GitRevision(tmp_path, commit.id.decode()).files().paths == ("a\\b", "fine")
+    assert GitRevision(tmp_path, commit.id.decode(), offline=True).files().paths == ("a\\b", "fine")

@@ -81,7 +81,7 @@ def test_files_that_git_knows_are_not_read(project: Project, monkeypatch: pytest
         return head.reader.read(path)
 
     monkeypatch.setattr(head, "read", record)
-    assert head.list_changes(DeployedFiles(GitRevision(project.path, "HEAD"))) == ["edited"]
+    assert head.list_changes(DeployedFiles(GitRevision(project.path, "HEAD", offline=True))) == ["edited"]
     assert read == {"edited", "touched"}
 
 
