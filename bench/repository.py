@@ -138,8 +138,7 @@ def write_agents(repository: Repository, count: int, *, with_skills: bool = Fals
 
 
 def _refer_to_skill(name: str) -> dict[str, object]:
-    same_commit = {"url": "https://git.example.com/agents.git", "commit": "0" * 40}
-    return {"name": name, "source": {"git": same_commit, "path": f"skills/{name}"}}
+    return {"name": name, "source": {"path": f"skills/{name}"}}
 
 
 def commit_agents(repository: Repository, count: int, *, with_skills: bool = False) -> None:

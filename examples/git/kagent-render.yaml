@@ -3,7 +3,5 @@ kind: RenderConfig
 spec:
   target: ateapi/v1
   substrate:
-    # Use Substrate's own bucket. A Harness's snapshot location needs `PerTemplateSnapshotLocation` here.
-    previewGates: []
     # Before you deploy, set your WorkerPool. A Harness may name another one.
     workerPool: default

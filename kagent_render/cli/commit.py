@@ -12,7 +12,7 @@ import click
 from kagent_render.cli.agent_list import print_agents
 from kagent_render.cli.options import (
     CliOptions,
-    lock_options,
+    offline_option,
     path_argument,
     rev_option,
     shared_options,
@@ -36,7 +36,7 @@ from kagent_render.pipeline.results import exit_code_for
 
 
 @click.command(cls=Command)
-@shared_options(path_argument, rev_option, lock_options, update_images_option)
+@shared_options(path_argument, rev_option, offline_option, update_images_option)
 @click.option(
     "--branch",
     metavar="NAME",
@@ -65,6 +65,9 @@ from kagent_render.pipeline.results import exit_code_for
     " agents left, because that is often caused by a wrong path.",
 )
 @click.option("--dry-run", is_flag=True, help="Show what would change without committing.")
+@click.option(
+    "--locked", is_flag=True, help="Commit nothing, and exit with 1 if the branch is not up to date."
+)
 def command(
     options: CliOptions,
     branch: str | None,

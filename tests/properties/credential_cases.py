@@ -199,7 +199,7 @@ ADDRESSES: Final = {
         make.harness("v1alpha2", "runtime")
         | {"spec": {"python": {}, "workload": {"image": f"u:WORD@host/x@sha256:{make.ZEROS}"}}}
     ),
-    "tools": _with_config(tools={"url": _USER}),
+    "tools": _with_config(subAgents={"url": _USER}),
     "S3 of the configuration": _with_config(artifacts={"s3": {"endpoint": _USER}}),
     "snapshots of the configuration": _with_config(
         substrate={**CONFIG["spec"]["substrate"], "snapshotLocation": _USER}
@@ -245,7 +245,7 @@ QUERIES: Final = {
     "MCP server with another scheme": _files(*_server("ftp://host.example.com/x?access_token=WORD")),
     "MCP server with TLS": _files(*_server("http://host.example.com/x?access_token=WORD", tls={})),
     "model with another scheme": _files(_model("OpenAI", openAI={"baseUrl": "ftp://h/x?access_token=WORD"})),
-    "tools of the configuration": _with_config(tools={"url": "ftp://h/x?access_token=WORD"}),
+    "tools of the configuration": _with_config(subAgents={"url": "ftp://h/x?access_token=WORD"}),
 }
 """URLs with a credential in their query, in repositories that fail."""
 

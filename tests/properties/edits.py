@@ -145,5 +145,5 @@ EXPLICIT_CONFIG["spec"] |= {
     "sources": ["**/*.yaml", "**/*.yml", "**/*.json"],
     "output": "rendered",
     "controller": {"name": "kagent-controller", "namespace": "kagent"},
-    "tools": {"url": "http://kagent-apply.kagent:8085"},
+    "subAgents": {"url": "http://kagent-apply.kagent:8085"},
 }

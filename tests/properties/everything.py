@@ -109,7 +109,7 @@ RELATED: Final[dict[str, Callable[[list[Manifest]], None]]] = {
 RELATED_SETTINGS: Final[dict[str, dict[str, Any]]] = {
     "controller": {"controller": {"name": "other", "namespace": "kagent"}},
     "controller namespace": {"controller": {"name": "kagent-controller", "namespace": "other"}},
-    "tools": {"tools": {"url": "https://other:1"}},
+    "tools": {"subAgents": {"url": "https://other:1"}},
     "region": {"artifacts": {"s3": {"region": "eu-west-1"}}},
     "endpoint": {"artifacts": {"s3": {"region": "eu-central-1", "endpoint": "https://other.example.com"}}},
     **{
@@ -119,7 +119,6 @@ RELATED_SETTINGS: Final[dict[str, dict[str, Any]]] = {
             "snapshotLocation": "s3://other/x",
             "workerPoolNamespace": "other",
             "resources": {"cpu": 2},
-            "previewGates": [],
             "snapshots": "files",
             "probeTimeoutSeconds": 45,
         }.items()

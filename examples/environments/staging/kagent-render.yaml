@@ -4,5 +4,3 @@ spec:
   target: ateapi/v1
   entrypoints:
   - kustomize: .
-  substrate:
-    previewGates: [] # Keep snapshots in Substrate's own bucket.

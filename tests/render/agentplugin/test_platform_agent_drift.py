@@ -119,7 +119,7 @@ LOCK_DAMAGE: dict[str, tuple[Any, str]] = {
     "CRLF": (lambda text: text.replace("\n", "\r\n"), "carriage returns"),
     "an edit": (lambda text: text.replace("  target: ", "  target: x", 1), "edited"),
     "not YAML": (lambda text: text.replace("spec:", "spec: [", 1), "not valid YAML"),
-    "another kind": (lambda text: text.replace("PreparedPlatformAgent", "PreparedRevision"), ""),
+    "another kind": (lambda text: text.replace("PlatformAgentLock", "PreparedRevision"), ""),
     "empty": (lambda text: "", ""),
 }
 

@@ -162,7 +162,7 @@ def test_agent_and_plugins_can_be_in_a_list(platform: Path) -> None:
 def test_frozen_render_matches_check(platform: Path) -> None:
     edit(platform / "stockout.yaml", "- stockout", "- stock")
     before = tree(platform)
-    result = run("render", "--frozen", "-o", "json", cwd=platform)
+    result = run("check", "--frozen", "-o", "json", cwd=platform)
     assert tree(platform) == before
     assert result.status == 1
     assert result.out == check(platform).out

@@ -64,7 +64,8 @@ def test_chart_renders_the_same_bytes_as_a_pipe(repo: Repository) -> None:
     built = subprocess.check_output(
         ["helm", "template", "./chart", "-f", "prod.yaml", "-n", "prod"], cwd=repo.path
     )
-    assert repo.render("-f", "-", "--namespace", "prod", stdin=built) == rendered
+    repo.write({"kagent-render.yaml": config(namespace="prod")})
+    assert repo.render("-f", "-", stdin=built) == rendered
 
 
 @pytest.mark.parametrize(

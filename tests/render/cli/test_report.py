@@ -82,7 +82,7 @@ def broken(rendered_team: Path, tmp_path_factory: pytest.TempPathFactory) -> Pat
     ("command", "output_format"),
     [
         *(("render --offline", output_format) for output_format in CI_FORMATS),
-        *((command, "gitlab") for command in ("check", "verify --offline", "render --frozen")),
+        *((command, "gitlab") for command in ("check", "verify --offline")),
     ],
 )
 def test_render_check_and_verify_support_ci_formats(broken: Path, command: str, output_format: str) -> None:

@@ -13,7 +13,6 @@ SKILL = "skills/triage/SKILL.md"
 def create_project(root: Path) -> None:
     """Create a repository without commits, whose agent has a skill."""
     git(root, "init", "-q", "-b", "main")
-    git(root, "remote", "add", "origin", "https://git.invalid/agents")
     run("init", "team", "--api-version", "api.kagent.dev/v1alpha3", cwd=root)
     (root / SKILL).parent.mkdir(parents=True)
     (root / SKILL).write_text("---\nname: triage\ndescription: Finds faults.\n---\nFirst.\n")

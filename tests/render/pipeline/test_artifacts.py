@@ -19,7 +19,7 @@ from tests.running import run, tree
 pytestmark = pytest.mark.usefixtures("fresh_cache")
 
 
-@pytest.mark.parametrize("command", ["check", "render", "render --keep-going", "render --locked"])
+@pytest.mark.parametrize("command", ["check", "render", "render --keep-going"])
 def test_detects_tampered_download(incident: Path, command: str) -> None:
     locked = lock_spec(incident, LOCK)["digests"]["/"]["plugins[0]"]
     cache_example_plugin(build_tampered())

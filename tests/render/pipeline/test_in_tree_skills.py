@@ -63,9 +63,9 @@ def test_edit_is_stale_until_rendered_and_is_reviewed_once(root: Path) -> None:
     assert run("diff", "--fail-on", "risk", cwd=root).status == 1
 
 
-def test_nothing_is_downloaded_or_upgraded(root: Path) -> None:
+def test_nothing_is_downloaded(root: Path) -> None:
     (root / "skills/triage/.env").write_text("private")
-    for command in (["upgrade", "triage"], ["verify"], ["check", "--frozen"]):
+    for command in (["verify"], ["check", "--frozen"]):
         assert _errors(root, *command) == []
     assert git(root, "status", "--short") == "?? skills/triage/.env"
 
@@ -85,6 +85,18 @@ def test_skill_cannot_contain_its_own_lock(root: Path) -> None:
     git(root, "mv", SKILL, "team")
     edit(root / "team/agents/assistant.yaml", "skills/triage", "team")
     assert _errors(root, "render") == ["ArtifactNotFound"]
+
+
+@pytest.mark.parametrize("path", ["../triage", ".git/triage", "ignored", "link/triage", "absent", "''"])
+def test_unusable_path_is_an_error_at_its_line(root: Path, path: str) -> None:
+    for copy in (".git/triage", "ignored"):
+        shutil.copytree(root / "skills/triage", root / copy)
+    (root / ".gitignore").write_text("ignored")
+    (root / "link").symlink_to(root / ".git")
+    edit(root / "team/agents/assistant.yaml", "skills/triage", path)
+    (error,) = run("render", "-o", "json", cwd=root).errors
+    assert error["field"] == "spec.skills[0].source.path"
+    assert git(root, "status", "--short", "team/rendered") == ""
 
 
 def test_runtime_that_clones_needs_a_real_commit(root: Path) -> None:

@@ -23,6 +23,7 @@ EXTRA = MEMBER.format("extra")
 CIPHERTEXT = "ENC[AES256_GCM,data:YWJj,iv:YWJj,tag:YWJj,type:str]"
 COMMIT = ("commit", "--branch", "deploy")
 MODES = [("render",), ("render", "--staged"), COMMIT]
+CHECKS = dict(zip(MODES, [("check",), ("check", "--staged"), (*COMMIT, "--locked")], strict=True))
 
 
 def findings(directory: Path, *args: str) -> set[tuple[str, str, str]]:
@@ -123,7 +124,7 @@ def test_submodule_is_read_or_reported(project: Path, tmp_path: Path) -> None:
     git(project, "-c", "protocol.file.allow=always", "submodule", "add", str(origin), "more")
     commit_all(project)
     for mode in MODES:
-        assert run(*mode, "--locked", cwd=project).status == 0, mode
+        assert run(*CHECKS[mode], cwd=project).status == 0, mode
     git(project, "submodule", "deinit", "more")
     for mode in MODES:
         assert ("error", "SourceUnreadable", "more") in findings(project, *mode), mode
@@ -143,7 +144,7 @@ def test_removing_every_agent_needs_a_flag(project: Path, mode: tuple[str, ...])
     assert tree(project / "rendered") == before
     assert "removed team/extra" in run(*mode, "--allow-empty", cwd=project).err
     commit_all(project)
-    assert run(*mode, "--locked", cwd=project).status == 0
+    assert run(*CHECKS[mode], cwd=project).status == 0
     git(project, "cat-file", "-e", f"{'deploy' if mode == COMMIT else 'HEAD'}:rendered/kustomization.yaml")
 
 

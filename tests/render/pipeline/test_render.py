@@ -71,14 +71,11 @@ def test_uid_and_generation_do_not_affect_the_lock(team: Path) -> None:
     assert lock_spec(team) == before
 
 
-@pytest.mark.parametrize("flag", ["--locked", "--frozen"])
-def test_locked_behaves_like_check(team: Path, flag: str) -> None:
-    edit(team / "lead.yaml", "You lead.", "You decide.")
-    before = tree(team)
-    result = run("render", flag, "-o", "json", cwd=team)
-    assert tree(team) == before
-    assert result.status == 1
-    assert result.out == run("check", "-o", "json", cwd=team).out
+@pytest.mark.parametrize(
+    "command", ["render -n billing", "show -n billing", "render --locked", "check --locked"]
+)
+def test_no_option_overrides_the_settings_or_imitates_check(team: Path, command: str) -> None:
+    assert run(*command.split(), cwd=team).status == 2
 
 
 def break_lead(directory: Path) -> None:

@@ -52,7 +52,7 @@ INVALID = re.compile(r"InvalidSpec|NotFound|SkillInvalid|NotAdmitted")
 HASH = re.compile(r"(sha256:|-)[0-9a-f]{12,}")
 
 PROJECTS: dict[str, tuple[str, dict[str, Any]]] = {
-    "ateapi": (V1, {"target": "ateapi/v1", "substrate": {"previewGates": []}}),
+    "ateapi": (V1, {"target": "ateapi/v1"}),
     "ateapi, v1alpha2": (SEED, {"target": "ateapi/v1"}),
     "kagent": (V1, {"target": "kagent/v1"}),
     "operator": (PLUGINS, {}),

@@ -113,7 +113,7 @@ def test_link_in_own_skill_is_never_dropped(shop: Shop, target: str, is_refused:
     (shop.root / "returns/SKILL.md").write_text(skill_text("returns"))
     (shop.root / "policy.md").write_text("Thirty days.")
     (shop.root / "returns/policy.md").symlink_to(target)
-    shop.use("0" * 40)
+    shop.write("ateapi/v1", skills=[{"name": "returns", "source": {"path": "returns"}}])
     commit_all(shop.root)
     assert shop.reasons("render") == ["SkillInvalid"] * is_refused
     assert is_refused or "policy.md" in (shop.root / AGENT / "skills/returns.yaml").read_text()

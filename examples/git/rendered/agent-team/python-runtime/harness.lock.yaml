@@ -15,5 +15,4 @@ spec:
     allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
   settings:
     substrate.workerPool: default
-    substrate.previewGates: []
   runtime: kagent-runtime

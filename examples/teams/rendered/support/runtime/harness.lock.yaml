@@ -16,6 +16,4 @@ spec:
     env.OPENAI_API_KEY.credentialRef.key: openai
     substrate.workerPoolRef.name: standard
     allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
-  settings:
-    substrate.previewGates: []
   runtime: kagent-runtime

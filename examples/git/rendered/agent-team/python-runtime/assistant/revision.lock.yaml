@@ -18,7 +18,6 @@ spec:
     allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
   settings:
     substrate.workerPool: default
-    substrate.previewGates: []
   runtime: kagent-runtime
   agents:
     /:
@@ -56,5 +55,5 @@ spec:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: assistant-python-runtime-3c939b9e23a3@sha256:58cc9ae0dda2f6be0140c04515b88d9fd891fe687bba9bd8496bb6f69d5d9279
-  revision: sha256:a567fb5894d6f8bd175a1f72592b382b70f42fe7f23aded8801cc35be3d40181
+      actorTemplate: assistant-python-runtime-eae77a46161c@sha256:2ead40238271e708a0bca0ff8dbe72986c89f3bc5d69c6fa4a7a14a59b7412e1
+  revision: sha256:858ce3e015c23ebda9bd89396f4436ec4a64715937107fe5d478d8657b986576

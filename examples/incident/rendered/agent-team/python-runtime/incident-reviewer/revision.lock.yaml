@@ -43,5 +43,5 @@ spec:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: incident-reviewer-python-runtime-e12582d404e5@sha256:3e4e6906440af1b7b350f596be6c973854a29f30f770b6ae9879883671b9bb02
-  revision: sha256:8161fe7fa5931ffead3c6cf21855df37f0a71cfc83932c1c6860a88fc86cfc90
+      actorTemplate: incident-reviewer-python-runtime-b47960dcc159@sha256:7856d55508ea0f5c5aa043587a0e43d1c422bf1b37ec5ab1405bdcb1937d1d11
+  revision: sha256:29544ddf283241ed105036c69d9d0bc0c3abf72b288fbbd7786c4e608bc1ceaa

@@ -15,8 +15,6 @@ spec:
     workload.image: registry.example.com/agent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     substrate.workerPoolRef.name: default
     substrate.snapshotPolicy.location: default
-  settings:
-    substrate.previewGates: []
   runtime: kagent-runtime
   agent:
     name: assistant
@@ -86,8 +84,8 @@ spec:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: assistant-python-runtime-9b31a68a744d@sha256:326daea7555c27f1d7d7b58f4770839f5f87d26180ed479408b20e4a6ffb7c73
+      actorTemplate: assistant-python-runtime-259337a7af4b@sha256:1e4da40a7d3372dfde9c8b79259cbd19988760dff44361fb5c86f526c51befd4
       skills.triage: sha256:b4ea64974b049b57a46e37db59af892517ce95a7ec4209dd5851185ccb668d82
     /writer:
-      actorTemplate: assistant-python-runtime-writer-fc27aa47dd2c@sha256:7c0304c4e647d11b57a8b45f4d5d55364f8623b60337a5f605be8eeb633899f7
-  revision: sha256:9c7e751cff388e6c4f9c50825543c530dea558ce3ac4422eb68eaa20b4551d58
+      actorTemplate: assistant-python-runtime-writer-4035f8c00189@sha256:d07ceff8e5a672724449b6f672660e5d7f5fdfdfd946619f096f958832e2850e
+  revision: sha256:1d6422454606a794d296653c74bca010e7e5833b36be0df1977906da14825388

@@ -19,8 +19,6 @@ spec:
     env.OPENAI_API_KEY.credentialRef.key: openai
     substrate.workerPoolRef.name: standard
     allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
-  settings:
-    substrate.previewGates: []
   runtime: kagent-runtime
   agents:
     /:
@@ -43,5 +41,5 @@ spec:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: invoices-runtime-1948d74937e2@sha256:3b7c5cde57050ab4130ae9113a354b65e4ece6079e2924c105ab9527ca16ae19
-  revision: sha256:1cd42242d17aa449fd438d63f9f5fa03a00d8f3ffcd403bbc648e5ec2c3ec007
+      actorTemplate: invoices-runtime-0c49ad93d60c@sha256:bc51bc0b752be0d8b6a8c86d804a39e82c925cf4e32e11eef9a1f6d4a59c8628
+  revision: sha256:40bba0c69ddd86e2781d14b85db30501cc3d60f5a85ca8b1d5e6960e55470cd4

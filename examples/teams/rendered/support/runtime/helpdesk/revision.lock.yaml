@@ -19,8 +19,6 @@ spec:
     env.OPENAI_API_KEY.credentialRef.key: openai
     substrate.workerPoolRef.name: standard
     allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
-  settings:
-    substrate.previewGates: []
   runtime: kagent-runtime
   agents:
     /:
@@ -43,5 +41,5 @@ spec:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: helpdesk-runtime-d4ef76bb93c6@sha256:277ffcd8644042bb6114bd9e727d03d1f6eb4446eb718543aa8a27a12a9800f2
-  revision: sha256:0629a847147f861bf8a55997fb04f424741d9658b5f5942ad96f2df2dd2fcaa7
+      actorTemplate: helpdesk-runtime-40cac6e071a4@sha256:4865f3367b21c32f174c55935e76451410920cf61bdfbf2d5fe7c2dc3bdd1e3a
+  revision: sha256:2e5723320389aa9046876876a42321177a243a54d03f39766437d85f1ba24102

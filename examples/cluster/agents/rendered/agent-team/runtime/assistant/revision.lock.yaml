@@ -17,8 +17,6 @@ spec:
     workload.image: registry.example.com/kagent-runtime:v0.1.0@sha256:0000000000000000000000000000000000000000000000000000000000000000
     substrate.workerPoolRef.name: shared-pool
     allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
-  settings:
-    substrate.previewGates: []
   runtime: kagent-runtime
   agents:
     /:
@@ -44,5 +42,5 @@ spec:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: assistant-runtime-5013e0689aeb@sha256:81bb7c20910ed1e0097750a752453e8b424ce77b5e395e84f64b97f370e7245c
-  revision: sha256:c3fd91db6f604125d72b020f1b2eb8e1a665149f1bc4ab182d839fcf08934c89
+      actorTemplate: assistant-runtime-5f13dc097fcf@sha256:e33cea1dd7534206e2b2bdb2789b8e689a5150e27af7f360c654580885bf78f5
+  revision: sha256:46f92f16696cc0cf42729c6fd165b39fe8ff40363aa909a1112b77bb396da793

@@ -17,8 +17,6 @@ spec:
     workload.image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     substrate.workerPoolRef.name: agents
     allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
-  settings:
-    substrate.previewGates: []
   runtime: kagent-runtime
   agents:
     /:
@@ -28,6 +26,9 @@ spec:
       systemPromptFrom.key: prompt.md
       systemPrompt: |
         Help with orders.
+      promptSources:
+        - configMap: prompts
+          key: prompt.md
   models:
     model:
       provider: OpenAI
@@ -35,8 +36,7 @@ spec:
       apiKeySecret: openai # pragma: allowlist secret
       apiKeySecretKey: token # pragma: allowlist secret
   configMaps:
-    prompts:
-      data[prompt.md]: (in-prompt)
+    prompts: {}
   sandboxes:
     /:
       reaches:
@@ -49,5 +49,5 @@ spec:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: clerk-runtime-902e953d383e@sha256:c41eb6b182fbbf8a20a5d835db233ae31c68668501bd27321bda3c5706a842cf
-  revision: sha256:79502c5a95d98bc0f9cc2d79e68fbf71b3d9b086a931b75e8ce45309bfdd83e0
+      actorTemplate: clerk-runtime-27d0f94ca298@sha256:45a0c9dd3fc39d033649218019c4aae9d17381bb8eaa8e48f60ba3535a88f66e
+  revision: sha256:8ea6aa8e7633bf33953de9e18b89f63c53eadd888cf76cc06228da4b74d81ee9

@@ -17,8 +17,6 @@ spec:
     workload.image: registry.example.com/kagent-runtime@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
     substrate.workerPoolRef.name: agents
     allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
-  settings:
-    substrate.previewGates: []
   runtime: kagent-runtime
   agents:
     /:
@@ -28,6 +26,9 @@ spec:
       systemPromptFrom.key: prompt.md
       systemPrompt: |
         Help with orders.
+      promptSources:
+        - configMap: prompts
+          key: prompt.md
   models:
     model:
       provider: OpenAI
@@ -35,8 +36,7 @@ spec:
       apiKeySecret: openai # pragma: allowlist secret
       apiKeySecretKey: token # pragma: allowlist secret
   configMaps:
-    prompts:
-      data[prompt.md]: (in-prompt)
+    prompts: {}
   sandboxes:
     /:
       reaches:
@@ -49,5 +49,5 @@ spec:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: clerk-runtime-bac28fd1d730@sha256:fcba669b3e30821f86f6e684bc7a80e87f0f1dcd0a2bef022d7b56331c05f78d
-  revision: sha256:7b276894df8918b3cd826da83c4f7a92cf9a2d9220a3e6feb8fcfe3f80d11d72
+      actorTemplate: clerk-runtime-2e9c78ee8775@sha256:7d4a55b95fc2b0326c459a6d8e573b8df7cf36e9409cd74e79ea62d5eef3fae7
+  revision: sha256:53221152a1bd607357443aeab04de2453c9695d8f87046affd7600bd0abd8003

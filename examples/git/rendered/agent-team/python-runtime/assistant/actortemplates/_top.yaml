@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-python-runtime-3c939b9e23a3
+  name: assistant-python-runtime-eae77a46161c
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-python-runtime-3c939b9e23a3
+    name: assistant-python-runtime-eae77a46161c
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: default
@@ -25,16 +25,10 @@ spec:
           value: assistant-python-runtime
         - name: KAGENT_NAMESPACE
           value: agent-team
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
         - name: PORT
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: SSL_CERT_FILE
           value: /run/kagent/egress/trust-bundle.pem
         - name: REQUESTS_CA_BUNDLE
@@ -48,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Explains a Git repository, and creates branches in it.","instruction":"You help with the Git repository in the current directory.\nAlways pass \".\" as repo_path.\n","http_tools":[{"params":{"url":"http://mcp-server-git.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["git_log","git_status"],"name":"git"},{"params":{"url":"http://mcp-server-git.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["git_create_branch"],"name":"git","require_approval":true}],"stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"assistant"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Explains a Git repository, and creates branches in it.","instruction":"You help with the Git repository in the current directory.\nAlways pass \".\" as repo_path.\n","http_tools":[{"params":{"url":"http://mcp-server-git.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["git_log","git_status"],"name":"git"},{"params":{"url":"http://mcp-server-git.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["git_create_branch"],"name":"git","require_approval":true}],"stream":true,"name":"assistant"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"assistant","description":"Explains a Git repository, and creates branches in it.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

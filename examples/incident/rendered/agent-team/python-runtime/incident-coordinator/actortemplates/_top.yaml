@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-65d793830fb8
+  name: incident-coordinator-python-runtime-d448aa54ea7b
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team
-    name: incident-coordinator-python-runtime-65d793830fb8
+    name: incident-coordinator-python-runtime-d448aa54ea7b
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -25,16 +25,10 @@ spec:
           value: incident-coordinator-python-runtime
         - name: KAGENT_NAMESPACE
           value: agent-team
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
         - name: PORT
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: KAGENT_TOOLS_URL
           value: http://kagent-apply.kagent.svc.cluster.local:8085
         - name: SSL_CERT_FILE
@@ -50,7 +44,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Coordinate the incident investigation.","http_tools":[{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"agent_plugins":{"skills":[{"name":"code-review","source":{"s3":{"endpoint":"https://s3.eu-central-1.amazonaws.com","bucket":"agent-content","key":"plugins/repository-practices.zip","versionId":"3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY","region":"eu-central-1"},"path":"skills/code-review"},"sha256":"5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c"}]},"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_coordinator","sub_agents":[{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Research the available evidence before conclusions are drawn.","instruction":"Investigate the available evidence.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"researcher"}]}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Coordinate the incident investigation.","http_tools":[{"params":{"url":"http://127.0.0.1:8082/mcp/reviewer","headers":{},"timeout":3600,"sse_read_timeout":3600,"terminate_on_close":true},"tools":["invoke"]}],"stream":true,"agent_plugins":{"skills":[{"name":"code-review","source":{"s3":{"endpoint":"https://s3.eu-central-1.amazonaws.com","bucket":"agent-content","key":"plugins/repository-practices.zip","versionId":"3HL4kqtJlcpXroDTDmJ+rmSpXd3dIbrHY","region":"eu-central-1"},"path":"skills/code-review"},"sha256":"5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c"}]},"name":"incident_coordinator","sub_agents":[{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Research the available evidence before conclusions are drawn.","instruction":"Investigate the available evidence.","stream":true,"name":"researcher"}]}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"incident_coordinator","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

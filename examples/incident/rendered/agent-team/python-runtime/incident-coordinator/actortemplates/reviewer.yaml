@@ -1,7 +1,7 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-coordinator-python-runtime-reviewer-2360fc63c7cb
+  name: incident-coordinator-python-runtime-reviewer-2488b5fbbaa9
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
@@ -9,7 +9,7 @@ metadata:
 spec:
   metadata:
     atespace: agent-team
-    name: incident-coordinator-python-runtime-reviewer-2360fc63c7cb
+    name: incident-coordinator-python-runtime-reviewer-2488b5fbbaa9
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -26,16 +26,10 @@ spec:
           value: incident-coordinator-python-runtime-reviewer
         - name: KAGENT_NAMESPACE
           value: agent-team
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
         - name: PORT
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: SSL_CERT_FILE
           value: /run/kagent/egress/trust-bundle.pem
         - name: REQUESTS_CA_BUNDLE
@@ -49,7 +43,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"reviewer"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Review a proposed conclusion for unsupported claims.","instruction":"Review the investigation for unsupported conclusions.","stream":true,"name":"reviewer"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"reviewer","description":"Review a proposed conclusion for unsupported claims.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

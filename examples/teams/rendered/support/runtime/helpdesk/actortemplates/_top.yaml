@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: helpdesk-runtime-d4ef76bb93c6
+  name: helpdesk-runtime-40cac6e071a4
   namespace: support
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: support
-    name: helpdesk-runtime-d4ef76bb93c6
+    name: helpdesk-runtime-40cac6e071a4
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: standard
@@ -25,16 +25,10 @@ spec:
           value: helpdesk-runtime
         - name: KAGENT_NAMESPACE
           value: support
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
         - name: PORT
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: SSL_CERT_FILE
           value: /run/kagent/egress/trust-bundle.pem
         - name: REQUESTS_CA_BUNDLE
@@ -48,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"Answer questions about orders.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"helpdesk"}'
+          value: '{"model":{"type":"openai","model":"gpt-5-mini","base_url":""},"description":"","instruction":"Answer questions about orders.","stream":true,"name":"helpdesk"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"helpdesk","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

@@ -95,7 +95,7 @@ spec:
         https://api.anthropic.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: release-manager-runtime-6a0c5969cb42@sha256:28a131888b1feefa32309ff16b4b1302e6a6aae692fcf989e103318513670607
+      actorTemplate: release-manager-runtime-7cb15aca8521@sha256:0aafc9cace1d1f48b56059264654ac00a98c4924d6ae04259b018ed3cddb7e21
     /reviewer:
-      actorTemplate: release-manager-runtime-reviewer-3fa83368bfc9@sha256:3541e300e05227fcc0f5ee8162cef7d83a971781185afea689be53891365b3ec
-  revision: sha256:db51bbe0514e28546969533a9cd2f9e7b697e84ce4aa16028f68fb323568e9d8
+      actorTemplate: release-manager-runtime-reviewer-eea1f7c89fcc@sha256:c49436e4972695eca4ce81109882c037b86563e044d32320dafaaac21038f85a
+  revision: sha256:d525ae3d5257798289f355b0821297ede4e8008ba9c67f863444c0394f1e7bee

@@ -98,7 +98,7 @@ spec:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: release-manager-runtime-4ab052a3e1a0@sha256:923b61e257d9a54c48477b2532d4ebf37c085ad4e18b402e674645529713a4f2
+      actorTemplate: release-manager-runtime-c501d57b70f0@sha256:11f7140075735225d7086e8dcef2970b2e41e058c0ce566526b3be4d48a6d3d5
     /reviewer:
-      actorTemplate: release-manager-runtime-reviewer-d7c943b7e925@sha256:c25f38f33a14f44226d01715b8de6966cb5feb21c3eba21304f2bba8e8536abd
-  revision: sha256:c172db7a0bc202970df2b3017a62cef161c4ec430e4cd5effe333d40394b1d78
+      actorTemplate: release-manager-runtime-reviewer-31fa22225e47@sha256:75c96e75ebe34633bae5bc82387c2892174770ed215efec8275f9a47cb37788a
+  revision: sha256:f9f9150d501874046de2a6ece4ce5514f863317ab4e3706f4decc9ffc8559c52

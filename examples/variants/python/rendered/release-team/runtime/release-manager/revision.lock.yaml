@@ -97,7 +97,7 @@ spec:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: release-manager-runtime-d17d2d0d9582@sha256:61017347adca64cbb56a9137fbef555de9674adb3874024d70c6518f6c185345
+      actorTemplate: release-manager-runtime-e8c300156b8a@sha256:a68d72308e2fa95b6523aac02886d7805b3a7439b9ae9fdb1a3aedf77abaf9a8
     /reviewer:
-      actorTemplate: release-manager-runtime-reviewer-8dd66e4c5d5d@sha256:7230abc37e5d33a36022497feaf777e4276ba46c5e9165eab4ab448423bd3362
-  revision: sha256:498a27616e409d0ac08d39aeeffb7354225a69fcf510582c64b016935eea1aea
+      actorTemplate: release-manager-runtime-reviewer-07253b8ce396@sha256:d2eef78e1e5dc94e7173b152ff4c0dcbb81a33edf498def2e42d4ef4c9715f34
+  revision: sha256:217e745e4f6436239943dc465e550dff4bf9e239db84ba4d27748d890839c800

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: clerk-runtime-902e953d383e
+  name: clerk-runtime-27d0f94ca298
   namespace: shop-production
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: shop-production
-    name: clerk-runtime-902e953d383e
+    name: clerk-runtime-27d0f94ca298
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: agents
@@ -25,16 +25,10 @@ spec:
           value: clerk-runtime
         - name: KAGENT_NAMESPACE
           value: shop-production
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
         - name: PORT
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: SSL_CERT_FILE
           value: /run/kagent/egress/trust-bundle.pem
         - name: REQUESTS_CA_BUNDLE
@@ -48,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-5","base_url":""},"description":"","instruction":"Help with orders.\n","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"clerk"}'
+          value: '{"model":{"type":"openai","model":"gpt-5","base_url":""},"description":"","instruction":"Help with orders.\n","stream":true,"name":"clerk"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"clerk","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

@@ -81,9 +81,9 @@ spec:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: incident-coordinator-python-runtime-65d793830fb8@sha256:3a0283068aae0992eb17d886939e896fe3b10c45be7c8b74cd896f6366cf7115
+      actorTemplate: incident-coordinator-python-runtime-d448aa54ea7b@sha256:6bff23b3b9c9c9ae4f221fc7564d18d5d10301af3f4b23ed06b0547347b63d34
       plugins[0]: sha256:c3ce78add943399ba267745b05464261a2926b6f0878202b8737234c54556ff7
       skills.code-review: sha256:5c26c8d3cd1c87145e30c74f3159ea38cf18e051a2e31e01f6b55ac7fcd92c6c
     /reviewer:
-      actorTemplate: incident-coordinator-python-runtime-reviewer-2360fc63c7cb@sha256:ee3662b8a744d3ad87fe6247b006801911c89640c3341a8491e24842338ffe84
-  revision: sha256:5c83dcb9eee38a2935133b387637ac101570018942218400de92c2218c1d82dd
+      actorTemplate: incident-coordinator-python-runtime-reviewer-2488b5fbbaa9@sha256:e5deef321db41a67438637d63170b4aada1623127ef8f5b37b1ecfb2aaed2d26
+  revision: sha256:e9bf92f55e6c675566147b7f85d92fcc5c54a177c8d5245f9fb51563f97a0653

@@ -43,5 +43,5 @@ spec:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: incident-researcher-python-runtime-cfe73d96e6af@sha256:8bcf297df46dbf93f035f527cb775c617978a32b8d624626c431d3ac5fb1ceed
-  revision: sha256:da37b484a2970bd134fac56d41040091053a58afa2f5ab1e22f3cab71683904d
+      actorTemplate: incident-researcher-python-runtime-c843c6101d65@sha256:e0f99551bf4968ac487aa520085e0de6dd95069e5c415c900f3e05f14b04a445
+  revision: sha256:fdd7666ce2639d12e314ce643b26da2083b0b37c527952bbc11e8793075fa1d0

@@ -1,5 +1,5 @@
 apiVersion: render.kagent.dev/v1alpha1
-kind: PreparedPlatformAgent
+kind: PlatformAgentLock
 metadata:
   namespace: both-profiles
   name: platform-agent

@@ -50,5 +50,5 @@ spec:
         https://aiplatform.googleapis.com:443: ModelConfig/anthropic-vertex
   digests:
     /:
-      actorTemplate: anthropic-vertex-runtime-a9130ee51c8e@sha256:856b20d7ee6e393e07d0712dcca341acda4c910b39984b0b88ea4b17562ba719
-  revision: sha256:036d339eddd084a6c9ec0a32c846cff062538567640adf0d6ede8520af423c8e
+      actorTemplate: anthropic-vertex-runtime-cf25d6a56242@sha256:1196116acceaec818f4275a7f04a8a3e69623075bc200add5e137e124ebb5a27
+  revision: sha256:58e08022bf0e38b621dce65677788c61dc64ed50f8c8c3da58efacdbdd09888d

@@ -58,5 +58,5 @@ spec:
         https://api.anthropic.com:443: ModelConfig/anthropic
   digests:
     /:
-      actorTemplate: anthropic-runtime-aa2d0086f372@sha256:4c3e252e611acbd4466a4ee9a69c7e08b7bbf889aa5281212bd0f7458ed6cd72
-  revision: sha256:ae7bee7a3f88e91f901eb0bd14e448106198471dc587ce3876b81b4211f18aa5
+      actorTemplate: anthropic-runtime-e839e59144e0@sha256:83630af4931509a5f16180c820167a37a2deaf2432ceb8855feb10c82a1536b4
+  revision: sha256:023504f57d90e2213fab6d06f07a395250956399dbc70f476b57b43ab0c76f87

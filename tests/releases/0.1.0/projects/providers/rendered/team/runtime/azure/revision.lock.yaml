@@ -56,5 +56,5 @@ spec:
         https://acme.openai.azure.com:443: ModelConfig/azure
   digests:
     /:
-      actorTemplate: azure-runtime-2b60471b1ef6@sha256:bbd49635662eaaf7bf171f1e22edf9e273a4ce0de065640bd417a64012e0f277
-  revision: sha256:348fb1e63c9d051ebab6189dbeb0256f9d27807a465063e649a76f3ac0462da7
+      actorTemplate: azure-runtime-525f02a592ed@sha256:029e8a0873d9e095b9c48f94fc030e34ab018a50853787486b7b3abaf00a2ea1
+  revision: sha256:29fe8a9c4630f73e9628a6c4918136e02fbd6860113636e9cdb47fd2589eeb2f

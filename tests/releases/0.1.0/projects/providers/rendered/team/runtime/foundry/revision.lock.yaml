@@ -55,5 +55,5 @@ spec:
         https://f.example.com:443: ModelConfig/foundry
   digests:
     /:
-      actorTemplate: foundry-runtime-b085d6696beb@sha256:bb93b03195f67dc0f6452bc4ab99005562a3546fca808dbd703dc538c1e75d1e
-  revision: sha256:6370bcd6285fa143a78c0dd403344e94ee27435b25ebe3f0db10339130d4e8f0
+      actorTemplate: foundry-runtime-d0ce37cc8a32@sha256:e2dbecd74acdd4eed9aa156edd647b1ca3365dfa659209de96106c531efe726b
+  revision: sha256:f9e4d2d4b07d2401eec4ccb53d49dd100112beccccbfde69aebc2f980097ed74

@@ -54,5 +54,5 @@ spec:
         https://generativelanguage.googleapis.com:443: ModelConfig/gemini
   digests:
     /:
-      actorTemplate: gemini-runtime-87eec4600e88@sha256:b426e6cd33d88b5228fda898a50d0c258e3b69ae12c18768454ecd50f88a3000
-  revision: sha256:3d3080954ed1b8b28dc2de34ca595621a739f055f5f5c032e9647dfbeaa340de
+      actorTemplate: gemini-runtime-f34369ae8146@sha256:e54391ce291fd7a343831a41fbb0bf9dde82d15d25b1918d7702123d9f28c457
+  revision: sha256:d2ce6c5831e5279a2e8907140ffffad7bb623e95d1569cd6d3498b5a18356d33

@@ -49,5 +49,5 @@ spec:
         http://ollama:11434: ModelConfig/ollama
   digests:
     /:
-      actorTemplate: ollama-runtime-cdd3b70fd178@sha256:364eff0446509b2d6aa69783c8f1f66e294e8bfba865bc4b35dd64562b9393e3
-  revision: sha256:fdd4d97881cee2ad2b875fa759808072dd5faae17fcd8e2f5b066f6b684aa6f4
+      actorTemplate: ollama-runtime-08dde841f75b@sha256:7f3a6220ef56bd0ad9d55be870f6ff2f1b69d0449781bdbcbc3b4922a06343e7
+  revision: sha256:5b486249d1d7c32455b9d6a54f2afab20b60010a9e850033222eecf130182397

@@ -60,5 +60,5 @@ spec:
         https://llm.example.com:443: ModelConfig/openai
   digests:
     /:
-      actorTemplate: openai-runtime-cacd39e6dc49@sha256:47d532a610f51b5cc3ce0c5b5359af0a63763c37bd0e12f5acc262be82b779c4
-  revision: sha256:919df986838d72bcfbea6e7524cccbaa31f8b31d50d8fcc26d33a67792a0dfae
+      actorTemplate: openai-runtime-5f87ff249d41@sha256:89df565c2e164e4de01db37c077e623fd8a983bf961c26c9cc8eb246d01baa6a
+  revision: sha256:9066f3b0285cc45adad069a69a598726fc977fb026bbb45e6333afb6f590251b

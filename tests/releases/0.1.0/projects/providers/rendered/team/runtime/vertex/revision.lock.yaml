@@ -50,5 +50,5 @@ spec:
         https://europe-west1-aiplatform.googleapis.com:443: ModelConfig/vertex
   digests:
     /:
-      actorTemplate: vertex-runtime-aad35f99258f@sha256:ea8951721fabdd0e5e1fb9d00f68dd39aa81dcc9c6655b72a788a99137a72bfc
-  revision: sha256:096e647dd5a92032748e5198c1c86f03f62340812295e95d1eea625645e00bed
+      actorTemplate: vertex-runtime-63a7cc043abd@sha256:62af3dd0176e16f1f1316fdcbbb7b2fd3a2cd4c8feeaf91326a8d96b6ae83186
+  revision: sha256:655e360db84a85f6e1ec33df0c20bfa9a2500902e9673691b4c40c2a5c763546

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: incident-researcher-python-runtime-cfe73d96e6af
+  name: incident-researcher-python-runtime-c843c6101d65
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team
-    name: incident-researcher-python-runtime-cfe73d96e6af
+    name: incident-researcher-python-runtime-c843c6101d65
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared-pool
@@ -25,16 +25,10 @@ spec:
           value: incident-researcher-python-runtime
         - name: KAGENT_NAMESPACE
           value: agent-team
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
         - name: PORT
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: SSL_CERT_FILE
           value: /run/kagent/egress/trust-bundle.pem
         - name: REQUESTS_CA_BUNDLE
@@ -48,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Investigate the available evidence.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"incident_researcher"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"","instruction":"Investigate the available evidence.","stream":true,"name":"incident_researcher"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"incident_researcher","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

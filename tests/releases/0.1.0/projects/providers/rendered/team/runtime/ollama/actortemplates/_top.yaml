@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: ollama-runtime-cdd3b70fd178
+  name: ollama-runtime-08dde841f75b
   namespace: team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: team
-    name: ollama-runtime-cdd3b70fd178
+    name: ollama-runtime-08dde841f75b
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -25,14 +25,14 @@ spec:
           value: ollama-runtime
         - name: KAGENT_NAMESPACE
           value: team
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
         - name: PORT
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
+        - name: KAGENT_URL
+          value: http://kagent-controller.kagent.svc.cluster.local:8083
+        - name: KAGENT_GRPC_URL
+          value: kagent-controller.kagent.svc.cluster.local:8084
         - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
           value: "true"
         - name: SSL_CERT_FILE

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: vertex-runtime-aad35f99258f
+  name: vertex-runtime-63a7cc043abd
   namespace: team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: team
-    name: vertex-runtime-aad35f99258f
+    name: vertex-runtime-63a7cc043abd
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -29,14 +29,14 @@ spec:
           value: vertex-runtime
         - name: KAGENT_NAMESPACE
           value: team
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
         - name: PORT
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
+        - name: KAGENT_URL
+          value: http://kagent-controller.kagent.svc.cluster.local:8083
+        - name: KAGENT_GRPC_URL
+          value: kagent-controller.kagent.svc.cluster.local:8084
         - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
           value: "true"
         - name: SSL_CERT_FILE
