@@ -9,10 +9,13 @@ from pathlib import Path
 
 from bench.installation import CURRENT, Installation
 from bench.measure import Cost, measure_peak, run
-from tests.git_repositories import commit_all
+from tests.git_repositories import commit_all, stage_files
 
 FIRST_AGENT = ("team-000", "python-runtime", "agent-00000")
 """The namespace, Harness and name of an agent that every generated repository has."""
+
+RENDER_HOOK = ("render", "--staged", "--exit-code")
+RISK_HOOK = ("diff", "--staged", "--fail-on", "risk")
 
 _AGENTS_PER_NAMESPACE = 250
 _SKILLS = 10
@@ -68,6 +71,38 @@ spec:
         Answer with a finding, its evidence, and how sure you are of it.
 """
 
+_OVERLAY = """\
+namespace: NAME
+resources: [deployment.yaml, settings.yaml]
+patches:
+- target: {kind: Deployment}
+  patch: '[{op: add, path: /spec/replicas, value: 2}]'
+"""
+
+_DEPLOYMENT = """\
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: NAME}
+spec:
+  template:
+    spec:
+      containers:
+      - {name: main, image: "registry.example.com/NAME:1"}
+"""
+
+_APPLICATION_SET = """\
+apiVersion: argoproj.io/v1alpha1
+kind: ApplicationSet
+metadata: {name: NAME, namespace: argocd}
+spec:
+  generators:
+  - clusters: {values: {root: components/NAME, stage: stage-0}}
+  template:
+    metadata: {name: NAME}
+    spec:
+      source: {repoURL: "https://git.example.com/fleet.git", path: "{{values.root}}/{{values.stage}}"}
+"""
+
 _SKILL = """\
 ---
 name: {name}
@@ -120,12 +155,14 @@ class Repository:
         shutil.rmtree(self.directory / "cache", ignore_errors=True)
 
 
-def write_agents(repository: Repository, count: int, *, with_skills: bool = False) -> None:
+def write_agents(
+    repository: Repository, count: int, *, with_skills: bool = False, project: str = "."
+) -> None:
     """Write kagent 1.0 Agents, one file each. With skills, each uses three of the repository's ten."""
-    files = {"kagent-render.yaml": _CONFIG}
+    files = {f"{project}/kagent-render.yaml": _CONFIG}
     for number in range(count):
         namespace = f"team-{number // _AGENTS_PER_NAMESPACE:03}"
-        files[f"{namespace}/runtime.yaml"] = _HARNESS.format(namespace=namespace, zeros="0" * 64)
+        files[f"{project}/{namespace}/runtime.yaml"] = _HARNESS.format(namespace=namespace, zeros="0" * 64)
         manifest = _AGENT.format(namespace=namespace, number=number)
         if with_skills:
             names = [f"skill-{(number + offset) % _SKILLS}" for offset in range(_SKILLS_PER_AGENT)]
@@ -133,7 +170,7 @@ def write_agents(repository: Repository, count: int, *, with_skills: bool = Fals
             for name in names:
                 steps = "".join(_SKILL_STEP.format(step=step) for step in range(_SKILL_STEPS))
                 files[f"skills/{name}/SKILL.md"] = _SKILL.format(name=name) + steps
-        files[f"{namespace}/agent-{number:05}.yaml"] = manifest
+        files[f"{project}/{namespace}/agent-{number:05}.yaml"] = manifest
     repository.write(files)
 
 
@@ -147,3 +184,28 @@ def commit_agents(repository: Repository, count: int, *, with_skills: bool = Fal
     repository.commit()
     repository.run("render", "--offline")
     repository.commit()
+
+
+def commit_large_repository(repository: Repository, applications: int, deployers: int, project: str) -> None:
+    """Commit 20 agents in the directory `project` among other software, and stage an edit of that software.
+
+    Each of the `applications` is a kustomization, and each of the `deployers` is an ApplicationSet.
+    """
+    write_agents(repository, 20, project=project)
+    files = {
+        f"argocd/app-{number}.yaml": _APPLICATION_SET.replace("NAME", f"app-{number}")
+        for number in range(deployers)
+    }
+    for number in range(applications):
+        directory, name = f"components/app-{number // 4}/stage-{number % 4}", f"app-{number}"
+        files[f"{directory}/kustomization.yaml"] = _OVERLAY.replace("NAME", name)
+        files[f"{directory}/deployment.yaml"] = _DEPLOYMENT.replace("NAME", name)
+        files[f"{directory}/settings.yaml"] = f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\n"
+    repository.write(files)
+    repository.commit()
+    repository.run("render", "--offline")
+    repository.commit()
+    stage_files(
+        repository.root,
+        {"components/app-0/stage-0/deployment.yaml": _DEPLOYMENT.replace("NAME", "web").encode()},
+    )

@@ -12,6 +12,7 @@ from bench.growth.awkward_text import awkward_text
 from bench.growth.fleet import fleet
 from bench.growth.forks import forks
 from bench.growth.history import history
+from bench.growth.large_repository import large_repository
 from bench.growth.leaks import leaks
 from bench.growth.open_streams import open_streams
 from bench.growth.pages import pages
@@ -28,6 +29,7 @@ from bench.measure import temporary_directory
 
 BENCHMARKS: dict[str, Callable[[Path, Size], Iterator[Result]]] = {
     "agents": agents,
+    "large-repository": large_repository,
     "awkward-text": awkward_text,
     "shared-skills": shared_skills,
     "turns": turns,

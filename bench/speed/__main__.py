@@ -38,6 +38,7 @@ class Row:
 ROWS = (
     Row("hook", "the hook, {size} agents with skills", renderer.hook, 20),
     Row("hook", "the hook, {size} agents with skills", renderer.hook, 125),
+    Row("large", "risk hook among {size:,} kustomizations", renderer.risk_hook, 1300),
     Row("generate", "generate, {size} agents", renderer.generate, 125),
     Row("check", "check, {size:,} agents", renderer.check, 1000),
     Row("render", "cold render, {size:,} agents", renderer.render, 1000),

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bench.installation import Installation
 from bench.measure import Cost, run
-from bench.repository import Repository, commit_agents
+from bench.repository import RENDER_HOOK, RISK_HOOK, Repository, commit_agents, commit_large_repository
 from bench.speed.workload import Timer, Workload, tune_collector
 from kagent_render.cli.main import GC_THRESHOLDS
 from tests.git_repositories import stage_files
@@ -29,8 +29,17 @@ def hook(installation: Installation, directory: Path, agents: int) -> Iterator[W
     stage_files(repository.root, {"notes.md": b"An unrelated edit.\n"})
     imports = partial(run, installation.python, "-c", tune_collector(GC_THRESHOLDS) + _IMPORT_LIBRARIES)
     yield Workload(
-        partial(repository.run, "render", "--staged", "--exit-code"),
+        partial(repository.run, *RENDER_HOOK),
         {**_build_output(repository), "importing our libraries": imports},
+    )
+
+
+def risk_hook(installation: Installation, directory: Path, applications: int) -> Iterator[Workload]:
+    """Run both hooks for 20 agents among many kustomizations, with an ApplicationSet for every 16 of them."""
+    repository = Repository(directory, installation)
+    commit_large_repository(repository, applications, applications // 16, ".")
+    yield Workload(
+        partial(repository.run, *RISK_HOOK), {"the render hook": partial(repository.run, *RENDER_HOOK)}
     )
 
 

@@ -112,7 +112,7 @@ def test_bot_fork_and_direct_push(team: GitHub) -> None:
     assert team.send("labeled", "bob") == 1
     git(team.path, "revert", "--no-edit", "HEAD")
     assert team.send("synchronize", "bob") == 0
-    assert "No lock changed" in team.comment
+    assert "No agent changed" in team.comment
 
     team.open("stranger")
     team.refused = "POST|PATCH"

@@ -10,16 +10,17 @@ See https://docs.github.com/en/actions/reference/workflows-and-actions/workflow-
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import chain
 
 from kagent_render.common.diagnostics.wording import format_list
 from kagent_render.review.model import Review
-from kagent_render.review.report.text import one_line
+from kagent_render.review.report.lines import one_line
 
 
 def format_annotations(review: Review) -> Iterator[str]:
     """Yield a workflow command for each finding, at the line that causes it."""
     commands = []
-    for finding in review.findings:
+    for finding in chain.from_iterable(block.stated_findings for block in review.blocks):
         # Colons and commas separate the parts of a command, so a file name must not contain them.
         file = one_line(finding.file).replace("%", "%25").replace(":", "%3A").replace(",", "%2C")
         text = one_line(": ".join(filter(None, [format_list(finding.agents, 4), finding.message])))

@@ -1,7 +1,6 @@
 """Prepare the messages that `show` and `diff` print on standard error, beside their results.
 
-Several projects can read the same file, and the base and the head build the same sources. The reader needs
-each error, and each reason for a build, only once.
+Several projects can read the same file, and the reader needs each of its errors only once.
 """
 
 from __future__ import annotations

@@ -12,15 +12,15 @@ from typing import Final
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from kagent_render.review.model import Review
+from kagent_render.review.report.lines import format_diff, one_line, patch_lines, split_long, split_words
 from kagent_render.review.report.links import explain_rule
-from kagent_render.review.report.markdown import split_long
-from kagent_render.review.report.text import format_diff, one_line, patch_lines, split_words
 from kagent_render.review.report.verdict import (
     UNCOVERED_HEADING,
     format_footer,
     format_verdict,
     list_revisions,
 )
+from kagent_render.review.worddiff import mark_changed_words
 
 _MAX_PATCH_LINES: Final = 2_000
 
@@ -40,11 +40,12 @@ def format_html(review: Review) -> str:
         lines=partial(patch_lines, max_lines=_MAX_PATCH_LINES),
         diff=partial(format_diff, max_lines=_MAX_PATCH_LINES),
         one_line=one_line,
+        marked=mark_changed_words,
     )
     return environment.get_template("review.html.j2").render(
         review=review,
         split_long=split_long,
-        rules={rule: explain_rule(rule) for rule in dict.fromkeys(found.rule for found in review.findings)},
+        rules={rule: explain_rule(rule) for rule in review.rules},
         verdict=format_verdict(review),
         uncovered_heading=UNCOVERED_HEADING,
         blocks=review.blocks,

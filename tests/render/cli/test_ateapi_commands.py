@@ -38,7 +38,7 @@ CALLS: dict[str, tuple[tuple[str, ...], str]] = {
     # (arguments, expected output)
     "check": (("check", "--frozen"), "1 agent current"),
     "upgrade": (("upgrade", "--dry-run"), "nothing to upgrade"),
-    "diff": (("diff",), "No lock changed"),
+    "diff": (("diff",), "No agent changed"),
     "show": (("show", PAIR), "sent to api.openai.com"),
     "graph": (("graph",), "may call api.openai.com"),
     "a drawing": (("graph", "-o", "dot"), "assistant"),

@@ -36,11 +36,11 @@ def test_id_survives_moves_unrelated_commits_and_other_processes(tmp_path: Path)
     assert [finding["id"] for finding in json.loads(output)["risks"]] == [first]
 
 
-def test_risk_is_an_annotation_at_its_object(tmp_path: Path) -> None:
+def test_risk_is_an_annotation_at_its_edit(tmp_path: Path) -> None:
     add_tool(commit_project(tmp_path))
     result = run("diff", "--fail-on", "risk", "-o", "github", cwd=tmp_path)
     assert result.status == 1
-    assert result.out.startswith("::error file=agents.yaml,line=2,title=Agent review (ability)::shop/medic: ")
+    assert result.out.startswith("::error file=agents.yaml,line=9,title=Agent review (ability)::shop/medic: ")
 
 
 @pytest.mark.parametrize("gate", ["widening", "ability", "risk,egress", ""])

@@ -16,7 +16,7 @@ from kagent_render.review.report.text import format_text
 from tests.review.diff.builders import HOSTILE, edited, hostile_review, large_review, review
 
 LIMIT = 65_536
-NO_CHANGES = "No lock changed"
+NO_CHANGES = "No agent changed"
 _CODE = re.compile(r"(?<!`)(`+)(?!`)(.*?)(?<!`)\1(?!`)")
 _FENCE = re.compile(r"^ {0,3}(`{3,}|~{3,})([^`]*)$")
 
@@ -105,7 +105,7 @@ def test_markdown_respects_limit_and_counts_omissions(limit: int, shape: tuple[i
 
 def test_risky_agents_are_omitted_last() -> None:
     numbers = re.findall(
-        r"agent-(\d+)", format_markdown(large_review(400, 2), 5_000).partition("did not fit")[0]
+        r"agent-(\d+)", format_markdown(large_review(400, 2), 5_000).partition("diff -v`")[2]
     )
     # A block without a risk is shorter, so one may fit into the space that is left.
     others = [number for number in numbers if int(number) % 3]
@@ -150,17 +150,16 @@ def test_long_patch_is_truncated_except_in_json() -> None:
     assert "more lines" not in json.dumps(review_to_json(result))
 
 
-@pytest.mark.parametrize("end", ["!", " and more" * 300])
-def test_long_line_is_wrapped_without_loss(end: str) -> None:
+def test_long_line_is_wrapped_without_loss() -> None:
     long = "All is well. " * 200
-    result = review(edited({"systemPrompt": long}, {"systemPrompt": long + end}))
+    result = review(edited({"systemPrompt": "Hi."}, {"systemPrompt": long}))
     for written in (
         "\n".join(format_text(result, Style())),
         format_markdown(result, LIMIT),
         format_html(result),
     ):
         pieces = re.findall(r"(?m)^ *(?:<span class=\"added\">)?\+(?: {5})?…?([^\n<]*)", written)
-        assert "".join(pieces) == long + end
+        assert "".join(pieces) == long
 
 
 def test_right_to_left_text_keeps_value_order() -> None:

@@ -28,8 +28,8 @@ spec:
         ("wiki-login", "admin-login", "1 risky edit for"),
         ("model-credentials", "other-key", "1 risky edit for"),
         ("registry.example.com/agent-runtime", "other.example/runtime", "1 risky edit for"),
-        ("@sha256:0123", "@sha256:9999", "No risk found"),
-        ("Shared", "Dedicated", "No risk found"),
+        ("@sha256:0123", "@sha256:9999", "To read: "),
+        ("Shared", "Dedicated", "To read: "),
     ],
 )
 def test_edit_is_one_line(tmp_path: Path, old: str, new: str, headline: str) -> None:

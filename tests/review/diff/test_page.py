@@ -79,4 +79,4 @@ def test_empty_review_renders(chromium: Browser, tmp_path: Path) -> None:
     (tmp_path / "page.html").write_text(format_html(review(same=3)))
     with open_file(chromium, tmp_path / "page.html", 400) as visit:
         assert (visit.requests, visit.complaints, visit.overflows()) == ([], [], False)
-        assert visit.page.get_by_text("No lock changed: 3 agents unchanged").is_visible()
+        assert visit.page.get_by_text("No agent changed: 3 agents unchanged").is_visible()

@@ -128,7 +128,7 @@ def write_objects(root: Path, objects: Objects) -> None:
 
 def compare_projects(base: Iterable[ProjectSnapshot], head: Iterable[ProjectSnapshot]) -> Review:
     old, new = ({project.opened.repo_path: project for project in side} for side in (base, head))
-    writer = BlockWriter(new)
+    writer = BlockWriter(old, new)
     changes = compare_locks(old, new, writer)
     return Review(SideRef("base"), SideRef("head"), changes, writer.finish())
 

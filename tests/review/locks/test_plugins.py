@@ -50,7 +50,7 @@ def test_new_version(edit: Layer, rules: set[Rule]) -> None:
 
 
 def test_another_repository_is_a_risk() -> None:
-    assert judge(lock_agent(pin_image("example.net/freeze:v1", FILES))) == {Rule.WORKLOAD}
+    assert judge(lock_agent(pin_image("example.net/freeze:v1", FILES))) == {Rule.SETTING}
 
 
 def test_private_text_is_a_risk() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import permutations, product
 from typing import Any
 
 import pytest
@@ -69,6 +70,41 @@ def test_no_chain_of_passing_edits_reaches_a_risky_one(project: str) -> None:
         for both in scenarios:
             if both.fails and not first.fails:
                 assert compare(first.head, both.head).is_risky, (first.edit, both.edit)
+
+
+def test_verdicts_compose_as_harnesses_and_sub_agents_come_and_go() -> None:
+    project = patch(
+        SCENARIOS["seed: second harness with a secret"].base,
+        SCENARIOS["seed: new sub-agent brings a provider"].given or {},
+    )
+    everywhere = {"include": [{"name": name} for name in ("runtime", "next", "release")]}
+    project = patch(
+        project,
+        {"Harness/next": project["Harness/runtime"], "AgentTemplate/reader systemPrompt": "Polish texts."},
+        {f"AgentTemplate/{name} harnesses": everywhere for name in ("reader", "releaser")},
+    )
+    states = {}
+    harness_sets = ["runtime", "next", "release", "runtime next", "runtime release"]
+    for harnesses, sub_agents in product(harness_sets, ["", "releaser", "reader", "reader releaser"]):
+        tools = [
+            {
+                "agent": {
+                    "name": name,
+                    "description": "Helps.",
+                    "templateRef": {"name": name},
+                    "isolation": "Dedicated",
+                }
+            }
+            for name in sub_agents.split()
+        ]
+        clerk = {"tools": tools, "harnesses": {"include": [{"name": name} for name in harnesses.split()]}}
+        states[harnesses, sub_agents] = patch(project, {"AgentTemplate/clerk": clerk})
+    passing = {
+        (old, new) for old, new in permutations(states, 2) if not compare(states[old], states[new]).is_risky
+    }
+    assert (("runtime", ""), ("runtime next", "releaser")) in passing
+    for first, second, third in permutations(states, 3):
+        assert (first, third) in passing or not {(first, second), (second, third)} <= passing
 
 
 @pytest.mark.parametrize("project", ["default", "v1"])
