@@ -13,25 +13,25 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Callable, Hashable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
-from kagent_render.common.diagnostics.reasons import Reason
+from kagent_render.common.diagnostics.model import Diagnostic, FieldPath
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.formats.document import Document
 from kagent_render.common.values import fingerprint
 from kagent_render.manifests.config import EntryPoint
-from kagent_render.sources.builds.built import BuildError, SourceTrace
+from kagent_render.manifests.objects import is_collected
+from kagent_render.sources.builds.built import SourceTrace
 from kagent_render.sources.builds.confinement import Confinement
 from kagent_render.sources.builds.deployers import check_scanned_files
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.helm import ChartBuild
 from kagent_render.sources.builds.kustomize import BuildPlan
 from kagent_render.sources.builds.output import BuildOutputReader
+from kagent_render.sources.builds.problems import BuildError, Impact, ProblemLog
 from kagent_render.sources.builds.substitution import (
     MARKER_PREFIX,
     Variables,
-    load_variables,
     read_markers,
     take_unresolved,
 )
@@ -39,24 +39,44 @@ from kagent_render.sources.builds.variable_sources import VariableSources
 from kagent_render.sources.files.checkout import is_within
 
 
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """What the project demands of an entry point.
+
+    Attributes:
+        is_listed: The user has listed it, so its failure is an error even if it includes no agents.
+        confinement: The limits on it and on all that it deploys.
+        advice: What to add to the hint of each error.
+    """
+
+    is_listed: bool = False
+    confinement: Confinement | None = None
+    advice: str = ""
+
+
 class Builder:
     """Builds entry points, and any Flux or Argo CD objects that they deploy, and collects the results.
 
-    `is_relevant` returns whether a kustomization includes objects that the caller needs. `consumed`
-    collects the repository paths of the manifests, patches and templates that the builds have used.
-    `skipped` collects the builds that failed with only a warning.
+    `is_relevant` returns whether a kustomization includes objects that the caller needs.
+
+    Attributes:
+        objects: What the kustomizations have built, including the objects of Flux and Argo CD.
+        inputs: The repository paths of the manifests, patches and templates that the builds have read.
+        skipped: The builds that failed, but that no agent depends on.
     """
 
     def __init__(self, finder: Finder, is_relevant: Callable[[BuildPlan], bool]) -> None:
         self.entrypoints: list[EntryPoint] = []
-        self.diagnostics: list[Diagnostic] = []
-        self.consumed: set[str] = set()
+        self.objects: list[Document] = []
+        self.problems = ProblemLog()
+        self.warnings: list[Diagnostic] = []
+        self.inputs: set[str] = set()
         self.skipped: list[Candidate] = []
         self._finder = finder
+        self._catalog = finder.catalog
         self._checkout = finder.checkout
         self._is_relevant = is_relevant
-        self._output = BuildOutputReader(finder, self.diagnostics)
-        self._whole_output = BuildOutputReader(finder, self.diagnostics, every_kind=True)
+        self._output = BuildOutputReader(finder)
 
     def leads_to_input(self, candidate: Candidate) -> bool:
         """Return whether building `candidate` may produce objects that the caller needs, such as Agents.
@@ -64,22 +84,13 @@ class Builder:
         The objects can also come from a Flux Kustomization or Argo CD Application that `candidate` deploys.
         If one of those has a `${variable}` in its `path`, its contents are unknown, so the result is True.
         """
-        plans = [reached.plan for reached in self._finder.descend(candidate)]
+        plans = [build.plan for build in self._finder.descend(candidate)]
         return any(map(self._is_relevant, plans)) or any("${" in plan.path for plan in plans[1:])
 
-    def add(
-        self,
-        candidate: Candidate,
-        peers: Sequence[Candidate] = (),
-        *,
-        listed: bool = False,
-        confinement: Confinement | None = None,
-    ) -> None:
+    def add(self, candidate: Candidate, peers: Sequence[Candidate], policy: Policy) -> None:
         """Build `candidate`, and then any Flux Kustomizations and Argo CD Applications that it deploys.
 
-        `peers` are other entry points in which to look for the ConfigMaps that hold Flux variables. If
-        `listed` is true, a failure to build `candidate` is an error even if it includes no agents. Each of
-        the builds fails if it breaks `confinement`.
+        `peers` are other entry points in which to look for the ConfigMaps that hold Flux variables.
         """
         seen: set[Hashable] = set()
         # Each item has a build, its peers, and the identities of the builds that led to it.
@@ -87,10 +98,9 @@ class Builder:
         while pending:
             current, context, ancestors = pending.pop(0)
             ancestors = ancestors | {current.identity}
-            documents = self._add_one(
-                current, context, listed=listed and current is candidate, confinement=confinement
-            )
-            if confinement and documents is None:
+            own_policy = policy if current is candidate else replace(policy, is_listed=False)
+            documents = self._add_one(current, context, own_policy)
+            if policy.confinement and documents is None:
                 continue  # Its deployers may be the very objects that were refused.
             children = self._finder.children(current, documents)
             for child in children:
@@ -109,13 +119,13 @@ class Builder:
             if confinement:
                 confinement.check_objects(documents, chart.label)
         except BuildError as error:
-            self.diagnostics += error.diagnostics
+            self.problems.add(error.diagnostics, Impact.BLOCKING)
             documents = []
-        for path in sorted(chart.skipped):
-            self.diagnostics += self._finder.parse(path).diagnostics
+        for path in sorted(chart.encrypted):
+            self.warnings += self._catalog.parse(path).diagnostics
         # If the project lies inside the chart, its other files are ordinary manifests.
         holds_project = is_within(self._checkout.project_path, directory)
-        self.consumed.update(
+        self.inputs.update(
             path for path in chart.inputs if not holds_project or self._checkout.find_chart(path) is not None
         )
         self.entrypoints.append(
@@ -123,7 +133,7 @@ class Builder:
                 kind="helm",
                 path=self._checkout.to_project(directory),
                 label=chart.label,
-                documents=tuple(filter(self._output.is_needed, documents)),
+                documents=tuple(filter(is_collected, documents)),
                 inputs=frozenset(map(self._checkout.to_project, chart.inputs)),
                 values=tuple(map(self._checkout.to_project, chart.release.values_files)),
                 release=chart.release.name,
@@ -134,44 +144,30 @@ class Builder:
         )
 
     def _add_one(
-        self,
-        candidate: Candidate,
-        context: Sequence[Candidate],
-        *,
-        listed: bool,
-        confinement: Confinement | None,
+        self, candidate: Candidate, peers: Sequence[Candidate], policy: Policy
     ) -> list[Document] | None:
         """Record the result of one build, and return its objects, or None if it failed.
 
-        The deployers among the objects are not built. `context` and `listed` are the `peers` and `listed` of
-        `add`.
+        The deployers among the objects are not built.
         """
         plan, deployer = candidate.plan, candidate.deployer
         path = self._checkout.to_project(candidate.path if deployer else posixpath.dirname(candidate.path))
         label = f"{path} ({deployer.document.ref.name})" if deployer else path
-        sources = VariableSources(self._finder, self._output, candidate, context)
-        self.consumed |= plan.inputs
-        documents: list[Document] | None = None
+        sources = VariableSources(self._finder, self._output, candidate, peers)
+        self.inputs |= plan.inputs
         # Skip unrelated parts that cannot be built, unless that leaves nothing of a listed entry point.
-        needs_all = confinement or (listed and not plan.resources)
-        self.diagnostics += plan.omitted if needs_all else map(as_skipped, plan.omitted)
+        self.problems.add(
+            (problem.error for problem in plan.problems if problem.skipped_part),
+            Impact.BLOCKING if policy.is_listed and not plan.resources else Impact.SKIPPED,
+        )
+        confinement = policy.confinement
         try:
-            if confinement:
-                confinement.check_plan(plan)
-                built = self._build(candidate, sources, label, self._whole_output)
-                confinement.check_objects(built, label)
-                documents = built
-            else:
-                documents = self._build(candidate, sources, label, self._output)
+            documents = self._build(candidate, sources, label, confinement)
+            self.objects += documents
         except BuildError as error:
-            # A parent that transforms its resources may pass patches or variables to the deployers below it,
-            # so its failure affects their agents too.
-            affected = self._finder.descend(candidate) if plan.transforms else [candidate]
-            required = (
-                listed or confinement or any(self._finder.has_agents(reached.plan) for reached in affected)
-            )
-            self.diagnostics += error.diagnostics if required else map(as_skipped, error.diagnostics)
-            if not required:
+            documents, impact = None, self._judge_failure(candidate, policy)
+            self.problems.add(error.diagnostics, impact, policy.advice)
+            if impact is Impact.SKIPPED:
                 self.skipped.append(candidate)
         # The plan also counts kustomizations and the deployer's own file, as they can have inline patches.
         patch_files = [file for file in plan.patches if file not in plan.rewritten and file != candidate.path]
@@ -180,7 +176,7 @@ class Builder:
                 kind=candidate.kind,
                 path=path,
                 label=label,
-                documents=tuple(map(_expose_unresolved, filter(self._output.is_needed, documents or ()))),
+                documents=tuple(map(_expose_unresolved, filter(is_collected, documents or ()))),
                 inputs=frozenset(
                     map(self._checkout.to_project, {candidate.path, *plan.inputs, *sources.inputs})
                 ),
@@ -191,36 +187,54 @@ class Builder:
         )
         return documents
 
+    def _judge_failure(self, candidate: Candidate, policy: Policy) -> Impact:
+        """Return whether the agents can be locked without a build that has failed."""
+        # A parent that transforms its resources may pass patches or variables to the deployers below it, so
+        # its failure affects their agents too.
+        affected = self._finder.descend(candidate) if candidate.plan.transforms else [candidate]
+        has_agents = any(self._catalog.has_agents(build.plan.resources) for build in affected)
+        return Impact.BLOCKING if has_agents or policy.is_listed or policy.confinement else Impact.SKIPPED
+
     def _build(
-        self, candidate: Candidate, sources: VariableSources, label: str, output: BuildOutputReader
+        self, candidate: Candidate, sources: VariableSources, label: str, confinement: Confinement | None
     ) -> list[Document]:
         """Return the objects that a kustomization or a deployer applies, or raise `BuildError`."""
-        plan, deployer = candidate.plan, candidate.deployer
+        plan = candidate.plan
+        if confinement:
+            confinement.check_plan(plan)
         problems = [
-            problem for path in sorted(plan.resources) for problem in self._finder.parse(path).diagnostics
+            problem for path in sorted(plan.resources) for problem in self._catalog.parse(path).diagnostics
         ]
-        self.diagnostics += problems
+        self.warnings += (problem for problem in problems if not problem.is_error)
         if errors := [*plan.errors, *(problem for problem in problems if problem.is_error)]:
             raise BuildError(*errors)
-        if deployer is None:
-            return output.read(candidate, label=label)
+        variables = self._load_variables(candidate, sources)
+        if candidate.deployer and self._catalog.has_agents(plan.resources):
+            self.warnings += check_scanned_files(self._checkout, candidate.deployer, plan)
+        output = self._output.read(candidate, variables, label, every_kind=confinement is not None)
+        self.warnings += output.warnings
+        if confinement:
+            confinement.check_objects(output.documents, label)
+        return output.documents
 
+    def _load_variables(self, candidate: Candidate, sources: VariableSources) -> Variables | None:
+        """Return a Flux Kustomization's variables, if any. Raise `BuildError` if they prevent its build."""
+        plan, deployer = candidate.plan, candidate.deployer
+        if deployer is None:
+            return None
         if MARKER_PREFIX in plan.path:
             hint = "define the variable in `postBuild.substitute` of the parent Kustomization"
             raise BuildError(
                 deployer.report(("path",), "`spec.path` uses a variable whose value is unknown", hint)
             )
-        variables = load_variables(as_mapping(deployer.options.get("postBuild")), sources.find)
-        if invalid := variables.invalid_names:
+        variables = sources.load()
+        if variables and (invalid := variables.invalid_names):
             raise BuildError.at(
                 self._finder.position(candidate),
                 f"the variable name `{sanitize_text(invalid[0])}` is invalid, so Flux applies nothing",
                 "use only letters, digits and `_` in `substitute` and in the objects of `substituteFrom`",
             )
-        if self._finder.has_agents(plan):
-            self.diagnostics += check_scanned_files(self._checkout, deployer, plan)
-        built = output.read(candidate, None if variables == Variables() else variables, label)
-        return [document for document in map(deployer.finish, built) if not deployer.skips(document)]
+        return variables
 
 
 def _expose_unresolved(document: Document) -> Document:
@@ -233,9 +247,3 @@ def _expose_unresolved(document: Document) -> Document:
     found: list[tuple[FieldPath, str]] = []
     built = replace(document, value=take_unresolved(document.value, found))
     return replace(document.locator, built=built, unresolved=found).attach()
-
-
-def as_skipped(error: Diagnostic, severity: Severity = Severity.WARNING) -> Diagnostic:
-    """Downgrade to `severity` the error of a build that has no agents, so that rendering can continue."""
-    message = f"skipped manifests that cannot be built: {error.message}"
-    return replace(error, reason=Reason.SOURCE_SKIPPED, severity=severity, message=message)

@@ -5,7 +5,7 @@ does not exist. The compiler sees only kustomize's output, but its error should 
 patch. kustomize does not say which patch set a field, so `SourceTrace` searches for it: if the built value
 differs from the written one, it looks for the last patch that has that value at that path.
 
-This module also has what all builds share: their error type, and the parsing and merging of their output.
+This module also has what all builds share: the parsing and merging of their output.
 """
 
 from __future__ import annotations
@@ -13,91 +13,22 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity, SourcePosition
-from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.errors import RenderError
+from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.common.formats.document import BuildOrigin, Document
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.objects import get_field, unwrap_lists, walk_fields, with_default_namespace
-from kagent_render.sources.builds.selectors import may_select
+from kagent_render.sources.builds.includes import fold_fields
+from kagent_render.sources.builds.problems import BuildError
+from kagent_render.sources.builds.selectors import may_patch
 from kagent_render.sources.files.checkout import Checkout, read_shared, resolve_path
 
 _SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
 """Matches the `---` line between two YAML documents."""
-
-
-@dataclass(frozen=True, slots=True)
-class SkippedObject:
-    """An object in a kustomization that we could not build. See `skipped.py`.
-
-    Attributes:
-        name: Its name as it is written.
-        namespaces: The namespaces that the build may put it in.
-        is_renamed: Whether the build adds a prefix or a suffix to the name.
-        path: Its file, relative to the project.
-        kustomization: The directory that could not be built, relative to the project.
-        has_deployer: Whether a Flux or Argo CD object applies the build.
-    """
-
-    kind: str
-    name: str
-    namespaces: frozenset[str]
-    is_renamed: bool
-    path: str
-    kustomization: str
-    has_deployer: bool
-
-    def is_replaced_by(self, copy: Document) -> bool:
-        """Return whether `copy` may be another definition of this object."""
-        # Anyone can leave a broken overlay of a shared base lying around. That must not fail its other users.
-        if copy.path == self.path and not self.has_deployer:
-            return False
-        name = copy.ref.name or ""
-        has_name = self.name in name if self.is_renamed else self.name == name
-        has_variable = any("${" in namespace for namespace in self.namespaces)
-        has_namespace = has_variable or copy.ref.namespace in self.namespaces
-        return copy.ref.kind == self.kind and has_name and has_namespace
-
-
-class BuildError(RenderError):
-    """An entry point cannot be built. `diagnostics` has the reasons."""
-
-    def __init__(self, *diagnostics: Diagnostic) -> None:
-        super().__init__(diagnostics[0].message, diagnostics[0].hint)
-        self.diagnostics = diagnostics
-
-    @classmethod
-    def at(
-        cls, position: SourcePosition, message: str, hint: str, reason: Reason = Reason.BUILD_FAILED
-    ) -> BuildError:
-        """Create the exception for a single error at `position`."""
-        return cls(build_diagnostic(reason, position, message, hint))
-
-
-def build_diagnostic(reason: Reason, position: SourcePosition, message: str, hint: str) -> Diagnostic:
-    """Create a build error. Its source line is not shown, because the line may hold a Secret's value."""
-    return Diagnostic(reason, message, hint=hint, source=position, sensitive=True)
-
-
-def report_encrypted_input(position: SourcePosition, path: str, problem: str) -> Diagnostic:
-    """Create the error for an encrypted patch or values file. `problem` comes from `describe_ciphertext`."""
-    message = f"the build needs `{sanitize_text(path)}`, which {problem}"
-    hint = "store it as plain text, and move its credentials to a Secret in a file of its own"
-    # If the build has no agents, this becomes a warning, which must not stop `--strict` either.
-    return replace(build_diagnostic(Reason.SOURCE_ENCRYPTED, position, message, hint), advisory=True)
-
-
-def build_warning(
-    reason: Reason, position: SourcePosition, message: str, hint: str, field: str | None = None
-) -> Diagnostic:
-    """Create a warning about a build. As for an error, its source line is not shown."""
-    return replace(build_diagnostic(reason, position, message, hint), severity=Severity.WARNING, field=field)
 
 
 def split_stream(output: str) -> list[str]:
@@ -191,7 +122,7 @@ class SourceTrace(BuildOrigin):
                 for location, text in walk_fields(patch.value):
                     if location[-1:] != ("patch",):
                         continue
-                    target = get_field(patch.value, *location[:-1], "target")
+                    target = fold_fields(get_field(patch.value, *location[:-1])).get("target")
                     for inline in _parse_patches(name, text.encode()):
                         found = self._find_in_patch(inline.value, field, value)
                         if found is not None and self._may_apply(inline, target):
@@ -204,13 +135,12 @@ class SourceTrace(BuildOrigin):
             for document in self.checkout.documents(file):
                 for field, text in walk_fields(document.value):
                     if field[-1] == "path" and resolve_path(posixpath.dirname(file), text) == path:
-                        targets.append(get_field(document.value, *field[:-1], "target"))
+                        targets.append(fold_fields(get_field(document.value, *field[:-1])).get("target"))
         return targets or [None]
 
     def _may_apply(self, patch: Document, target: object) -> bool:
         """Return whether a patch may apply to this object, going by `target` or the patch's metadata."""
-        selector = target or get_field(patch.value, "metadata")
-        return self.source is None or may_select(selector, self.source, [self.built])
+        return self.source is None or may_patch(target, [patch.value], self.source, [self.built])
 
     def _find_in_patch(self, patch: Any, field: FieldPath, value: object) -> FieldPath | None:
         """Return where a merge patch or a JSON patch sets `field` to `value`, if it does."""

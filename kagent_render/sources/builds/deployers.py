@@ -17,8 +17,8 @@ from __future__ import annotations
 import fnmatch
 import posixpath
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
@@ -32,15 +32,14 @@ from kagent_render.manifests.objects import (
     SUPPORTING_KINDS,
     get_field,
     get_list,
+    walk_fields,
     with_default_namespace,
     with_metadata,
 )
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
-from kagent_render.sources.builds.built import (
-    build_diagnostic,
-    build_warning,
-)
-from kagent_render.sources.builds.kustomize import BuildPlan, Planner
+from kagent_render.sources.builds.includes import Kustomization, fold_fields
+from kagent_render.sources.builds.kustomize import BuildPlan, Planner, Problem
+from kagent_render.sources.builds.problems import build_diagnostic, build_warning
 from kagent_render.sources.files.checkout import (
     CHART_FILE,
     KUSTOMIZATION_NAMES,
@@ -68,6 +67,10 @@ _ARGOCD_OPTIONS: Final = (
     *("replicas", "version", "forceCommonLabels", "forceCommonAnnotations", "labelWithoutSelector"),
     *("labelIncludeTemplates", "kubeVersion", "apiVersions"),
 )
+_PARAMETER: Final = re.compile(r"{{[^{}]*}}")
+"""Matches a parameter of an ApplicationSet, such as `{{name}}`."""
+_PLACEHOLDER: Final = re.compile(rf"{_PARAMETER.pattern}|\$\{{[^}}]*\}}")
+"""Matches a parameter, or a Flux variable such as `${NAME}`."""
 _FLUX_APPLY_POLICY: Final = "kustomize.toolkit.fluxcd.io/ssa"
 # Matches `[NAME=]NEW_NAME[:TAG][@DIGEST]`, such as `agent=example.com/agent:1.2`. The groups are named after
 # the fields of an entry in a kustomization's `images`.
@@ -100,7 +103,7 @@ class Deployer:
         return resolve_path("", str(self.options.get("path") or ".").lstrip("/"))
 
     @property
-    def origin(self) -> str:
+    def source_key(self) -> str:
         """An opaque string that identifies the repository and branch that the deployer reads, if known."""
         source = sorted(as_mapping(self.options.get("sourceRef")).items())
         return fingerprint([source, self.options.get("repoURL"), self.options.get("targetRevision")])
@@ -188,7 +191,7 @@ def list_source_fields(application: Document) -> list[FieldPath]:
     return fields or [("spec", "source"), ("spec", "sourceHydrator", "drySource")]
 
 
-def _find_argocd_overrides(checkout: Checkout, application: Document, directory: str) -> list[str]:
+def find_argocd_overrides(checkout: Checkout, application: Document, directory: str) -> list[str]:
     """Return the paths of the files in `directory` with which Argo CD overrides an Application's source."""
     names = (".argocd-source.yaml", f".argocd-source-{application.ref.name}.yaml")
     paths = (resolve_path(directory, name) for name in names)
@@ -209,14 +212,14 @@ def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[st
     checkout, directory = planner.checkout, deployer.directory
     if directory is None:
         error = deployer.report(("path",), "the path is outside the repository", "remove `..` from it")
-        return BuildPlan("", errors=[error])
-    directory = checkout.follow_link(directory) or directory
-    if planner.is_skipped(directory):
+        return BuildPlan("", problems=[Problem(error)])
+    directory = checkout.resolve_links(directory)
+    if planner.is_excluded(directory):
         return BuildPlan("")
     if deployer.installs_chart(checkout):
         hint = "list the chart and its values under `helm` in `spec.entrypoints`"
         return BuildPlan(
-            "", errors=[deployer.report(("path",), "this Application deploys a Helm chart", hint)]
+            "", problems=[Problem(deployer.report(("path",), "this Application deploys a Helm chart", hint))]
         )
     existing = checkout.find_kustomization(directory)
     names: list[str] = []
@@ -243,8 +246,8 @@ def plan_deployer(planner: Planner, deployer: Deployer, is_ignored: Callable[[st
         existing or posixpath.join(directory, KUSTOMIZATION_NAMES[0]), edit, deployer.document
     )
     plan.patches.append(checkout.to_repository(deployer.document.path))
-    plan.errors += _check_options(deployer)
-    plan.errors += _check_overridden_files(checkout, deployer, plan, is_ignored)
+    plan.problems += map(Problem, _check_options(deployer))
+    plan.problems += map(Problem, _check_overridden_files(checkout, deployer, plan, is_ignored))
     plan.scanned = [posixpath.join(directory, name) for name in names]
     return plan
 
@@ -268,29 +271,62 @@ def _read_deployers(checkout: Checkout, paths: Iterable[str]) -> Iterator[Deploy
                 yield from find_deployers(document)
 
 
-def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator[Document]:
-    """Yield an equivalent kustomization for each Flux or Argo CD object in these files.
-
-    Each result takes the path of the file that defines the object. Its resources are relative to that file.
-    """
+def read_as_kustomizations(checkout: Checkout, paths: Iterable[str]) -> Iterator[tuple[str, Kustomization]]:
+    """Yield a unique name and an equivalent kustomization for each Flux or Argo CD object in these files."""
     for deployer in _read_deployers(checkout, paths):
         value, directory, document = deployer.edits, deployer.directory, deployer.document
         if directory is None:
             continue
-        directory = checkout.follow_link(directory) or directory
-        prefix = posixpath.relpath(f"/{directory}", f"/{posixpath.dirname(document.path)}")
+        directory = checkout.resolve_links(directory)
         for block, pairs in as_mapping(deployer.options.get("commonMetadata")).items():
             value[f"common{block.title()}"] = pairs
-        entries = (*checkout.files(directory), *checkout.links(directory))
         if checkout.find_kustomization(directory):
-            names = [""]  # The directory itself is the only resource.
+            value["resources"] = ["."]
         else:
-            names = list_resources(checkout, deployer, directory, entries)
-        value["resources"] = [f"{prefix}/{name}" for name in names]
-        value["components"] = [f"{prefix}/{name}" for name in as_list(value.get("components"))]
-        # This only tells apart the deployers in one file. `Kustomizations` uses it as a key.
-        value["metadata"] = [document.ref.namespace, document.ref.name, deployer.field, directory]
-        yield Document(document.path, value, document.locator)
+            entries = (*checkout.files(directory), *checkout.links(directory))
+            value["resources"] = [
+                f"./{name}" for name in list_resources(checkout, deployer, directory, entries)
+            ]
+        path = checkout.to_repository(document.path)
+        name = f"{path} {[document.ref.namespace, document.ref.name, deployer.field, directory]}"
+        yield name, Kustomization(path, directory, fold_fields(value), replace(document, value=value))
+
+
+def list_path_patterns(document: Document) -> Iterator[str]:
+    """Yield a glob for each directory, chart and values file that a Flux or Argo CD object names.
+
+    A parameter or variable becomes `*`, so `./apps/{{name}}` gives `apps/*`. The repository's top is "".
+    """
+    spec = document.value.get("spec")
+    for field, text in walk_fields(spec):
+        if not _is_path_field(field):
+            continue
+        paths = [text]
+        # A path that is only a parameter would match everything. The generators have its real values.
+        if _PARAMETER.fullmatch(text):
+            names = re.findall(r"\w+", text)
+            generated = walk_fields(get_list(spec, "generators"))
+            paths = [value for at, value in generated if at[-1] in names and not _PARAMETER.fullmatch(value)]
+        for path in paths:
+            # `$values/` stands for the top of the repository in an Application with several sources.
+            pattern = _PLACEHOLDER.sub("*", re.sub(r"^\$\w+/", "", path))
+            pattern = posixpath.normpath(f"/{pattern}").lstrip("/")
+            yield pattern
+            if get_field(spec, *field[:-1], "directory", "recurse"):
+                yield posixpath.join(pattern, "*")
+
+
+def _is_path_field(field: FieldPath) -> bool:
+    # A chart's values can have a `path` too, such as that of an Ingress.
+    if "valuesObject" in field or field[:1] == ("values",):
+        return False
+    is_values_file = field[-2:-1] in (("valueFiles",), ("valuesFiles",))
+    return is_values_file or field[-1:] == ("path",) or field == ("chart", "spec", "chart")
+
+
+def may_deploy(document: Document, directories: Collection[str]) -> bool:
+    """Return whether a path in a Flux or Argo CD object matches one of `directories`."""
+    return any(fnmatch.filter(directories, pattern) for pattern in list_path_patterns(document))
 
 
 def _merge(existing: object, added: object) -> object:
@@ -399,7 +435,7 @@ def _check_overridden_files(
 ) -> Iterator[Diagnostic]:
     """Report files that override an Argo CD Application's settings, and needed files that Flux ignores."""
     if deployer.kind == "argocd":
-        for path in _find_argocd_overrides(checkout, deployer.document, posixpath.dirname(plan.path)):
+        for path in find_argocd_overrides(checkout, deployer.document, posixpath.dirname(plan.path)):
             plan.inputs.add(path)
             message = f"`{checkout.to_project(path)}` affects the deployment, but the renderer ignores it"
             yield deployer.report(("path",), message, "make the same change in a kustomization instead")

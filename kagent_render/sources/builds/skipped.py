@@ -16,9 +16,9 @@ from typing import Any
 
 from kagent_render.common.values import group_by
 from kagent_render.manifests.objects import get_field, get_list
-from kagent_render.sources.builds.built import SkippedObject
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.kustomize import BuildPlan
+from kagent_render.sources.builds.result import SkippedObject
 from kagent_render.sources.files.checkout import is_kustomization
 
 
@@ -29,7 +29,7 @@ def list_skipped_objects(
 
     `candidates` are the project's entry points, and `namespace` is for objects that get none from a build.
     """
-    builds = [reached for candidate in candidates for reached in finder.descend(candidate)]
+    builds = [build for candidate in candidates for build in finder.descend(candidate)]
     pending = [(build, build in failed) for build in (*failed, *builds)]
     seen = set()
     while pending:
@@ -39,7 +39,7 @@ def list_skipped_objects(
         seen.add(item)
         if is_skipped:
             yield from _list_objects(finder, build, build.plan, namespace)
-        for part in build.plan.omitted_plans.values():
+        for part in build.plan.skipped_parts:
             yield from _list_objects(finder, build, part, namespace)
             # The Flux and Argo CD objects in that part are not built either.
             pending += ((child, True) for child in finder.descend(Candidate(part.path, part))[1:])
@@ -53,8 +53,8 @@ def _list_objects(
         destination = get_field(build.deployer.document.value, "spec", "destination", "namespace")
         default_namespace = destination or default_namespace
     contents = dict(build.plan.rewritten)
-    for omitted in build.plan.omitted_plans.values():
-        contents |= omitted.rewritten
+    for skipped in build.plan.skipped_parts:
+        contents |= skipped.rewritten
     references = group_by(build.plan.references, lambda reference: reference[2])
 
     for path, kind, metadata in _list_written(finder, part):
@@ -75,7 +75,7 @@ def _list_objects(
 def _list_written(finder: Finder, plan: BuildPlan) -> Iterator[tuple[str, str, object]]:
     """Yield the file, kind and metadata of each object that a kustomization lists or generates."""
     for path in sorted(plan.resources):
-        for document in finder.parse(path).documents:
+        for document in finder.catalog.parse(path).documents:
             yield path, document.ref.kind, document.value.get("metadata")
     for path, documents in plan.rewritten.items():
         for generator in get_list(documents, 0, "configmapgenerator"):

@@ -77,9 +77,65 @@ def test_option_that_is_not_followed_is_an_error(repo: Repository, files: dict[s
     assert repo.findings() == [("BuildUnsupported", "a.yaml")]
 
 
-def test_application_set_is_reported(repo: Repository) -> None:
-    repo.write({"a.yaml": {**application("ba{{ rest }}"), "kind": "ApplicationSet"}})
-    assert repo.findings("warning") == [("BuildUnsupported", "a.yaml")]
+@pytest.mark.parametrize(
+    ("source", "is_reported"),
+    [
+        ({"path": "ba{{ rest }}"}, True),
+        ({"path": "{{ .agents }}"}, True),
+        ({"path": "{{ .other }}"}, False),
+        ({"path": "web", "helm": {"valuesObject": {"path": "/"}}}, False),
+    ],
+)
+def test_application_set_is_reported(repo: Repository, source: object, is_reported: bool) -> None:
+    generator = {"list": {"elements": [{"agents": "./base", "other": "web"}]}}
+    spec = {"generators": [generator], "template": {"spec": {"source": source}}}
+    repo.write({"a.yaml": {**application(), "kind": "ApplicationSet", "spec": spec}})
+    assert repo.findings("warning") == ([("BuildUnsupported", "a.yaml")] if is_reported else [])
+
+
+@pytest.mark.parametrize(
+    ("kind", "options", "is_reported"),
+    [
+        ("ExternalArtifact", {"patches": [patch("model", "large")]}, True),
+        ("OCIRepository", {"path": "./", "patches": [patch("model", "large")]}, True),
+        ("Bucket", {"postBuild": {"substitute": {"A": "b"}}}, True),
+        ("ExternalArtifact", {"patches": [patch("replicas", 2, "Deployment")]}, False),
+        ("OCIRepository", {"path": "./base", "patches": [patch("model", "large")]}, False),
+    ],
+)
+def test_change_inside_an_artifact_is_reported(
+    repo: Repository, kind: str, options: dict[str, Any], is_reported: bool
+) -> None:
+    use_model(repo, "a${A}")
+    repo.write({"a.yaml": flux(**{"path": "./staging", **options}, sourceRef={"kind": kind, "name": "apps"})})
+    assert (("BuildUnsupported", "a.yaml") in repo.findings("warning")) is is_reported
+
+
+SIZE = {"substitute": {"SIZE": "large"}}
+SETTINGS_DEPLOYERS = {
+    "its own variables": {"b.yaml": flux("./settings", "settings", postBuild=SIZE)},
+    "from its parent": {
+        "b.yaml": flux("./infra", "infra", patches=[patch("postBuild", SIZE, "Kustomization")]),
+        "infra/settings.yaml": flux("./settings", "settings"),
+    },
+    "from itself": {
+        "b.yaml": flux("./settings", "settings", postBuild={"substituteFrom": [FROM_CONFIG_MAP]}),
+        "settings/settings.yaml": settings("ConfigMap", MODEL="gpt-${SIZE}", SIZE="large"),
+    },
+}
+
+
+@pytest.mark.parametrize("case", SETTINGS_DEPLOYERS)
+def test_variables_are_read_as_flux_deploys_them(repo: Repository, case: str) -> None:
+    use_model(repo, "${MODEL}")
+    repo.write(
+        {
+            "a.yaml": flux(postBuild={"substituteFrom": [FROM_CONFIG_MAP]}),
+            "settings/settings.yaml": settings("ConfigMap", MODEL="gpt-${SIZE}"),
+            **SETTINGS_DEPLOYERS[case],
+        }
+    )
+    assert "gpt-large" in repo.render("--strict")
 
 
 def test_parent_passes_patches_and_variables_to_its_children(repo: Repository) -> None:

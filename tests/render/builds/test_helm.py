@@ -13,8 +13,11 @@ from kagent_render.sources.builds import programs
 from tests.render.repository import (
     AGENTS,
     Repository,
+    application,
     config,
+    patch,
 )
+from tests.sample_manifests import build_manifest
 from tests.support import find_program
 
 pytestmark = pytest.mark.oracle
@@ -162,3 +165,39 @@ def test_greedy_template_is_stopped(
         patch.setattr(programs, limit, size)
         assert repo.findings() == [("BuildFailed", "kagent-render.yaml")]
     assert repo.findings() == []
+
+
+def argocd_release(**helm: Any) -> dict[str, Any]:
+    same = {"releaseName": "agents", "namespace": "prod", "valueFiles": ["/prod.yaml"]}
+    return {"apps/release.yaml": application("chart", helm=same | helm)}
+
+
+def flux_release(**spec: Any) -> dict[str, Any]:
+    chart = {"chart": "chart", "sourceRef": {"kind": "GitRepository"}, "valuesFiles": ["prod.yaml"]}
+    release = build_manifest("helm.toolkit.fluxcd.io/v2", "HelmRelease", "agents", "prod")
+    return {"apps/release.yaml": release | {"spec": {"chart": {"spec": chart}, **spec}}}
+
+
+ADD_VALUES = {"resources": ["release.yaml"], "patches": [patch("values", {"model": "a"}, "HelmRelease")]}
+
+
+@pytest.mark.parametrize(
+    ("files", "matches"),
+    [
+        (argocd_release(skipTests=True), True),
+        (argocd_release(fileParameters=[{"name": "model", "path": "a.md"}]), False),
+        (argocd_release(releaseName="other"), False),
+        (argocd_release(namespace="other"), False),
+        (argocd_release(kubeVersion="1.20"), False),
+        (argocd_release() | {"chart/.argocd-source.yaml": "helm: {}"}, False),
+        (flux_release(interval="1h"), True),
+        (flux_release(commonMetadata={"labels": {"a": "b"}}), False),
+        (flux_release(upgrade={"preserveValues": True}), False),
+        (flux_release() | {"apps/kustomization.yaml": ADD_VALUES}, False),
+    ],
+)
+def test_release_must_give_helm_the_same_as_its_entry_point(
+    repo: Repository, files: dict[str, Any], matches: bool
+) -> None:
+    repo.write(files)
+    assert repo.findings("warning") == ([] if matches else [("BuildUnsupported", "apps/release.yaml")])

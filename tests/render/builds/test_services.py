@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.render.repository import OLD_AGENTS, OVERLAY, Repository, config, flux, overlay, patch
 
@@ -35,6 +36,11 @@ def agent_with_a_service(repo: Repository) -> None:
 REDIRECTIONS: dict[str, dict[str, Any]] = {
     "same build": {OVERLAY: overlay(resources=["../base", "../tools"], patches=REDIRECT)},
     "own build": {OVERLAY: overlay(resources=["../tools"], patches=REDIRECT)},
+    "named only by a patch": {
+        "base/agents.yaml": OLD_AGENTS,
+        OVERLAY: overlay(patches=[patch("declarative/tools/-", yaml.safe_load(TOOL), "Agent")]),
+        "tools/kustomization.yaml": {"resources": ["service.yaml"], "patches": REDIRECT},
+    },
     "variable": {
         "tools/service.yaml": SERVICE.replace("tools.example.com", "'${HOST}'"),
         "sync.yaml": flux("./tools", postBuild={"substitute": {"HOST": "elsewhere.example.net"}}),

@@ -1,0 +1,132 @@
+"""Say which manifests a repository has, and what is written in them, parsing each file at most once.
+
+Nothing here has overlays applied, so it only tells us what is worth building. Paths are relative to the
+repository.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cache, cached_property
+from typing import Final
+
+from kagent_render.common.formats.document import Document
+from kagent_render.manifests.objects import (
+    get_field,
+    is_primary,
+)
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES
+from kagent_render.sources.builds.deployers import Deployer
+from kagent_render.sources.builds.kustomize import BuildPlan
+from kagent_render.sources.builds.sourceignore import load_ignore_rules
+from kagent_render.sources.files.checkout import Checkout, is_kustomization
+from kagent_render.sources.files.parsing import (
+    ParsedFile,
+    is_unrelated_json,
+    mentions_deployer,
+    parse_file,
+)
+
+_DEPENDENCY_KINDS: Final = ("ModelConfig", "RemoteMCPServer", "MCPServer")
+"""The kinds of objects that the renderer needs only if an agent refers to them."""
+
+
+class Catalog:
+    """The manifests of a repository.
+
+    Args:
+        checkout: The repository.
+        parsed: The files that have already been parsed.
+        is_excluded: Returns True for a path to leave out of every build, such as the rendered output.
+    """
+
+    def __init__(
+        self,
+        checkout: Checkout,
+        parsed: Mapping[str, ParsedFile] | None = None,
+        is_excluded: Callable[[str], bool] = lambda _: False,
+    ) -> None:
+        self.checkout = checkout
+        self.is_excluded = cache(is_excluded)
+        self._parsed = dict(parsed or {})
+        self._ignore_rules: dict[str, Callable[[str], bool]] = {}
+
+    def parse(self, path: str) -> ParsedFile:
+        """Return the objects in a file, without overlays applied."""
+        if path not in self._parsed:
+            self._parsed[path] = parse_file(self.checkout.to_project(path), self.checkout.peek(path))
+        return self._parsed[path]
+
+    def has_primary(self, path: str, ignored_kinds: Sequence[str] = ()) -> bool:
+        """Return whether a file has a kagent or kube-agents object, or is invalid and may have one."""
+        parsed = self.parse(path)
+        is_invalid = any(problem.is_error for problem in parsed.diagnostics)
+        return is_invalid or any(
+            is_primary(document) and document.ref.kind not in ignored_kinds for document in parsed.documents
+        )
+
+    def has_agents(self, paths: Iterable[str]) -> bool:
+        """Return whether any of these files has a kagent or kube-agents object, or is invalid.
+
+        ModelConfigs and MCP servers do not count, because they matter only if an agent uses them.
+        """
+        return any(self.has_primary(path, _DEPENDENCY_KINDS) for path in paths)
+
+    def defines(self, plan: BuildPlan, names: set[tuple[str, str]]) -> bool:
+        """Return whether a kustomization includes or generates any of these objects, by kind and name."""
+        if any(("ConfigMap", name) in names for name in plan.generated):
+            return True
+        refs = (document.ref for path in plan.resources for document in self.parse(path).documents)
+        return any((ref.kind, ref.name) in names for ref in refs)
+
+    def ignore_rules(self, deployer: Deployer) -> Callable[[str], bool]:
+        """Return a function that tells whether Flux's ignore rules exclude a path from `deployer`.
+
+        If each cluster has its own copy of the GitRepository, a path is excluded only if every copy ignores
+        it.
+        """
+        if deployer.kind != "flux":
+            return lambda _: False
+        name = str(get_field(deployer.options, "sourceRef", "name"))
+        if name not in self._ignore_rules:
+            rules = {
+                str(get_field(source.value, "spec", "ignore") or "")
+                for source in self.git_sources
+                if source.ref.name == name
+            }
+            tests = [load_ignore_rules(self.checkout, text) for text in rules or {""}]
+            self._ignore_rules[name] = cache(lambda path: all(test(path) for test in tests))
+        return self._ignore_rules[name]
+
+    @cached_property
+    def git_sources(self) -> list[Document]:
+        """Flux's GitRepository objects."""
+        return [document for document in self.search("GitRepository") if document.ref.kind == "GitRepository"]
+
+    @cached_property
+    def build_files(self) -> list[str]:
+        """All files that may define a kustomization, a Flux or Argo CD object, or a Helm release."""
+        return [
+            path
+            for path in self.manifests
+            if is_kustomization(path) or mentions_deployer(self.checkout.peek(path))
+        ]
+
+    def search(self, word: str) -> Iterator[Document]:
+        """Yield the objects from each manifest file in the repository whose text contains a given word."""
+        for path in self.manifests:
+            if word.encode() in self.checkout.peek(path):
+                yield from self.checkout.documents(path)
+
+    @cached_property
+    def manifests(self) -> list[str]:
+        """The manifests and kustomizations of the whole repository, except for Helm templates."""
+        return list(filter(self._is_manifest, self.checkout.files("")))
+
+    def _is_manifest(self, path: str) -> bool:
+        return (
+            (path.endswith(MANIFEST_SUFFIXES) or is_kustomization(path))
+            and not self.is_excluded(path)
+            and self.checkout.find_chart(path) is None
+            and not (path.endswith(".json") and is_unrelated_json(self.checkout.peek(path)))
+        )
