@@ -31,7 +31,7 @@ from kagent_render.pipeline.projects import OpenedProject
 from kagent_render.sources.builds.built import SourceTrace
 from kagent_render.sources.discovery import Sources
 from kagent_render.sources.files.checkout import Checkout
-from kagent_render.sources.files.edits import EditedFiles
+from kagent_render.upgrade.edits import EditedFiles
 from kagent_render.upgrade.pins import Occurrence, Pin
 
 _ARTIFACT: Final = r"(skills|plugins)\[\d+\]\.source\.(oci|git\.commit|bucket\.s3\.versionId)"

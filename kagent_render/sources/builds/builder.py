@@ -21,6 +21,7 @@ from kagent_render.common.formats.document import Document
 from kagent_render.common.values import fingerprint
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.objects import is_collected
+from kagent_render.manifests.paths import is_within
 from kagent_render.sources.builds.built import SourceTrace
 from kagent_render.sources.builds.confinement import Confinement
 from kagent_render.sources.builds.deployers import check_scanned_files
@@ -36,7 +37,6 @@ from kagent_render.sources.builds.substitution import (
     take_unresolved,
 )
 from kagent_render.sources.builds.variable_sources import VariableSources
-from kagent_render.sources.files.checkout import is_within
 
 
 @dataclass(frozen=True, slots=True)

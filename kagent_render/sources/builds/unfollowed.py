@@ -23,13 +23,13 @@ from kagent_render.manifests.objects import (
     is_primary,
     walk_keys_and_strings,
 )
-from kagent_render.manifests.paths import MANIFEST_SUFFIXES, parent_paths
+from kagent_render.manifests.paths import MANIFEST_SUFFIXES, is_within, parent_paths
 from kagent_render.sources.builds.built import SourceTrace
 from kagent_render.sources.builds.catalog import Catalog
 from kagent_render.sources.builds.deployers import Deployer, may_deploy
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.selectors import may_patch
-from kagent_render.sources.files.checkout import Checkout, is_within
+from kagent_render.sources.files.checkout import Checkout
 from kagent_render.sources.files.parsing import (
     ParsedFile,
 )

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from kagent_render.gitops.writer import write_tree
 from kagent_render.sources.git.command import GitRunner
-from kagent_render.sources.git.writer import write_tree
 from tests.git_repositories import commit_files, git, stage_files
 
 _FILES = {"a/b/one": b"1", "a/b/two": b"2", "a/b.txt": b"3", "z": b"4"}

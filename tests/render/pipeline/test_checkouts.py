@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.sources.files.edits import FileEdit, write_edits
 from kagent_render.sources.files.readers import GitIndex, GitWorkTree
+from kagent_render.upgrade.edits import FileEdit, write_edits
 from tests.git_repositories import git, stage_files
 from tests.running import run
 from tests.support import REPOSITORY

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from kagent_render.common.errors import RenderError
-from kagent_render.sources.files.edits import FileEdit, write_edits
 from kagent_render.sources.files.rewrite import rewrite_documents
+from kagent_render.upgrade.edits import FileEdit, write_edits
 
 _COMMENTED = """\
 # first
