@@ -26,7 +26,7 @@ from kagent_local.backend.directories import Directories
 from kagent_local.backend.endpoint import Endpoint
 from kagent_local.backend.overrides import RunOverrides
 from kagent_local.backend.secrets import Secrets
-from kagent_local.preview.servers import McpOptions, list_tools, open_replacements
+from kagent_local.preview.servers import McpOptions, Replacement, list_tools, open_replacements
 from kagent_local.preview.stdio import serve_command
 from kagent_render import ToolServer
 from kagent_runtime.config import CONFIG_VARIABLE, ServerParams
@@ -73,7 +73,7 @@ def test_replacement_command_inherits_none_of_the_users_credentials(monkeypatch:
     serve = MagicMock()
     monkeypatch.setenv("OPENAI_API_KEY", SECRET)
     monkeypatch.setattr("kagent_local.preview.stdio.serve_command", serve)
-    with open_replacements(McpOptions({"tools": "server"})):
+    with open_replacements(McpOptions({"tools": Replacement.parse("server")})):
         _, _, environment = serve.call_args.args
     assert SECRET not in environment.values()
 
