@@ -147,7 +147,11 @@ func (t *turn) askForApproval() *a2a.Message {
 	var approvals []any
 	for _, tool := range request["tools"].([]any) {
 		call := tool.(map[string]any)
-		fmt.Printf("Approve %s %s? [y/n] ", call["name"], call["args_json"])
+		fmt.Printf("Approve %s %s", call["name"], call["args_json"])
+		if server, _ := call["server"].(string); server != "" {
+			fmt.Printf(" on %s", server)
+		}
+		fmt.Print("? [y/n] ")
 		var typed string
 		fmt.Scanln(&typed)
 		approvals = append(approvals, map[string]any{"id": call["id"], "approved": typed == "y"})

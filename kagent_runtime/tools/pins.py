@@ -14,6 +14,7 @@ See docs/guides/tools.md.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -26,6 +27,8 @@ from kagent_runtime.tools.schemas import resolve_reference
 Definition = dict[str, Any]
 """A tool's `name`, `description`, `annotations` and `inputSchema`, in MCP's JSON format."""
 
+_CREDENTIAL: Final = r'(?:[^\s"\\]+|-----BEGIN [^"]+)'
+"""Matches what pinning may have redacted within a JSON string: one word, or a private key."""
 _UNORDERED: Final = ("required", "enum", "type", "allOf", "anyOf", "oneOf")
 """The lists in a JSON Schema whose order has no meaning. Some servers shuffle them on each start."""
 _ENFORCED: Final = (
@@ -65,7 +68,7 @@ def describe_drift(
     for name, definition in pinned.items():
         if name not in offered:
             groups["removed"].append(name)
-        elif not is_equivalent(definition, offered[name]):
+        elif not _matches_pin(definition, offered[name]):
             groups["changed"].append(name)
     if report_new:
         groups["new"] = [name for name in offered if name not in pinned]
@@ -75,6 +78,14 @@ def describe_drift(
 def is_equivalent(first: Definition, second: Definition) -> bool:
     """Return whether two definitions differ at most in an order that has no meaning."""
     return _normalize(first) == _normalize(second)
+
+
+def _matches_pin(pinned: Definition, offered: Definition) -> bool:
+    """Return whether a definition is the pinned one, in which `[redacted]` replaces each credential."""
+    expected, actual = _normalize(pinned), _normalize(offered)
+    if "[redacted]" not in expected:
+        return expected == actual
+    return bool(re.fullmatch(_CREDENTIAL.join(map(re.escape, expected.split("[redacted]"))), actual))
 
 
 def _normalize(definition: Definition) -> str:

@@ -16,9 +16,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from kagent_runtime.config import AgentConfig
-from kagent_runtime.engine import TurnState
+from kagent_runtime.engine import Turn
 from kagent_runtime.tools.base import MAX_NAME_LENGTH, AgentTool, legal_name, skill_tool
 from kagent_runtime.tools.schemas import adapt_schema
+from kagent_runtime.tools.sessions import SessionRecords
 
 
 class Toolbox:
@@ -26,24 +27,26 @@ class Toolbox:
 
     def __init__(self, config: AgentConfig) -> None:
         self._engine = config.engine
+        self.sessions = SessionRecords(config)
         self._servers = None
         if any(member.http_tools or member.sse_tools for member in config.members()):
             from kagent_runtime.tools.mcp import Servers  # slow to import
 
-            self._servers = Servers()
+            self._servers = Servers(self.sessions)
 
     async def open(
-        self, config: AgentConfig, children: Sequence[AgentTool], progress: TurnState
+        self, config: AgentConfig, agent: str, children: Sequence[AgentTool], turn: Turn
     ) -> tuple[dict[str, AgentTool], str]:
         """Return an agent's tools, keyed by the names that the model sees, and a note for the system prompt.
 
         The note names the MCP servers that are unavailable or have lost their sessions. It is usually empty.
+        `agent` names a Shared sub-agent, or is empty for the main agent.
         """
         tools, problems = list(children), list[str]()
         if skills := config.agent_plugins.skills:
-            tools.append(skill_tool(skills, progress.turn.directory))
+            tools.append(skill_tool(skills, turn.directory))
         if self._servers is not None:
-            remote, problems = await self._servers.list_tools(config, progress)
+            remote, problems = await self._servers.list_tools(config, agent, turn)
             tools += remote
         # Count unavailable tools too, so that a server's outage does not rename another server's tool.
         counts = Counter(legal_name(tool.name) for tool in tools)
@@ -53,14 +56,12 @@ class Toolbox:
                 is_unique = counts[legal_name(tool.name)] == 1
                 name, adapted = _adapt(tool, self._engine, is_unique=is_unique)
             except (AttributeError, TypeError, RecursionError):
-                progress.turn.notify(
-                    f"the tool `{tool.name}` is left out, because its input schema is invalid"
-                )
+                turn.notify(f"the tool `{tool.name}` is left out, because its input schema is invalid")
                 continue
             # Even the suffixes can collide, because servers in two namespaces can have the same name.
             while name in named:
                 name = legal_name(f"{name}_")
-            named[name] = adapted
+            named[name] = adapted if name == tool.name else replace(adapted, alias=name)
         notes = "\n".join(f"Note: {problem}." for problem in problems)
         return {name: tool for name, tool in named.items() if tool.is_available}, notes
 

@@ -156,7 +156,7 @@ def _list_shared() -> Iterator[str]:
 
 
 def _list_payloads() -> Iterator[str]:
-    call = approvals.ToolCall("call", "pay", {"sum": 1}, "clerk", "1", "till", "session")
+    call = approvals.ToolCall("call", "pay", {"sum": 1}, "clerk", "1", "till", "loss", "pay_1")
     answer = approvals.answer_message([approvals.Decision(call, approved=True, reason="why")])
     for label, message in {"question": approvals.request_message([call]), "answer": answer}.items():
         yield from _flatten(label, json_format.MessageToDict(message.metadata))

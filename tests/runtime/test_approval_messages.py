@@ -25,7 +25,9 @@ from kagent_runtime.protocol.approvals import (
 EXTENSION = "https://kagent.dev/extensions/hitl/v1"
 REQUEST, RESPONSE = "tool_approval_request", "tool_approval_response"
 CALLS = [
-    ToolCall("model-1", "delete", {"pod": "web\u200b", "uid": 2**60 + 1}, "helper", "a", "k8s", "session"),
+    ToolCall(
+        "model-1", "delete", {"pod": "web\u200b", "uid": 2**60 + 1}, "helper", "a", "k8s", "loss", "delete_1"
+    ),
     ToolCall("model-1", "scale", {}, id="b"),
 ]
 
