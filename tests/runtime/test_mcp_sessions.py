@@ -95,6 +95,18 @@ def test_servers_with_one_name_have_separate_sessions(world: World, tmp_path: Pa
     assert not was_told(world, "next")
 
 
+def test_names_for_one_server_share_a_session_until_an_edit(world: World, tmp_path: Path) -> None:
+    reader = bind("reader", world.server.url) | {"tools": ["read"]}
+    for query, text in (("", "read:a delete:b"), ("?v=2", "delete:separated"), ("", "delete:joined")):
+        writer = bind("writer", world.server.url + query) | {"tools": ["delete"]}
+        with world.run(tmp_path, **with_servers(world, "chat", reader, writer)) as actor:
+            actor.reply(text)
+    first, second, _, _ = (session for session, _, _ in world.server.calls)
+    assert first == second
+    assert was_told(world, "delete:separated")
+    assert was_told(world, "delete:joined")
+
+
 def test_session_survives_an_outage_of_its_server(world: World, tmp_path: Path) -> None:
     with world.run(tmp_path) as actor:
         actor.reply("read:select")
