@@ -108,9 +108,8 @@ def test_annotation_is_at_the_edited_line(tmp_path: Path, old: str, new: str) ->
 @pytest.mark.parametrize("field", ["systemPrompt", "description"])
 @pytest.mark.parametrize("filler", ["Check the date of the order, and ", "\u8acb\u6aa2\u67e5\u8a02\u55ae"])
 def test_changed_word_of_a_paragraph_is_in_sight(field: str, filler: str) -> None:
-    result = review(
-        edited(*({field: f"{filler * 25}{word} refund. {filler}"} for word in ("never", "always")))
-    )
+    old, new = ({field: f"{filler * 25}{word} refund. {filler}"} for word in ("never", "always"))
+    result = review(edited(old, new))
     comment = format_markdown(result, 65_536)
     assert re.search(r"diff\n.*\n-.{1,80}never.*\n\+.{1,80}always", comment)
     assert re.findall("<mark>(.*?)</mark>", format_html(result)) == ["never", "always"]
