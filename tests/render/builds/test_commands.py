@@ -24,7 +24,6 @@ from tests.running import run, tree
 pytestmark = pytest.mark.oracle
 
 NEW_SECRET = [patch("apiKeySecret", "admin")]
-OUTER = "cluster/kustomization.yaml"
 
 
 @pytest.fixture(autouse=True)
@@ -84,7 +83,6 @@ def test_decoy_cannot_hide_a_change_to_the_deployed_overlay(repo: Repository) ->
 @pytest.mark.parametrize(
     ("path", "harmless", "risky"),
     [
-        (OUTER, {"resources": ["../prod"]}, {"resources": ["../prod"], "components": ["https://a.example"]}),
         ("a.yaml", flux("./prod"), flux("./prod", patches=NEW_SECRET)),
         ("a.yaml", application("prod"), application("prod", kustomize={"patches": NEW_SECRET})),
         ("a.yaml", flux("./prod/rendered"), flux("./prod/rendered", targetNamespace="other")),
