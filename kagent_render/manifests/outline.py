@@ -97,7 +97,7 @@ def _list_object_forms(model: type[StrictModel], shown: Collection[str]) -> list
         return [f"{key}: {form}" for form in _list_forms(shape.fields[key], key, shown)]
 
     # Each slot has the ways to write one entry of the object.
-    slots = []
+    slots, shorthands = [], []
     for key in shape.fields:
         if key not in alternatives and (key in shape.required or key in shown):
             slots.append(list_entries(key))
@@ -105,4 +105,6 @@ def _list_object_forms(model: type[StrictModel], shown: Collection[str]) -> list
         # If the author has already chosen, as by writing `git`, the other alternatives would only distract.
         chosen = [key for key in alternatives if key in shown and key not in _ALWAYS_SHOWN]
         slots.append([entry for key in chosen or alternatives for entry in list_entries(key)])
-    return [f"{{{', '.join(entries)}}}" for entries in product(*slots)]
+        if not chosen:
+            shorthands = [rule.shorthand for rule in model.rules if rule.shorthand]
+    return shorthands + [f"{{{', '.join(entries)}}}" for entries in product(*slots)]

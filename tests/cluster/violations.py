@@ -42,7 +42,10 @@ _TEMPLATE: Final[dict[str, Any]] = {
         {"name": "s3", "source": {"bucket": {"s3": _S3}}},
         {"name": "oci", "source": {"oci": IMAGE}},
     ],
-    "plugins": [{"source": {"git": {**_GIT}}, "skills": ["triage"]}],
+    "plugins": [
+        {"source": {"git": {**_GIT}}, "skills": ["triage"]},
+        {"source": {"path": "kit"}, "skills": ["notes"]},
+    ],
 }
 _OLDER: Final = {**_TEMPLATE, "harnesses": {"include": [{"name": "runtime"}]}}
 _PLUGIN: Final = {

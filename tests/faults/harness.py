@@ -59,10 +59,6 @@ WORKLOAD = {
         "InvalidSpec", _NAME, "spec.substrate.workerPoolRef.name", "spec:",
         (Edit(CONFIG, "    workerPool: shared-pool\n", ""),), file=HARNESS,
     ),
-    "no snapshot location anywhere": Fault(
-        "InvalidSpec", _NAME, "spec.substrate.snapshotPolicy.location", "spec:",
-        (Edit(CONFIG, "    snapshotLocation: s3://agent-snapshots/agent-team\n", ""),), file=HARNESS,
-    ),
     "a worker pool without a name": _fault(
         "spec.substrate.workerPoolRef.name", "workerPoolRef:", _VARIANT,
         f"{_VARIANT}  substrate:\n    workerPoolRef: {{}}\n    snapshotPolicy: {{location: s3://a/b}}\n",

@@ -183,7 +183,8 @@ def test_names_a_mistake_instead_of_excluding_the_agent(repo: Repository, mistak
     repo.write({"base/agents.yaml": OLD_AGENTS, "porter.yaml": agent.replace("clerk", "porter")})
     message = run("init", cwd=repo.path).err
     ((reason, path),) = repo.findings()
-    assert f"  {path}: {reason}\n" in message
+    assert f"error[{reason}]" in message
+    assert f"--> {path}:" in message
 
 
 def test_refuses_a_directory_that_has_only_templates(repo: Repository) -> None:

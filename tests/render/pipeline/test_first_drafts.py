@@ -45,7 +45,7 @@ def test_prompt_that_is_a_file_name_gets_a_warning(prompt: str) -> None:
 
 @pytest.mark.parametrize("prompt", ["Help.", "Follow README.md", "Node.js", """'{{ include "a/b.md" }}'"""])
 def test_short_prompt_gets_no_warning(prompt: str) -> None:
-    assert check_template(f"systemPrompt: {prompt}") == []
+    assert check_template(f"systemPrompt: {prompt}, promptTemplate: {{}}") == []
 
 
 @pytest.mark.parametrize(
@@ -85,8 +85,7 @@ def test_recipe_works_as_it_is_printed(tmp_path: Path, target: str) -> None:
     reference, generator = map(yaml.safe_load, re.findall(r"`(\w+: [\[{][^`]*)`", error["hint"]))
     del shop.inline["systemPrompt"]
     shop.inline.update(reference)
-    kustomization = {"resources": [f"{name}.yaml" for name in shop.objects], **generator}
-    (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(kustomization))
+    (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(generator))
     assert "Be kind." in yaml.safe_dump(shop.lock())
 
     edit(tmp_path / "kustomization.yaml", "Hash: true", "Hash: false")
@@ -106,6 +105,9 @@ def test_hints_show_outlines(snapshot: SnapshotAssertion) -> None:
         "skills: [{name: notes, image: 'ghcr.io/acme/notes:v1'}]",
         "skills: [{name: notes, git: 'https://example.com/a', path: notes}]",
         *("systemPromptRef: {name: a, key: a.md}", "systemPromt: Help.", "temperature: 1", "role: A poet."),
+        *("systemPrompt: {configMapRef: {name: a, key: b}}", "systemPrompt: Help., promptFragments: [rules]"),
+        "systemPrompt: Help., systemPromptFrom: {name: a, key: b}",
+        """systemPrompt: '{{ include "a/b" }}', skills: [{name: a, source: {local: skills/a}}]""",
     ):
         drafts[fields] = check_template(fields)
     for fields in (
@@ -116,6 +118,9 @@ def test_hints_show_outlines(snapshot: SnapshotAssertion) -> None:
     ):
         drafts[fields] = check("Harness", f"python: {{}}, {fields}")
     drafts["engine: python"] = check("Harness", "engine: python")
+    drafts["two mistakes in a Harness"] = check("Harness", "runtime: claude, image: 'ghcr.io/a/b:1'")
+    for fields in ("provider: anthropic, apiKeySecret: a", "secretRef: {name: a, key: b}, temperature: 0.2"):
+        drafts[fields] = check("ModelConfig", f"model: gpt, {fields}")
     drafts["model: gpt"] = check("AgentTemplate", "model: gpt")
     drafts["tls: true"] = check("ModelConfig", "model: gpt, tls: true")
     drafts["a flat Agent"] = check("Agent", "harness: a, systemPrompt: Help.", "api.kagent.dev/v1alpha3")

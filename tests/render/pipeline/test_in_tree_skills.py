@@ -16,6 +16,7 @@ from tests.git_repositories import ENVIRONMENT, git
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
 from tests.render.team import edit
 from tests.running import run
+from tests.support import REPOSITORY, find_program
 
 
 @pytest.fixture
@@ -103,6 +104,26 @@ def test_runtime_that_clones_needs_a_real_commit(root: Path) -> None:
     edit(root / "team/kagent-render.yaml", "ateapi/v1", "kagent/v1")
     edit(root / "team/agents/python-runtime.yaml", "location: default", "location: s3://snapshots/team")
     assert _errors(root, "render") == ["SourceNotImmutable"]
+    # kagent's CRD also rejects a template that no Agent uses.
+    edit(
+        root / "team/agents/assistant.yaml",
+        "ref:\n      name: assistant",
+        "inline: {modelConfig: {name: default-model}}",
+    )
+    assert _errors(root, "render") == ["SourceNotImmutable"]
+
+
+@pytest.mark.server
+def test_skill_is_added_to_the_base_that_overlays_share(root: Path) -> None:
+    find_program("kustomize")
+    shop = shutil.copytree(REPOSITORY / "examples/environments", root / "shop")
+    edit(
+        shop / "base/agents.yaml",
+        "AgentTemplate\nmetadata:",
+        "AgentTemplate\nmetadata:\n  namespace: replaced",
+    )
+    assert run("add-skill", "../skills/triage", cwd=shop).status == 0
+    assert len(list(shop.glob("*/rendered/**/skills/triage.yaml"))) == 2
 
 
 @pytest.mark.parametrize("branch", ["main", "output"])

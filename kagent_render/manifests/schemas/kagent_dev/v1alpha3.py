@@ -20,10 +20,10 @@ from kagent_render.manifests.schemas.base import (
     LocalReference,
     Name,
     StrictModel,
-    at_most_one,
     exactly_one,
 )
 from kagent_render.manifests.schemas.kagent_dev.agenttemplate import (
+    ONE_PROMPT,
     AgentTool,
     ArtifactSourceWithEndpoint,
     PromptTemplate,
@@ -135,7 +135,7 @@ class TemplateContent(StrictModel):
     plugins: Annotated[list[PluginBundle], Field(max_length=20)] | None = None
     """Skills from Agent Plugins packages."""
 
-    rules: ClassVar[tuple[CrossFieldRule, ...]] = (at_most_one("systemPrompt", "systemPromptFrom"),)
+    rules: ClassVar[tuple[CrossFieldRule, ...]] = (ONE_PROMPT,)
 
 
 class AgentTemplateSpec(TemplateContent):
