@@ -233,7 +233,7 @@ def test_configuration_may_be_256_kib(project: Project) -> None:
 
 def test_hint_says_that_a_long_prompt_takes_variables(project: Project) -> None:
     project.edit("assistant", "spec.systemPrompt", "x" * 250_000)
-    project.edit(HARNESS, "spec.env", [{"name": f"A{number}", "value": "a"} for number in range(12)])
+    project.edit(HARNESS, "spec.env", [{"name": f"A{number}", "value": "a"} for number in range(15)])
     assert "takes 7 of the variables" in project.refuse()["hint"]
 
 

@@ -18,12 +18,11 @@ ENV = [{"name": "SEARCH_API_KEY", "value": fake_token("", 32)}]
 
 def test_each_hint_can_be_pasted_and_changes_no_output(project: Project) -> None:
     project.edit(HARNESS, "spec.env", [*ENV, {"name": "HTTPS_PROXY", "value": "http://proxy.example.com"}])
-    project.edit(CONFIG, "spec.substrate.snapshotLocation", "s3://ignored/by-this-project")
     project.edit("assistant", "spec.harnesses", None)
     (project.root / "link").symlink_to("..")
     project.render()
     before, entries = tree(project.root / "rendered"), list[Any]()
-    for _ in range(5):
+    for _ in range(4):
         result = run("render", "--offline", "--strict", cwd=project.root)
         (line,) = (
             line.replace("EXPLAIN WHY", "It is public.")

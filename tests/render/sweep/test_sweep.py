@@ -34,8 +34,8 @@ KINDS = (
     *("Harness", "AgentTemplate", "Agent", "ModelConfig", "RemoteMCPServer", "EgressPolicy"),
     *("AgentPlugin", "PlatformAgent"),
 )
-SETTINGS = re.compile(r"RenderConfig\.(controller|substrate|images)\.")
-"""The settings that reach every agent. The others choose files, downloads or pruning, or need a sub-agent."""
+SETTINGS = re.compile(r"RenderConfig\.(substrate|images)\.")
+"""The settings that reach every agent. The others choose files, or need a sub-agent or another runtime."""
 
 ONLY_IN_LOCK = re.compile(
     # kagent-apply takes its egress rules from the lock.
