@@ -228,6 +228,8 @@ class Builder:
                 deployer.report(("path",), "`spec.path` uses a variable whose value is unknown", hint)
             )
         variables = sources.load()
+        if self._output.may_have_variables(plan):
+            self.warnings += sources.warnings
         if variables and (invalid := variables.invalid_names):
             raise BuildError.at(
                 self._finder.position(candidate),

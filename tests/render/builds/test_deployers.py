@@ -136,6 +136,8 @@ def test_variables_are_read_as_flux_deploys_them(repo: Repository, case: str) ->
         }
     )
     assert "gpt-large" in repo.render("--strict")
+    repo.write({"settings/kustomization.yaml": {"resources": ["settings.yaml", "https://example.com/a"]}})
+    assert ("VariableUnresolved", "settings/settings.yaml") in repo.findings("warning")
 
 
 def test_parent_passes_patches_and_variables_to_its_children(repo: Repository) -> None:
