@@ -60,11 +60,41 @@ def test_hint_approves_the_calls_once(instance: str) -> None:
     approve = shlex.split(re.findall("run `kagent-apply (.*?)`", waiting.err)[0])
     assert "INPUT_REQUIRED" in call("send", instance, "yes but not now").err
     assert call(*approve, "--message-id", "1").out == "drop=True\n"
-    assert call(*approve, "--message-id", "1").out == "This needs approval.\n\ndrop=True\n"
+    assert call(*approve, "--message-id", "1").out == "drop=True\n"
     assert call(*approve).status == 1
     call("send", instance, "another")
     assert call(*approve).status == 1
     assert "CANCELED" in call("tasks", instance, "--cancel").out
+
+
+@pytest.mark.parametrize("in_fork", [False, True])
+def test_repeated_answer_returns_its_task_and_approves_no_later_call(
+    client: Client, instance: str, in_fork: bool
+) -> None:
+    call("send", instance, "first")
+    answer = ("approve", "--message-id", "answer")
+    assert call("send", instance, *answer).out == "first=True\n"
+    if in_fork:
+        instance = client.fork(NAMESPACE, client.create_checkpoint(NAMESPACE, instance).id).id
+    assert call("send", instance, *answer).out == "first=True\n"
+
+    waiting = client.send(NAMESPACE, instance, "second")
+    assert call("send", instance, *answer).out == "first=True\n"
+    assert (
+        client.send(NAMESPACE, instance, "approve", message_id="answer", task_id=waiting.id).id != waiting.id
+    )
+    assert "already used" in call("send", instance, "deny", "--message-id", "answer").err
+    assert call("send", instance, "deny").out == "second=False\n"
+    assert len(client.list_tasks(NAMESPACE, instance).tasks) == 2
+
+
+def test_approval_never_starts_a_task(client: Client, instance: str) -> None:
+    for tasks in range(2):
+        with pytest.raises(RequestError) as late:
+            client.send(NAMESPACE, instance, [Decision(ToolCall("1", "drop", {}), True)])
+        assert late.value.reason == "TASK_FINISHED"
+        assert len(client.list_tasks(NAMESPACE, instance).tasks) == tasks
+        client.cancel_task(NAMESPACE, instance, client.send(NAMESPACE, instance, "drop").id)
 
 
 def test_unlisted_calls_are_denied(instance: str) -> None:

@@ -160,7 +160,7 @@ def test_postgresql_scans_few_rows(pool: Pool, postgresql_server: PostgreSQL, ha
     with psycopg.connect(url, autocommit=True) as connection:
         if has_statistics:
             # The order of random IDs decides which index looks cheap. This order favors that of the tokens.
-            connection.execute("CLUSTER task USING uq_task_message_key")
+            connection.execute("CLUSTER task USING uq_task_id")
             connection.execute("ANALYZE")
         for name, value in settings.items():
             connection.execute(f"ALTER DATABASE {connection.info.dbname} SET {name} = '{value}'".encode())

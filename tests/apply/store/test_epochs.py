@@ -7,7 +7,17 @@ from dataclasses import replace
 from kagent_apply.model.instance import Instance
 from kagent_apply.store.epochs import EpochStore
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.store.tasks import Conflict, Event, NewTask, Status, Stop, StoredTask, TaskStore
+from kagent_apply.store.tasks import (
+    Conflict,
+    Event,
+    MessageName,
+    NewTask,
+    Status,
+    Stop,
+    StoredMessage,
+    StoredTask,
+    TaskStore,
+)
 from tests.apply.store.builders import AGENT, LEASE, SECOND, insert_ready, name, new_id, revision
 
 WORKING, INPUT_REQUIRED = Status(2, 1), Status(6, 1)
@@ -35,10 +45,16 @@ def test_epoch_alone_refuses_every_step_of_a_task(store: SqlStore) -> None:
     delegated = replace(new_task(busy), path="find/logs", parent=queued.id)
     assert tasks.admit(delegated, LEASE) is Conflict.WITHDRAWN
     assert not tasks.dispatch(queued.key, LEASE, b"token")
-    assert tasks.answer(asking.id, Event(waiting.key, 3, b"approve"), WORKING, LEASE) is Conflict.WITHDRAWN
+    assert (
+        tasks.answer(
+            asking.id, Event(waiting.key, 3, b"approve"), WORKING, LEASE, MessageName("", "", "answer"), b""
+        )
+        is Conflict.WITHDRAWN
+    )
     assert tasks.stopping(LEASE.holder) == {queued.key: Stop.WITHDRAWN}
     assert {instance.id for instance in tasks.list_idle_withdrawn()} == {idle.id, asking.id}
-    assert admit(tasks, replace(message, id=new_id())).id == queued.id  # A retry still finds its task.
+    # A retry still finds its task.
+    assert tasks.admit(replace(message, id=new_id()), LEASE) == StoredMessage(queued.id, 1, b"")
 
 
 def test_only_earlier_revisions_of_that_very_agent_are_withdrawn(store: SqlStore) -> None:

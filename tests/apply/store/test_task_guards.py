@@ -10,10 +10,21 @@ import pytest
 from kagent_apply.model.instance import Instance, Operation, State
 from kagent_apply.store.interface import LeaseRequest, TaskOpenError
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.store.tasks import Conflict, Event, NewTask, Status, Stop, StoredTask, TaskStore
+from kagent_apply.store.tasks import (
+    Conflict,
+    Event,
+    MessageName,
+    NewTask,
+    Status,
+    Stop,
+    StoredMessage,
+    StoredTask,
+    TaskStore,
+)
 from tests.apply.store.builders import LEASE, insert_ready, with_state
 
 WORKING, COMPLETED, INPUT_REQUIRED = Status(2, 1), Status(3, 1), Status(6, 1)
+ANSWER = MessageName("", "", "answer")
 
 
 @pytest.fixture
@@ -44,7 +55,7 @@ def test_token_works_only_while_its_task_runs(tasks: TaskStore, key: int) -> Non
     assert running is not None
     tasks.pause(LEASE.holder, Event(key, 2, b"question"), INPUT_REQUIRED)
     assert tasks.find_by_token(b"first") is None
-    tasks.answer(running.instance.id, Event(key, 3, b"answer"), WORKING, LEASE)
+    tasks.answer(running.instance.id, Event(key, 3, b"answer"), WORKING, LEASE, ANSWER, b"")
     assert tasks.find_by_token(b"first") is None
     tasks.dispatch(key, LEASE, b"second")
     assert tasks.find_by_token(b"second") is not None
@@ -81,16 +92,22 @@ def test_ended_task_accepts_nothing_more(tasks: TaskStore, instance: Instance, k
     tasks.finish(LEASE.holder, Event(key, 2, b"end"), COMPLETED, b"result")
     assert (tasks.was_finished_by(key, LEASE.holder), tasks.was_finished_by(key, "other")) == (True, False)
     assert not tasks.append(LEASE.holder, [Event(key, 3, b"late")], {})
-    assert not tasks.answer(instance.id, Event(key, 3, b"late"), WORKING, LEASE)
+    assert not tasks.answer(instance.id, Event(key, 3, b"late"), WORKING, LEASE, ANSWER, b"")
     assert tasks.admit(new_task("child", instance, "task"), LEASE) is Conflict.PARENT_ENDED
 
 
-def test_search_finds_no_task_of_another_instance(
+def test_first_messages_and_answers_share_their_ids(
     store: SqlStore, tasks: TaskStore, instance: Instance, key: int
 ) -> None:
-    tasks.finish(LEASE.holder, Event(key, 2, b"end"), COMPLETED, b"result")
-    assert tasks.search_results(instance.id, "result")
-    assert not tasks.search_results(insert_ready(store).id, "result")
+    tasks.pause(LEASE.holder, Event(key, 2, b"question"), INPUT_REQUIRED)
+    event = Event(key, 3, b"answer")
+    assert not tasks.answer(instance.id, event, WORKING, LEASE, MessageName("", "", "task"), b"")
+    assert tasks.answer(instance.id, event, WORKING, LEASE, ANSWER, b"yes")
+    tasks.finish(LEASE.holder, Event(key, 4, b"end"), COMPLETED, b"result")
+
+    assert tasks.admit(new_task(ANSWER.id, instance), LEASE) == StoredMessage("task", 3, b"yes")
+    assert tasks.page(instance.id, 10)[1] == 1
+    assert isinstance(tasks.admit(new_task(ANSWER.id, insert_ready(store)), LEASE), StoredTask)
 
 
 def test_sub_agent_needs_a_running_parent_in_its_own_instance(
@@ -111,16 +128,18 @@ def test_answer_needs_the_latest_question_of_a_task_that_is_not_canceled(
     tasks: TaskStore, instance: Instance, key: int
 ) -> None:
     tasks.pause(LEASE.holder, Event(key, 2, b"question"), INPUT_REQUIRED)
-    assert not tasks.answer(instance.id, Event(key, 2, b"earlier answer"), WORKING, LEASE)
+    assert not tasks.answer(instance.id, Event(key, 2, b"earlier answer"), WORKING, LEASE, ANSWER, b"")
     tasks.cancel(key)
-    assert not tasks.answer(instance.id, Event(key, 3, b"answer"), WORKING, LEASE)
+    assert not tasks.answer(instance.id, Event(key, 3, b"answer"), WORKING, LEASE, ANSWER, b"")
 
 
 def test_operation_keeps_out_answers(store: SqlStore, tasks: TaskStore, instance: Instance, key: int) -> None:
     tasks.pause(LEASE.holder, Event(key, 2, b"question"), INPUT_REQUIRED)
     suspending = with_state(instance, State.READY, Operation.SUSPEND)
     store.replace(instance, suspending, LEASE)
-    assert tasks.answer(instance.id, Event(key, 3, b"answer"), WORKING, LEASE) == suspending.status
+    assert (
+        tasks.answer(instance.id, Event(key, 3, b"answer"), WORKING, LEASE, ANSWER, b"") == suspending.status
+    )
 
 
 def test_first_reason_to_stop_is_kept(tasks: TaskStore, key: int) -> None:
