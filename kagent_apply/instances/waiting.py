@@ -17,7 +17,6 @@ from kagent_apply.instances.errors import (
     abandoned_error,
     deadline_exceeded_error,
     from_failure,
-    from_rejection,
     server_stopping_error,
 )
 from kagent_apply.instances.executor import Attempt, OperationExecutor, Trigger
@@ -123,10 +122,10 @@ def _await_result(attempt: Attempt, awaited: OperationId, waiter: Waiter) -> Ins
 
 
 def _result_or_raise(current: Instance, awaited: OperationId) -> Instance:
-    """Return the instance if the awaited operation succeeded. Otherwise raise OperationError."""
+    """Return the instance if the awaited operation succeeded. Otherwise raise RefusedError."""
     ended = finish(current.status, awaited)
     if isinstance(ended, LifecycleStatus):
         return current
     if current.status.operation_number != awaited.number:
-        raise from_rejection(ended)
+        raise ended
     raise from_failure(current.status.failure, current.id) if current.status.failure else abandoned_error()

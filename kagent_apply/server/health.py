@@ -12,8 +12,7 @@ from typing import Any
 
 from grpc_health.v1.health_pb2 import HealthCheckResponse
 
-from kagent_apply.model.errors import RpcReason
-from kagent_apply.server.errors import RpcError, RpcFailure
+from kagent_apply.model.errors import RefusedError, RpcReason, StatusCode
 
 HEALTH_SERVICE = "grpc.health.v1.Health"
 
@@ -46,10 +45,12 @@ class HealthService:
         self._set("NOT_SERVING")
 
     def check(self, service: str) -> Any:
-        """Return a service's status, or raise `RpcError` if the service is unknown."""
+        """Return a service's status, or raise `RefusedError` if the service is unknown."""
         if service not in self._services:
             hint = "leave `service` empty to check the health of the whole server"
-            raise RpcError(RpcFailure("NOT_FOUND", RpcReason.CALL_NOT_SERVED, "unknown service", hint))
+            raise RefusedError(
+                RpcReason.CALL_NOT_SERVED, "unknown service", hint, status=StatusCode.NOT_FOUND
+            )
         return HealthCheckResponse(status=self._status)
 
     async def watch(self, service: str, write: Callable[[Any], Awaitable[None]]) -> None:

@@ -5,35 +5,25 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from kagent_apply.errors import ApplyError
-from kagent_apply.model.errors import RpcReason, StatusCode
+from kagent_apply.model.errors import RpcReason
 
 
 class StoreError(ApplyError):
-    """A store call failed or its outcome is unknown. API clients get the message, status and reason."""
+    """A store call failed or its outcome is unknown. API clients get the message and reason."""
 
-    status = StatusCode.INTERNAL
     reason = RpcReason.DATABASE_FAILED
 
 
 class StoreUnavailableError(StoreError):
     """The database did not respond, or does not accept the call at present."""
 
-    status = StatusCode.UNAVAILABLE
     reason = RpcReason.DATABASE_UNAVAILABLE
 
 
 class StoreFullError(StoreError):
     """The database cannot write to its disk."""
 
-    status = StatusCode.RESOURCE_EXHAUSTED
     reason = RpcReason.DATABASE_FULL
-
-
-class UnknownStateError(StoreError):
-    """An instance was not changed, because only a later release understands its state."""
-
-    status = StatusCode.FAILED_PRECONDITION
-    reason = RpcReason.WRONG_STATE
 
 
 class StoreOpenError(StoreError):
@@ -43,10 +33,6 @@ class StoreOpenError(StoreError):
 
     def __init__(self, message: str, hint: str) -> None:
         super().__init__(message, hint)
-
-
-class CheckpointGoneError(ApplyError):
-    """A fork cannot be created, because its checkpoint has been deleted."""
 
 
 class TaskOpenError(ApplyError):

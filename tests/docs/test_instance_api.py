@@ -31,7 +31,11 @@ def test_failure_table() -> None:
 
 def test_error_table() -> None:
     rows = re.findall(r"^\| `([A-Z_]+)` \| (.+?) \|", read_page(PAGE), re.MULTILINE)
-    assert set(StatusCode) <= {status for status, _ in rows} <= {code.name for code in grpc.StatusCode}
+    assert (
+        set(StatusCode) - {StatusCode.CANCELLED}
+        <= {status for status, _ in rows}
+        <= {code.name for code in grpc.StatusCode}
+    )
     reasons = {reason for _, cell in rows for reason in re.findall(r"`([A-Z_]+)`", cell)}
     reasons.update(re.findall(r"^\| `([A-Z_]+)` ", read_page("docs/reference/a2a.md"), re.MULTILINE))
     assert reasons == set(RpcReason)

@@ -14,8 +14,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_apply.instances.errors import OperationError
-from kagent_apply.model.errors import RpcReason, StatusCode
+from kagent_apply.model.errors import RefusedError, RpcReason, StatusCode
 from kagent_apply.model.instance import AgentName, State
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import PairStatus
@@ -126,9 +125,7 @@ def test_create_retries_with_same_request_id(fakes: Fakes, monkeypatch: pytest.M
 
     def act(*args: Any) -> Any:
         if len(fakes.operations.calls) < 4:
-            raise OperationError(
-                StatusCode.UNAVAILABLE, RpcReason.SUBSTRATE_UNAVAILABLE, "Substrate is down", "retry"
-            )
+            raise RefusedError(RpcReason.SUBSTRATE_UNAVAILABLE, "Substrate is down", "retry")
         return succeed(*args)
 
     fakes.operations.act = act
@@ -141,12 +138,7 @@ def test_create_retries_with_same_request_id(fakes: Fakes, monkeypatch: pytest.M
 
 def test_create_does_not_retry_permanent_error(fakes: Fakes) -> None:
     def act(*_: Any) -> Any:
-        raise OperationError(
-            StatusCode.FAILED_PRECONDITION,
-            RpcReason.NO_REVISION_SERVES,
-            "the agent is not committed",
-            "commit it",
-        )
+        raise RefusedError(RpcReason.NO_REVISION_SERVES, "the agent is not committed", "commit it")
 
     fakes.operations.act = act
     result = call(*CREATE, "--request-id", "once")
@@ -263,8 +255,11 @@ def test_loopback_bypasses_proxy(fakes: Fakes) -> None:
 
 def test_control_characters_from_server_are_replaced(fakes: Fakes) -> None:
     def act(*_: Any) -> Any:
-        raise OperationError(
-            StatusCode.ABORTED, RpcReason.WRONG_STATE, "\x1b[2J\N{RIGHT-TO-LEFT OVERRIDE}busy", "wait\x07"
+        raise RefusedError(
+            RpcReason.WRONG_STATE,
+            "\x1b[2J\N{RIGHT-TO-LEFT OVERRIDE}busy",
+            "wait\x07",
+            status=StatusCode.ABORTED,
         )
 
     store_instances(fakes, instance(1, creator="\x1b]0;x\x07"))

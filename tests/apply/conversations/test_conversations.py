@@ -17,9 +17,8 @@ from grpc.aio import AioRpcError
 from sqlalchemy import select
 
 from kagent_apply.conversations.conversations import LOST_KEY
-from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.instances.lease import lease_time
-from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError, RefusedError
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.schema import TASK
@@ -66,7 +65,7 @@ async def test_concurrent_messages_open_one_task(h: Harness) -> None:
     replicas = [h.gateway, await h.replica()] * 4
     sends = [replica.send(h.instance, message("wait")) for replica in replicas]
     results = await asyncio.gather(*sends, return_exceptions=True)
-    assert [result.reason for result in results if isinstance(result, ConversationError)] == [
+    assert [result.reason for result in results if isinstance(result, RefusedError)] == [
         "TASK_IN_PROGRESS"
     ] * 7
 

@@ -8,8 +8,8 @@ import pytest
 from a2a.types.a2a_pb2 import Message, Part
 from google.protobuf.struct_pb2 import Value
 
-from kagent_apply.conversations.errors import ConversationError
 from kagent_apply.conversations.parts import check_size, convert_parts
+from kagent_apply.model.errors import RefusedError
 from kagent_runtime.protocol.approvals import InvalidAnswerError, ToolCall, read_decisions
 from kagent_runtime.protocol.attachments import list_omissions
 from tests.images import PDF, ZIP, png
@@ -51,7 +51,7 @@ def test_unusable_part_becomes_a_note_unless_it_is_alone(kind: str) -> None:
     [notice] = list_omissions(message)
     assert notice in message.parts[1].text
     assert "secret" not in str(message)
-    with pytest.raises(ConversationError) as refusal:
+    with pytest.raises(RefusedError) as refusal:
         convert(Part(text=" "), UNUSABLE[kind])
     assert refusal.value.reason == "UNSUPPORTED_CONTENT"
 

@@ -9,10 +9,9 @@ from dataclasses import replace
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.instances.waiting import _result_or_raise
-from kagent_apply.model.errors import RpcReason, StatusCode
+from kagent_apply.model.errors import RefusedError, RpcReason, StatusCode
 from kagent_apply.model.instance import (
     AgentName,
     FailureReason,
@@ -29,7 +28,7 @@ from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.scenario import CREATION, CREATOR, OPERATIONS, TIMEOUT, Scenario
 
 Arrange = Callable[[], object]
-"""Runs a scenario that raises OperationError."""
+"""Runs a scenario that raises RefusedError."""
 
 
 def after_operations(operation: Operation, *before: Operation) -> Arrange:
@@ -57,7 +56,7 @@ def with_fault(operation: Operation, fault: Fault, index: int = 0) -> Arrange:
 def crashed_before_the_creation_is_retried() -> object:
     scenario = Scenario()
     scenario.driver.faults = {2: Fault.REQUEST_LOST, 4: Fault.CRASHED}
-    with pytest.raises(OperationError):
+    with pytest.raises(RefusedError):
         scenario.request(scenario.process(), Operation.CREATE)
     return scenario.request(scenario.process(), Operation.CREATE)
 
@@ -94,7 +93,7 @@ def other_creator() -> object:
 def operation_in_progress() -> object:
     scenario = Scenario()
     scenario.driver.faults[0] = Fault.REQUEST_LOST
-    with pytest.raises(OperationError):
+    with pytest.raises(RefusedError):
         scenario.request(scenario.process(), Operation.CREATE)
     return scenario.request(scenario.process(), Operation.DELETE)
 
@@ -112,7 +111,7 @@ def after_waiting(claimed: LifecycleStatus, now: LifecycleStatus) -> Arrange:
 
 def too_many_operations() -> object:
     process = Scenario(limits=OperationLimits(max_operations=1)).process(submit=lambda *_: None)
-    with pytest.raises(OperationError):
+    with pytest.raises(RefusedError):
         process.create("first", CREATION, 10)
     return process.create("second", CREATION, 10)
 
@@ -224,7 +223,7 @@ RPC_REASONS = {
 def test_error_status_reason_and_message(
     arrange: Arrange, status: StatusCode, reason: RpcReason | FailureReason, snapshot: SnapshotAssertion
 ) -> None:
-    with pytest.raises(OperationError) as caught:
+    with pytest.raises(RefusedError) as caught:
         arrange()
     error = caught.value
     assert (error.status, error.reason) == (status, reason)

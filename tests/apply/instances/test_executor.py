@@ -9,9 +9,8 @@ from threading import Event, current_thread
 
 import pytest
 
-from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.lease import OperationLimits
-from kagent_apply.model.errors import StatusCode
+from kagent_apply.model.errors import RefusedError, StatusCode
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.model.requests import CreateRequest
 from tests.apply.instances.clocks import ManualClock
@@ -95,7 +94,7 @@ def test_operation_continues_after_request_times_out() -> None:
     scenario = _scenario()
     process = scenario.process(submit=None)
     gate = Gate(scenario, "create")
-    with pytest.raises(OperationError) as caught:
+    with pytest.raises(RefusedError) as caught:
         process.create(CREATOR, CREATION, 0.05)
     assert caught.value.status is StatusCode.DEADLINE_EXCEEDED
     gate.open.set()
@@ -106,7 +105,7 @@ def test_operation_continues_after_request_times_out() -> None:
 def test_startup_recovers_and_retries_orphaned_operation() -> None:
     scenario = _scenario()
     scenario.driver.faults = dict.fromkeys(range(2), Fault.REQUEST_LOST)
-    with pytest.raises(OperationError):
+    with pytest.raises(RefusedError):
         scenario.request(scenario.process(), Operation.CREATE)
     process = scenario.process(submit=None)
     process.start()
@@ -131,7 +130,7 @@ def test_drain_rejects_new_operations_and_finishes_running_ones() -> None:
         assert gate.reached.wait(WAIT_SECONDS)
         drained = callers.submit(process.drain, WAIT_SECONDS)
         _until(lambda: process.draining)
-        with pytest.raises(OperationError) as caught:
+        with pytest.raises(RefusedError) as caught:
             process.create("bob", CREATION, WAIT_SECONDS)
         assert (caught.value.status, caught.value.message) == (
             StatusCode.UNAVAILABLE,
@@ -154,7 +153,7 @@ def test_drain_stops_slow_operation_between_calls() -> None:
         _until(process.executor.stop.is_set)
         gate.open.set()
         error = result.exception()
-        assert isinstance(error, OperationError)
+        assert isinstance(error, RefusedError)
         assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is stopping")
         drained.result()
     assert scenario.instance().status.operation is Operation.CREATE
@@ -180,7 +179,7 @@ def test_drain_ends_wait_for_other_replica() -> None:
         second = callers.submit(ours.create, CREATOR, CREATION, WAIT_SECONDS)
         assert ours.drain(WAIT_SECONDS)
         error = second.exception()
-        assert isinstance(error, OperationError)
+        assert isinstance(error, RefusedError)
         assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is stopping")
         gate.open.set()
         assert first.result().status.state is State.READY
@@ -197,4 +196,4 @@ def test_drain_keeps_lease_while_call_is_in_flight() -> None:
         assert not process.drain(0.05)
         assert scenario.process().recover() == 0
         gate.open.set()
-        assert isinstance(result.exception(), OperationError)
+        assert isinstance(result.exception(), RefusedError)

@@ -6,7 +6,7 @@ from functools import cache
 
 import pytest
 
-from kagent_apply.instances.errors import OperationError
+from kagent_apply.model.errors import RefusedError
 from kagent_apply.model.instance import Operation, State
 from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.scenario import ENDS, OPERATIONS, Kill, Killed, Scenario, arm, disarm
@@ -66,7 +66,7 @@ def test_retry_completes_killed_operation(operation: Operation, members: int) ->
         assert not _attempt(scenario, operation, at)
         ended = bool(scenario.store.all()) and scenario.instance().status.state is ENDS[operation]
         if ended and operation is not Operation.CREATE:  # The operation had already finished.
-            with pytest.raises(OperationError, match=r"requires state|not found"):
+            with pytest.raises(RefusedError, match=r"requires state|not found"):
                 scenario.request(scenario.process(), operation)
         else:
             result = scenario.request(scenario.process(), operation)

@@ -9,13 +9,12 @@ from unittest.mock import Mock, patch
 
 import pytest
 
-from kagent_apply.instances.errors import OperationError
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.instances.executor import Trigger
 from kagent_apply.instances.lease import LeaseLostError, OperationLimits
 from kagent_apply.instances.service import Operations
 from kagent_apply.instances.workers import WorkerPool
-from kagent_apply.model.errors import StatusCode, SubstrateUnreachableError
+from kagent_apply.model.errors import RefusedError, StatusCode, SubstrateUnreachableError
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.store.interface import StoreError
 from tests.apply.instances.memory_driver import Fault
@@ -149,7 +148,7 @@ def _orphan_operation(operation: Operation) -> Scenario:
     scenario = Scenario(2)
     scenario.advance_to(operation)
     scenario.driver.faults[len(_expected_calls(operation)) - 1] = Fault.REQUEST_LOST
-    with pytest.raises(OperationError):
+    with pytest.raises(RefusedError):
         scenario.request(scenario.process(), operation)
     return scenario
 
@@ -158,7 +157,7 @@ def _orphan_operation(operation: Operation) -> Scenario:
 def test_request_timeout_keeps_operation(operation: Operation) -> None:
     scenario = _orphan_operation(operation)
     process = scenario.process()
-    with pytest.raises(OperationError) as caught:
+    with pytest.raises(RefusedError) as caught:
         scenario.request(process, operation, timeout=5)
     assert caught.value.status is StatusCode.DEADLINE_EXCEEDED
     assert scenario.instance().status.operation is operation
@@ -190,7 +189,7 @@ def test_retry_on_same_replica_is_not_takeover() -> None:
     scenario, reported = Scenario(2), list[OperationEvent]()
     process = scenario.process(on_event=reported.append)
     scenario.driver.faults[0] = Fault.REQUEST_LOST
-    with pytest.raises(OperationError):
+    with pytest.raises(RefusedError):
         scenario.request(process, Operation.CREATE)
     assert _taken_over(scenario, lambda events: process) == 0
     assert Phase.TAKE_OVER not in {event.phase for event in reported}
@@ -217,7 +216,7 @@ def test_backoff_resets_after_other_replica_finishes() -> None:
     scenario.seconds.now += 2 * scenario.limits.max_backoff
     assert process.recover() == 0
     scenario.driver.faults[len(scenario.driver.calls) + 2] = Fault.REQUEST_LOST
-    with pytest.raises(OperationError):
+    with pytest.raises(RefusedError):
         scenario.request(scenario.process(), Operation.SUSPEND)
     assert [_time_until_retry(scenario, process) for _ in range(3)] == [scenario.limits.lease_seconds] * 3
 
@@ -235,7 +234,7 @@ def test_concurrent_recoveries_are_limited() -> None:
     scenario = Scenario(limits=OperationLimits(max_recovering=2))
     for number in range(5):
         scenario.driver.faults[len(scenario.driver.calls)] = Fault.REQUEST_LOST
-        with pytest.raises(OperationError):
+        with pytest.raises(RefusedError):
             scenario.process().create(f"creator-{number}", CREATION, 10)
     scenario.seconds.now += 100
     waiting: list[Callable[[], None]] = []
@@ -253,7 +252,7 @@ def test_operation_over_limit_stores_nothing() -> None:
     process = scenario.process(submit=lambda _, work: waiting.append(work))
     statuses = []
     for creator in ("first", "second"):
-        with pytest.raises(OperationError) as caught:
+        with pytest.raises(RefusedError) as caught:
             process.create(creator, CREATION, 10)
         statuses.append(caught.value.status)
     assert statuses == [StatusCode.DEADLINE_EXCEEDED, StatusCode.UNAVAILABLE]
@@ -268,7 +267,7 @@ def test_store_error_is_internal_and_retryable(operation: Operation, moment: str
         scenario.advance_to(operation)
         scenario.store.hook = _failing(moment, at)
         process = scenario.process()
-        with pytest.raises(OperationError) as caught:
+        with pytest.raises(RefusedError) as caught:
             scenario.request(process, operation)
         assert (caught.value.status, caught.value.message) == (
             StatusCode.INTERNAL,
@@ -302,7 +301,7 @@ def test_unexpected_exception_is_reported_as_internal() -> None:
         raise KeyError("a secret")
 
     scenario.driver.hook = broken
-    with pytest.raises(OperationError) as caught:
+    with pytest.raises(RefusedError) as caught:
         scenario.request(scenario.process(on_event=events.append), Operation.CREATE)
     assert caught.value.status is StatusCode.INTERNAL
     assert "secret" not in str(caught.value.args)
@@ -337,7 +336,7 @@ def test_operation_that_waits_for_a_retry_does_not_hide_others() -> None:
     scenario = Scenario(limits=OperationLimits(max_recovering=1))
     for creator in ("first", "second"):
         scenario.driver.faults[len(scenario.driver.calls)] = Fault.REQUEST_LOST
-        with pytest.raises(OperationError):
+        with pytest.raises(RefusedError):
             scenario.process().create(creator, CREATION, 10)
     scenario.seconds.now += scenario.limits.lease_seconds + 1
     (oldest,) = scenario.store.list_orphaned(1)

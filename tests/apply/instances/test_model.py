@@ -6,8 +6,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from kagent_apply.instances.errors import OperationError
-from kagent_apply.model.errors import StatusCode
+from kagent_apply.model.errors import RefusedError, StatusCode
 from kagent_apply.model.instance import FailureReason, Operation, State
 from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.scenario import ACTORS, ENDS, Kill, Killed, Scenario, arm, disarm
@@ -118,10 +117,10 @@ class OperationsMachine(RuleBasedStateMachine):
         status = self.scenario.instance().status
         return status.state, status.operation
 
-    def _try_request(self, operation: Operation, process: int) -> OperationError | None:
+    def _try_request(self, operation: Operation, process: int) -> RefusedError | None:
         try:
             result = self.scenario.request(self.processes[process], operation)
-        except OperationError as error:
+        except RefusedError as error:
             return error
         assert result.status.state is ENDS[operation]
         assert result == self.scenario.instance()

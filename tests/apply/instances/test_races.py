@@ -7,8 +7,7 @@ from itertools import product
 
 import pytest
 
-from kagent_apply.instances.errors import OperationError
-from kagent_apply.model.errors import StatusCode
+from kagent_apply.model.errors import RefusedError, StatusCode
 from kagent_apply.model.instance import Instance, Operation, State
 from tests.apply.instances.clocks import Scheduler
 from tests.apply.instances.observed_store import no_hook
@@ -62,7 +61,7 @@ def _check_results(scenario: Scenario, pair: tuple[Operation, Operation], result
             assert answer.id == scenario.instance().id
             done.add(operation)
         else:
-            assert isinstance(answer, OperationError), answer
+            assert isinstance(answer, RefusedError), answer
             assert answer.status in REJECTION_CODES
     assert done, "neither was done"
     end = scenario.instance().status.state

@@ -8,7 +8,7 @@ from typing import cast
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_apply.model.errors import RpcReason, StatusCode
+from kagent_apply.model.errors import RefusedError, RpcReason, StatusCode
 from kagent_apply.model.instance import (
     AgentName,
     FailureReason,
@@ -24,7 +24,6 @@ from kagent_apply.model.lifecycle import (
     Claimed,
     Joined,
     Outcome,
-    Rejected,
     abandon,
     begin,
     fail,
@@ -85,7 +84,7 @@ def _request(operation: Operation, current: LifecycleStatus | None) -> Outcome:
 
 
 def _outcome_name(outcome: Outcome) -> str:
-    return str(outcome.code) if isinstance(outcome, Rejected) else type(outcome).__name__.lower()
+    return str(outcome.status) if isinstance(outcome, RefusedError) else type(outcome).__name__.lower()
 
 
 def test_table_covers_every_status() -> None:
@@ -129,8 +128,8 @@ def test_request_id_cannot_be_reused_for_another_agent(status: str) -> None:
     current = STATUSES[status]
     assert current is not None
     outcome = repeat_creation(current, same_agent=False)
-    assert isinstance(outcome, Rejected)
-    assert (outcome.code, outcome.reason) == (StatusCode.ALREADY_EXISTS, RpcReason.REQUEST_ID_USED)
+    assert isinstance(outcome, RefusedError)
+    assert (outcome.status, outcome.reason) == (StatusCode.ALREADY_EXISTS, RpcReason.REQUEST_ID_USED)
 
 
 REJECTIONS = [
@@ -150,7 +149,7 @@ REJECTIONS = [
 @pytest.mark.parametrize(("operation", "status"), REJECTIONS)
 def test_rejection_message(operation: Operation, status: str, snapshot: SnapshotAssertion) -> None:
     outcome = _request(operation, STATUSES[status])
-    assert isinstance(outcome, Rejected)
+    assert isinstance(outcome, RefusedError)
     assert f"{outcome.reason}: {outcome.message} ({outcome.hint})" == snapshot
 
 
@@ -165,7 +164,7 @@ REASONS = {
 def test_reason_distinguishes_busy_from_wrong_state(status: str, operation: Operation, expected: str) -> None:
     current = STATUSES[status]
     outcome = _request(operation, current)
-    if not isinstance(outcome, Rejected):
+    if not isinstance(outcome, RefusedError):
         return
     assert outcome.reason in REASONS[expected]
     assert (
@@ -244,19 +243,19 @@ def test_second_worker_sees_first_workers_result(status: str) -> None:
     assert finish(ended, identify_operation(claimed)) is ended
     if claimed.operation is not Operation.CREATE:  # Only a creation can fail.
         return
-    assert isinstance(fail(ended, identify_operation(claimed), MISMATCH), Rejected)
+    assert isinstance(fail(ended, identify_operation(claimed), MISMATCH), RefusedError)
     failed = fail(claimed, identify_operation(claimed), MISMATCH)
     assert isinstance(failed, LifecycleStatus)
-    assert _outcome_name(cast("Rejected", finish(failed, identify_operation(claimed)))) == "ABORTED"
+    assert _outcome_name(cast("RefusedError", finish(failed, identify_operation(claimed)))) == "ABORTED"
 
 
 @pytest.mark.parametrize("status", IN_PROGRESS)
 def test_stale_worker_cannot_end_later_operation(status: str) -> None:
     claimed = IN_PROGRESS[status]
     later = replace(claimed, operation_number=claimed.operation_number + 2)
-    assert all(isinstance(step(later, identify_operation(claimed)), Rejected) for step in (issue, finish))
+    assert all(isinstance(step(later, identify_operation(claimed)), RefusedError) for step in (issue, finish))
     if claimed.operation is Operation.CREATE:  # Only a creation can fail.
-        assert isinstance(fail(later, identify_operation(claimed), MISMATCH), Rejected)
+        assert isinstance(fail(later, identify_operation(claimed), MISMATCH), RefusedError)
     assert abandon(later, identify_operation(claimed)) is later
 
 
@@ -270,6 +269,6 @@ def test_checkpoint_keeps_the_state_and_gives_way_only_to_a_deletion(state: Stat
     saving = LifecycleStatus(state, Operation.CHECKPOINT, 2)
     deleting = LifecycleStatus(state, Operation.DELETE, 3)
     assert finish(saving, identify_operation(saving)) == LifecycleStatus(state, None, 2)
-    assert isinstance(begin(Operation.DELETE, saving), Rejected)
+    assert isinstance(begin(Operation.DELETE, saving), RefusedError)
     assert begin(Operation.DELETE, saving, stalled=True) == Claimed(deleting)
     assert finish(deleting, identify_operation(saving)) == deleting

@@ -8,6 +8,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from kagent_apply.model.errors import RefusedError
 from kagent_apply.model.instance import (
     FailureReason,
     InstanceFailure,
@@ -24,7 +25,6 @@ from kagent_apply.model.lifecycle import (
     ChangeOperation,
     Claimed,
     Joined,
-    Rejected,
     abandon,
     begin,
     fail,
@@ -90,7 +90,7 @@ class LifecycleMachine(RuleBasedStateMachine):
 
     def change(self, operation: ChangeOperation, *, stalled: bool = False) -> None:
         outcome = begin(operation, self.stored, stalled=stalled)
-        assert isinstance(outcome, Claimed | Joined | Rejected)
+        assert isinstance(outcome, Claimed | Joined | RefusedError)
         if self.open is not None:
             preempts = stalled and self.open.operation is not operation
             assert isinstance(outcome, Joined) == (self.open.operation is operation)
@@ -161,7 +161,7 @@ class LifecycleMachine(RuleBasedStateMachine):
             assert isinstance(stored, LifecycleStatus)
             self.stored, self.open, self.model_state = stored, None, END_MODEL_STATES[work.operation]
         else:
-            assert isinstance(stored, Rejected) or stored is current_status, (
+            assert isinstance(stored, RefusedError) or stored is current_status, (
                 "a stale worker ended another operation"
             )
 
@@ -185,11 +185,11 @@ class LifecycleMachine(RuleBasedStateMachine):
             abandoned, finished = abandon(current_status, operation_id), finish(current_status, operation_id)
             if work is not self.open:
                 assert abandoned is current_status
-                assert isinstance(issue(current_status, operation_id), Rejected)
+                assert isinstance(issue(current_status, operation_id), RefusedError)
                 assert (
                     finished is current_status
                     if current_status.state is END_STATES[work.operation]
-                    else isinstance(finished, Rejected)
+                    else isinstance(finished, RefusedError)
                 )
             elif work.touched or work.before == "none":
                 assert abandoned == current_status

@@ -8,10 +8,8 @@ import grpc
 import pytest
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_apply.instances.errors import OperationError
-from kagent_apply.model.errors import RpcReason, StatusCode
+from kagent_apply.model.errors import RefusedError, RpcReason, StatusCode, instance_not_found
 from kagent_apply.model.instance import FailureReason, State
-from kagent_apply.server.errors import instance_not_found
 from tests.apply.server.fakes import STORE_DOWN, Fakes, instance, succeed, uuid
 from tests.apply.server.serving import CALLS, Client
 from tests.render.compiler.targets.wire import entry, number, text
@@ -93,7 +91,7 @@ def test_missing_deleted_and_unowned_instances_look_alike(fakes: Fakes, client: 
     fakes.policy.forbidden = {"all-creators"}
     reply = client.call("GetAgentInstance", **NAME)
     assert reply.code == "NOT_FOUND"
-    assert reply.text == instance_not_found().failure.text
+    assert reply.text == instance_not_found().text
     assert reply.details["ErrorInfo"].reason == "INSTANCE_NOT_FOUND"
 
 
@@ -103,11 +101,11 @@ def test_missing_deleted_and_unowned_instances_look_alike(fakes: Fakes, client: 
 @pytest.mark.parametrize("name", OPERATIONS)
 def test_operation_error_is_passed_through(fakes: Fakes, client: Client, name: str, status: str) -> None:
     def act(*_: object) -> Any:
-        raise OperationError(
-            StatusCode(status),
+        raise RefusedError(
             RpcReason.OPERATION_IN_PROGRESS,
             "another operation is running",
             "retry later",
+            status=StatusCode(status),
         )
 
     fakes.operations.act = act
@@ -119,9 +117,7 @@ def test_operation_error_is_passed_through(fakes: Fakes, client: Client, name: s
 
 def test_failure_reason_is_passed_through(fakes: Fakes, client: Client) -> None:
     def act(*_: object) -> Any:
-        raise OperationError(
-            StatusCode.FAILED_PRECONDITION, FailureReason.ACTOR_MISSING, "the actor is gone", "delete it"
-        )
+        raise RefusedError(FailureReason.ACTOR_MISSING, "the actor is gone", "delete it")
 
     fakes.operations.act = act
     assert client.call("ResumeAgentInstance", **NAME).details["ErrorInfo"].reason == "ActorMissing"
@@ -137,7 +133,7 @@ def test_store_error_is_internal(fakes: Fakes, client: Client, name: str) -> Non
 
 @pytest.mark.parametrize(
     "bug",
-    [KeyError("a secret"), OperationError(StatusCode.INTERNAL, RpcReason.INTERNAL, "a secret", "")],
+    [KeyError("a secret"), RefusedError(RpcReason.INTERNAL, "a secret", "")],
     ids=["handler", "operation"],
 )
 def test_bug_returns_incident_id_without_exception_text(fakes: Fakes, client: Client, bug: Exception) -> None:
