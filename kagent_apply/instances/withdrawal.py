@@ -29,7 +29,7 @@ class Withdrawals:
 
     def _enforce(self) -> None:
         # Most installations never withdraw anything, and need not pay for two queries a second.
-        if not self._epochs.has_withdrawals:
+        if not self._epochs.highest:
             return
         self._epochs.retry()
         self._idle.pause_withdrawn()

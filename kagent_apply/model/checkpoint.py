@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
 
@@ -31,6 +31,7 @@ class Checkpoint:
         snapshots: The snapshot of each actor, by sub-agent path.
         head_task_id: The root agent's last task, or an empty string if there was none.
         history_sequence: The number of events in the root agent's conversation.
+        withdrawn: Whether its revision was withdrawn when the checkpoint was read.
     """
 
     id: str
@@ -44,6 +45,7 @@ class Checkpoint:
     state: CheckpointState = CheckpointState.CREATING
     head_task_id: str = ""
     history_sequence: int = 0
+    withdrawn: bool = field(default=False, compare=False)
 
 
 def plan_checkpoint(checkpoint_id: str, instance: Instance, now: datetime) -> Checkpoint:

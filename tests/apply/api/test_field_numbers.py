@@ -39,7 +39,8 @@ INSTANCES = {
 }
 CHECKPOINTS = {
     "Checkpoint": "id=1 namespace=2 agent_instance_id=3 head_task_id=4 history_sequence=5 state=6"
-    " created_at=7 failure=8 creator=1000 harness=1001 agent_template=1002 prepared_revision=1003",
+    " created_at=7 failure=8 creator=1000 harness=1001 agent_template=1002 prepared_revision=1003"
+    " withdrawn=1004",
     "CreateCheckpointRequest": f"{_IDENTITY} request_id=3",
     "CreateCheckpointResponse": "checkpoint=1",
     "GetCheckpointRequest": _CHECKPOINT,

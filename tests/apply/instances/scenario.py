@@ -10,6 +10,7 @@ from kagent_apply.backends.driver import ActorName, ActorState
 from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.instances.service import Operations
 from kagent_apply.instances.steps import instance_name
+from kagent_apply.model.errors import RefusedError, RpcReason
 from kagent_apply.model.instance import (
     AgentName,
     Instance,
@@ -20,7 +21,7 @@ from kagent_apply.model.instance import (
     State,
 )
 from kagent_apply.model.requests import CreateRequest
-from kagent_apply.revisions.status import NotServed, PairStatus
+from kagent_apply.revisions.status import PairStatus
 from tests.apply.instances.clocks import ManualClock
 from tests.apply.instances.memory_driver import MemoryDriver
 from tests.apply.instances.observed_store import no_hook, observed_store
@@ -71,10 +72,14 @@ def revision(members: int) -> PreparedRevision:
 
 @dataclass
 class MemoryRevisions:
-    served: PreparedRevision | NotServed
+    served: PreparedRevision | RefusedError
 
-    def serving(self, agent: AgentName) -> PreparedRevision | NotServed:
-        return self.served if agent == AGENT else NotServed("the agent is not listed", "list the agents")
+    def serving(self, agent: AgentName) -> PreparedRevision:
+        if agent != AGENT:
+            raise RefusedError(RpcReason.NO_REVISION_SERVES, "the agent is not listed", "list the agents")
+        if isinstance(self.served, RefusedError):
+            raise self.served
+        return self.served
 
     def pairs(self, namespace: str | None = None) -> list[PairStatus]:
         return []

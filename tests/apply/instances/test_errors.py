@@ -22,7 +22,6 @@ from kagent_apply.model.instance import (
     identify_operation,
 )
 from kagent_apply.model.requests import CreateRequest
-from kagent_apply.revisions.status import NotServed
 from kagent_apply.store.interface import StoreError
 from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.scenario import CREATION, CREATOR, OPERATIONS, TIMEOUT, Scenario
@@ -63,13 +62,15 @@ def crashed_before_the_creation_is_retried() -> object:
 
 def no_revision() -> object:
     scenario = Scenario()
-    scenario.revisions.served = NotServed("no revision of the agent serves", "commit its lock")
+    scenario.revisions.served = RefusedError(
+        RpcReason.NO_REVISION_SERVES, "no revision of the agent serves", "commit its lock"
+    )
     return scenario.request(scenario.process(), Operation.CREATE)
 
 
 def ref_not_read() -> object:
     scenario = Scenario()
-    scenario.revisions.served = NotServed("the ref was not read", "retry", unknown=True)
+    scenario.revisions.served = RefusedError(RpcReason.REVISION_UNKNOWN, "the ref was not read", "retry")
     return scenario.request(scenario.process(), Operation.CREATE)
 
 

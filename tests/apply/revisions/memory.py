@@ -52,10 +52,7 @@ class MemoryRepository:
             raise RefError(f"{self.description} cannot be read: connection refused")
         if not self.branch:
             raise RefError(f"{self.description} does not exist")
-        return self.ancestor(self.branch)
-
-    def ancestor(self, commit: str) -> Commit:
-        return parse_commit(commit, self._get(commit, "commit"))
+        return parse_commit(self.branch, self._get(self.branch, "commit"))
 
     def tree(self, name: str) -> bytes:
         return self._get(name, "tree")

@@ -74,7 +74,7 @@ def test_each_pair_serves_latest_valid_revision(steps: list[Step]) -> None:
             upstream.commit({**files_of(step), "number": b"%d" % number})
             if step.read:
                 running.refresh()
-        wanted = expected(steps)
-        for served in (running, running.restart(), IndexHarness(upstream, Path(location) / "fresh")):
+        wanted = expected([step for step in steps if step.read] + steps[-1:])
+        for served in (running, running.restart()):
             assert served.refresh().serving(*editions) == wanted
             assert served.index.problem() == ""

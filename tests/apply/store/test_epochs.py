@@ -66,8 +66,8 @@ def test_only_earlier_revisions_of_that_very_agent_are_withdrawn(store: SqlStore
     for instance in instances:
         admit(tasks, new_task(instance))
 
-    assert epochs.record({AGENT: 2}) == [AGENT]
-    assert epochs.record({AGENT: 2}) == []
+    assert epochs.record({AGENT: 2}) == {AGENT: 1}
+    assert epochs.record({AGENT: 2}) == {}
     epochs.record({AGENT: 1})  # A replica lags.
     assert epochs.list_highest() == epochs.list_unfinished() == {AGENT: 2}
     epochs.cancel_tasks(AGENT, 2)
@@ -81,3 +81,18 @@ def test_only_earlier_revisions_of_that_very_agent_are_withdrawn(store: SqlStore
         assert stored.withdrawn is store.is_withdrawn(prepared) is is_withdrawn
         assert task.stop == (Stop.WITHDRAWN if is_withdrawn else None)
         assert store.revision(prepared.agent, prepared.revision) == prepared
+
+
+def test_harnesss_epoch_covers_all_of_its_agents_whatever_their_own_epochs(store: SqlStore) -> None:
+    tasks, epochs = TaskStore(store.database), EpochStore(store.database)
+    withdrawn = [replace(revision(), epoch=5), revision(agent=replace(AGENT, agent_template="renamed"))]
+    spared = [replace(revision(SECOND), harness_epoch=1)]
+    spared += [revision(agent=replace(AGENT, **{part: "other"})) for part in ("namespace", "harness")]
+    keys = [admit(tasks, new_task(insert_ready(store, prepared))).key for prepared in withdrawn + spared]
+
+    harness = replace(AGENT, agent_template="")
+    assert epochs.record({harness: 1}) == {harness: 2}
+    epochs.cancel_tasks(harness, 1)
+    assert tasks.stopping(LEASE.holder) == dict.fromkeys(keys[:2], Stop.WITHDRAWN)
+    epochs.record({AGENT: 1})
+    assert store.is_withdrawn(spared[0])  # Its Harness's epoch does not make up for its own.

@@ -55,12 +55,12 @@ def test_instance_is_not_marked_awake_during_an_operation(store: SqlStore) -> No
 
 
 def test_served_revision_outlives_its_last_instance(store: SqlStore) -> None:
-    store.hold_served(revision())
+    store.swap_served("git", "", revision(), "")
     delete(store, insert_ready(store))
     assert store.revision(AGENT, FIRST)
 
 
 def test_digest_does_not_unlock_the_skill_of_another_namespace(store: SqlStore) -> None:
-    store.hold_served(replace(revision(), skills={SECOND: b"private"}))
+    store.swap_served("git", "", replace(revision(), skills={SECOND: b"private"}), "")
     assert store.skill(AGENT, FIRST, SECOND) == b"private"
     assert store.skill(replace(AGENT, namespace="other"), FIRST, SECOND) is None

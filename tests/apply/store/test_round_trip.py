@@ -19,9 +19,9 @@ from sqlalchemy import select
 from kagent_apply.model.checkpoint import Checkpoint, CheckpointState
 from kagent_apply.model.instance import Instance, Lease, Operation, State
 from kagent_apply.store.checkpoints import CheckpointStore
-from kagent_apply.store.schema import MUTABLE_COLUMNS, TASK, mutable_values
+from kagent_apply.store.schema import MUTABLE_COLUMNS, TASK, TASK_EVENT, mutable_values
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.store.tasks import Event, NewTask, Status, Stop, StoredTask, TaskStore
+from kagent_apply.store.tasks import Event, NewTask, Status, Stop, StoredMessage, StoredTask, TaskStore
 from tests.apply.store.builders import (
     AGENT,
     FIRST,
@@ -132,7 +132,7 @@ def test_new_task(store: SqlStore) -> None:
     instance, tasks = insert_ready(store), TaskStore(store.database)
     parent, _ = admit(tasks, instance, path="", parent="")
     new, task = admit(tasks, instance, parent=parent.id)
-    query = select(TASK).where(TASK.c.key == task.key)
+    query = select(TASK, TASK_EVENT).join(TASK_EVENT).where(TASK.c.key == task.key)
     row = store.database.read(lambda connection: connection.execute(query).mappings().one())
     stored = {
         **row,
@@ -144,7 +144,7 @@ def test_new_task(store: SqlStore) -> None:
     # `refused` is an instruction to the store, and `message_id` is kept only as a hash.
     for field in asdict(new).keys() - {"refused", "message_id"}:
         assert stored[field] == getattr(new, field), field
-    assert tasks.admit(replace(new, id=new_id()), LEASE) == tasks.find(instance.id, new.path, new.id)
+    assert tasks.admit(replace(new, id=new_id()), LEASE) == StoredMessage(new.id, 1, new.message_digest)
 
 
 def test_finished_task(store: SqlStore) -> None:

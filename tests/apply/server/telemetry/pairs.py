@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from kagent_apply.model.instance import AgentName
-from kagent_apply.revisions.status import NotServed, PairStatus
+from kagent_apply.model.errors import RefusedError, RpcReason
+from kagent_apply.model.instance import AgentName, PreparedRevision
+from kagent_apply.revisions.status import PairStatus
 
 
 def pair(name: str, serving: str = "r2", committed: str = "r2", problem: str = "") -> PairStatus:
@@ -21,8 +22,8 @@ class Index:
     listed: list[PairStatus] = field(default_factory=list)
     ref_problem: str = ""
 
-    def serving(self, agent: AgentName) -> NotServed:
-        return NotServed("nothing serves", "commit something")
+    def serving(self, agent: AgentName) -> PreparedRevision:
+        raise RefusedError(RpcReason.NO_REVISION_SERVES, "nothing serves", "commit something")
 
     def pairs(self, namespace: str | None = None) -> Sequence[PairStatus]:
         return [found for found in self.listed if namespace in (None, found.agent.namespace)]

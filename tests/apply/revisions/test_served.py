@@ -1,0 +1,207 @@
+"""Test that replicas agree on each agent's served revision, because only the database remembers it."""
+
+from __future__ import annotations
+
+import itertools
+import random
+import threading
+import time
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock, patch
+
+import pytest
+
+from kagent_apply.model.errors import DriverUnavailableError
+from kagent_apply.model.instance import AgentName
+from kagent_apply.revisions.epochs import Epochs
+from kagent_apply.revisions.index import RevisionIndex, open_repository
+from kagent_apply.revisions.reader import CommitReader, PairEntry, SourceSnapshot
+from kagent_apply.revisions.verified import VerifiedRevision
+from kagent_apply.store.backups import discard_stale_state
+from kagent_apply.store.epochs import EpochStore
+from kagent_apply.store.interface import StoreUnavailableError
+from kagent_apply.store.sql import SqlStore, open_store
+from kagent_render.sources.git.errors import RefError
+from tests.apply.e2e.client import until
+from tests.apply.revisions.harness import (
+    OUTPUT,
+    PAIRS,
+    IndexHarness,
+    Substrate,
+    agent,
+    edition,
+    lock_of,
+    store_at,
+)
+from tests.apply.revisions.memory import MemoryRepository
+from tests.apply.store.builders import AGENT, revision
+from tests.postgresql import PostgreSQL
+
+FIRST, SECOND, NOTHING = (dict.fromkeys(PAIRS, number) for number in (0, 1, None))
+EMPTY = {"README": b"no agents"}
+
+
+@pytest.fixture
+def upstream() -> MemoryRepository:
+    repository = MemoryRepository()
+    repository.commit(edition(1))
+    return repository
+
+
+@pytest.fixture
+def replica(upstream: MemoryRepository, tmp_path: Path) -> IndexHarness:
+    return IndexHarness(upstream, tmp_path).refresh()
+
+
+def serving(replica: IndexHarness) -> dict[str, int | None]:
+    return replica.serving(edition(1), edition(2))
+
+
+def test_replica_that_missed_a_revision_serves_it(upstream: MemoryRepository, replica: IndexHarness) -> None:
+    upstream.commit(edition(2))
+    replica.restart().refresh()
+    assert serving(replica) == SECOND
+    upstream.offline = True
+    assert serving(replica.refresh()) == SECOND
+    upstream.offline, replica.substrate.default = False, False
+    upstream.commit(edition(3))
+    assert serving(replica.refresh()) == SECOND
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_late_boot_brings_nothing_back(
+    upstream: MemoryRepository, replica: IndexHarness, is_removed: bool
+) -> None:
+    def replace_during_boot(*_: object) -> bool:
+        upstream.commit(EMPTY if is_removed else edition(1))
+        return True
+
+    upstream.commit(edition(2))
+    with patch.object(replica.substrate, "prepare", replace_during_boot):
+        assert serving(replica.refresh()) == (NOTHING if is_removed else FIRST)
+
+
+def test_slow_poll_does_not_undo_a_later_one(upstream: MemoryRepository, replica: IndexHarness) -> None:
+    upstream.commit(EMPTY)
+    stale, other = upstream.tip(), MemoryRepository()
+    other.commit(edition(2))
+    with patch.object(upstream, "tip", lambda: replica.restart(other).refresh() and stale):
+        assert serving(replica.refresh()) == SECOND
+
+
+def test_unreadable_namespace_removes_nothing(upstream: MemoryRepository, replica: IndexHarness) -> None:
+    upstream.commit({**edition(1), f"{OUTPUT}/kustomization.yaml": b"<<<<<<< ours\n"})
+    assert serving(replica.restart().refresh()) == FIRST
+
+
+def test_agent_is_found_by_its_address_before_this_replica_has_seen_it(replica: IndexHarness) -> None:
+    assert replica.restart().index.serving(replace(agent("reviewer"), harness="")).agent == agent("reviewer")
+
+
+def test_neither_another_source_nor_a_backup_supplies_a_fallback(
+    upstream: MemoryRepository, replica: IndexHarness
+) -> None:
+    upstream.commit({**edition(1), lock_of("reviewer"): b"broken"})
+    assert serving(IndexHarness(upstream, replica.location, source="other").refresh())["reviewer"] is None
+    assert serving(replica.refresh())["reviewer"] == 0
+    replica.store.database.write(discard_stale_state)
+    assert not replica.store.actor_templates()
+    assert serving(replica.refresh())["reviewer"] is None
+
+
+def test_removal_during_an_outage_holds_until_it_is_stored(
+    upstream: MemoryRepository, replica: IndexHarness
+) -> None:
+    commit = upstream.commit(EMPTY)
+    with ExitStack() as stack:
+        stack.callback(replica.index.stop)
+        with patch.object(SqlStore, "list_served", side_effect=StoreUnavailableError("down")):
+            threading.Thread(target=replica.index.run, args=(3600,)).start()
+            until(lambda: replica.index.commit == commit)
+        assert serving(replica) == NOTHING
+        until(lambda: not replica.store.list_served("git"))
+
+
+def _snapshot(number: int, agents: Sequence[AgentName]) -> SourceSnapshot:
+    """Return a commit in which each agent's digest is `number`."""
+    pairs = {}
+    for name in agents:
+        verified = VerifiedRevision(revision(str(number), agent=name), b"", {})
+        pairs[name] = PairEntry(name, "", verified.digest, verified)
+    return SourceSnapshot(str(number), pairs)
+
+
+def _start(stack: ExitStack, index: RevisionIndex, poll_seconds: float) -> None:
+    thread = threading.Thread(target=index.run, args=(poll_seconds,))
+    thread.start()
+    stack.callback(thread.join)
+    stack.callback(index.stop)
+
+
+@pytest.mark.long
+def test_rollout_of_many_agents_polls_remote_git_at_most_once_a_second(tmp_path: Path) -> None:
+    agents = [replace(AGENT, agent_template=f"agent-{number}") for number in range(1000)]
+    snapshot, polls, store = _snapshot(1, agents), list[float](), store_at(tmp_path)
+    source = CommitReader(open_repository("https://git.example.com/agents.git", "main", tmp_path))
+
+    def poll(_before: SourceSnapshot) -> SourceSnapshot:
+        polls.append(time.monotonic())
+        return snapshot
+
+    driver = Mock(["prepare"], prepare=lambda wanted, _: agents.index(wanted.agent) < 300 * len(polls))
+    with patch.object(source, "poll", poll), ExitStack() as stack:
+        _start(stack, RevisionIndex(source, driver, store, Epochs(EpochStore(store.database))), 3600)
+        until(lambda: len(store.list_served("git")) == len(agents))
+    assert min(later - earlier for earlier, later in itertools.pairwise(polls)) >= 1
+
+
+@pytest.mark.long
+@pytest.mark.server
+def test_racing_replicas_never_serve_an_earlier_commit(postgresql_server: PostgreSQL) -> None:
+    url, choose, tip, seen = postgresql_server.fresh_database(), random.Random(1), 1, [0]
+
+    def unreliable(call: Callable[..., Any], error: Callable[[], Exception]) -> Callable[..., Any]:
+        def disturb() -> None:
+            time.sleep(choose.choice([0, 0, 0, 0.01, 0.03, 0.4]) * choose.random())
+            if choose.random() < 0.03:
+                raise error()
+
+        def run(*arguments: Any) -> Any:
+            disturb()
+            result = call(*arguments)
+            disturb()
+            return result
+
+        return run
+
+    def observe() -> int:
+        row = observer.list_served("git").get(AGENT)
+        seen.append(int(row.revision) if row else 0)
+        return seen[-1]
+
+    with ExitStack() as stack:
+        observer = stack.enter_context(closing(open_store(url)))
+        for _ in range(3):
+            real = stack.enter_context(closing(open_store(url)))
+            store, source = Mock(wraps=real), Mock(key="git", pause_seconds=0, confirm=list)
+            source.poll = unreliable(lambda _: _snapshot(tip, [AGENT]), partial(RefError, "down"))
+            prepare = unreliable(Substrate().prepare, partial(DriverUnavailableError, "down", "wait"))
+            index = RevisionIndex(
+                source, Mock(["prepare"], prepare=prepare), store, Epochs(EpochStore(real.database))
+            )
+            for method in ("list_served", "swap_served"):
+                setattr(store, method, unreliable(getattr(real, method), StoreUnavailableError))
+            _start(stack, index, 0.03)
+        while tip < 100:
+            tip += 1
+            for _ in range(choose.randrange(80)):
+                observe()
+                time.sleep(0.005)
+        until(lambda: observe() == tip)
+    assert seen == sorted(seen)
+    assert len(set(seen)) > 10
