@@ -141,7 +141,7 @@ def test_unknown_keys_are_kept(installation: Installation) -> None:
     assert {name for name in refusals if "Push" not in name} == {"ForkAgentInstance", "CancelTask"}
     kept = "json_extract(members, '$[0].progress', '$[0].zone', '$[0].source.size')"
     assert _execute(installation, f"SELECT {kept} FROM instance WHERE request_id = 'frozen'") == [
-        ('["deleted","west",2]',)
+        ('["created","west",2]',)
     ]
 
 

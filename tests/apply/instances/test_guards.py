@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from unittest.mock import patch
+
 import pytest
 
-from kagent_apply.model.instance import Operation
-from tests.apply.instances.scenario import Scenario
+from kagent_apply.instances.steps import instance_name
+from kagent_apply.model.errors import DriverUnavailableError, RefusedError
+from kagent_apply.model.instance import Operation, State
+from tests.apply.instances.scenario import CREATOR, TIMEOUT, Scenario
 
 
 @pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.DELETE])
@@ -21,7 +26,29 @@ def test_actors_are_not_touched_until_their_tasks_have_ended(operation: Operatio
     assert not answers
 
 
-def test_running_instance_cannot_be_reported_as_blocked() -> None:
+@pytest.mark.parametrize("creator_is_at", ["nothing", "actor", "suspend"])
+def test_block_survives_a_request_that_times_out(creator_is_at: str, monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = Scenario()
     scenario.advance_to(Operation.SUSPEND)
-    assert not scenario.process().set_blocked(scenario.instance(), blocked=True)
+    name, operator = instance_name(scenario.instance()), scenario.process()
+
+    def block() -> None:
+        with suppress(RefusedError):
+            operator.suspend(CREATOR, name, 0, as_operator=True)
+
+    def block_during_call(*arguments: object) -> object:
+        monkeypatch.undo()
+        block()
+        return getattr(scenario.driver, creator_is_at)(*arguments)
+
+    if creator_is_at == "nothing":
+        with patch.object(scenario.driver, "actor", side_effect=DriverUnavailableError("down", "wait")):
+            block()
+    else:
+        monkeypatch.setattr(scenario.driver, creator_is_at, block_during_call)
+    assert scenario.request(scenario.process(), Operation.SUSPEND).status.state is State.SUSPENDED
+
+    with pytest.raises(RefusedError, match="an operator suspended"):
+        scenario.request(scenario.process(), Operation.RESUME)
+    operator.resume(CREATOR, name, TIMEOUT, as_operator=True)
+    assert not scenario.instance().blocked

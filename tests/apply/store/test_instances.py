@@ -117,8 +117,8 @@ STATUSES = [
 def test_replace_stores_all_mutable_fields(store: SqlStore, status: LifecycleStatus) -> None:
     before = insert_creating(store)
     members = (
-        replace(before.members[0], uid="u-1", progress=MemberProgress.FENCED),
-        Member("find/logs", "an actor", "a template", progress=MemberProgress.DELETED),
+        replace(before.members[0], uid="u-1", progress=MemberProgress.RUNNING),
+        Member("find/logs", "an actor", "a template", progress=MemberProgress.CREATED),
     )
     later = NOON + timedelta(microseconds=1)
     after = replace(before, status=status, members=members, updated_at=later)
