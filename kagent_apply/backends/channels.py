@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 from collections.abc import Callable, Iterator, Sequence
 from contextvars import ContextVar
 from pathlib import Path
@@ -26,7 +25,6 @@ ReplyT = TypeVar("ReplyT", bound="Message")
 
 _MAX_FILE_BYTES: Final = 1 << 20
 
-_TOKEN: Final = re.compile(rb"[A-Za-z0-9._~+/=-]{1,16384}")
 
 FileStamp = tuple[tuple[int, int, int], ...]
 """The modification time, size and inode of each file, used to detect changes."""
@@ -168,16 +166,6 @@ def _read_pem(path: Path) -> bytes:
     if len(content) > _MAX_FILE_BYTES or b"-----BEGIN " not in content:
         raise DriverRejectedError(f"`{path}` is not a PEM file", "use PEM-encoded certificates and keys")
     return content
-
-
-def read_token(path: Path) -> str:
-    """Read a bearer token. Raise DriverRejectedError if the file is unreadable or holds anything else."""
-    token = _read_file(path).strip()
-    if not _TOKEN.fullmatch(token):
-        raise DriverRejectedError(
-            f"`{path}` does not contain a bearer token", "put only the token in the file, on one line"
-        )
-    return token.decode()
 
 
 def _read_file(path: Path) -> bytes:

@@ -7,13 +7,13 @@ selected backend would silently ignore.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pkgutil import resolve_name
 from typing import TYPE_CHECKING, Final
 
 from kagent_apply.errors import ConfigError
-from kagent_apply.settings.model import EMBEDDED, Settings, flag_name
+from kagent_apply.settings.model import EMBEDDED, Settings
 
 if TYPE_CHECKING:
     from kagent_apply.backends.backend import Backend
@@ -36,21 +36,21 @@ BACKENDS: Final[Mapping[str, BackendEntry]] = {
     EMBEDDED: BackendEntry(
         "kagent_local.backend.backend:LocalBackend",
         ("commands", "echo", "max_actors", "secrets", "model", "base_url", "mcp", "mcp_env", "mcp_secrets"),
-        "`{flag}` requires `--substrate embedded`",
-        "remove `{flag}`",
+        "{flag} requires `--substrate embedded`",
+        "remove {flag}",
     ),
     "dns": BackendEntry(
         "kagent_apply.backends.substrate.backend:SubstrateBackend",
         (
             "substrate_ca",
             "substrate_cert",
-            "substrate_token",
             "substrate_key",
             "substrate_plaintext",
             "substrate_router",
             "shared_worker_pools",
+            "max_preparing",
         ),
-        "`{flag}` requires an external Substrate",
+        "{flag} requires an external Substrate",
         "set `--substrate` to its address",
     ),
 }
@@ -67,12 +67,12 @@ def select_backend(settings: Settings) -> Backend:
     return backend
 
 
-def check_options(settings: Settings, given: Collection[str]) -> Iterator[ConfigError]:
-    """Yield an error for each given option that belongs to another backend, and so would be ignored."""
+def check_options(settings: Settings, given: Mapping[str, str]) -> Iterator[ConfigError]:
+    """Yield an error for each option that only another backend uses. `given` says where each was set."""
     for entry in BACKENDS.values():
         if entry is _find_entry(settings):
             continue
         for name in entry.options:
             if name in given:
-                flag = flag_name(name)
+                flag = given[name]
                 yield ConfigError(entry.refusal.format(flag=flag), entry.hint.format(flag=flag))

@@ -1,4 +1,4 @@
-"""Test mutual TLS, bearer tokens and their rotation."""
+"""Test mutual TLS and the rotation of certificates."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import trustme
 from kagent_apply.backends.driver import ClientTLS
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.backends.substrate.v1 import V1Driver
-from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError
+from kagent_apply.model.errors import DriverUnavailableError
 from tests.apply.backends.substrate.fake_control import HANG, FakeClock
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.harness import NAME
@@ -184,29 +184,3 @@ def test_recovers_when_key_is_rotated_after_certificate(authority: Authority) ->
         driver.ping(TIMEOUT)
         driver.close()
     assert served.peers[-1] == "second.clients.example"
-
-
-def test_token_is_reloaded_and_survives_an_incomplete_rotation(
-    authority: Authority, caplog: pytest.LogCaptureFixture
-) -> None:
-    token = authority.directory / "token"
-    token.write_text("first.token\n")
-    with serve(V1Control(), authority.server("localhost")) as (served, port):
-        driver = V1Driver(GrpcTransport(f"localhost:{port}", authority.tls(), token_file=token))
-        for content in ("", "second.token"):
-            token.write_text(content)
-            driver.ping(TIMEOUT)
-        driver.close()
-    assert "cannot reload credentials" in caplog.text
-    assert [sent["authorization"] for sent in served.metadata] == [
-        "Bearer first.token",
-        "Bearer second.token",
-    ]
-
-
-@pytest.mark.parametrize("content", [b"", b"Bearer hunter2", b"hunter2\nhunter2", b"hunter2\xff"])
-def test_invalid_token_file_is_rejected_without_quoting_it(tmp_path: Path, content: bytes) -> None:
-    (tmp_path / "token").write_bytes(content)
-    with pytest.raises(DriverRejectedError) as caught:
-        GrpcTransport("localhost:1", ClientTLS(), token_file=tmp_path / "token")
-    assert "hunter2" not in caught.value.message
