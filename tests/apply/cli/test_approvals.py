@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
+import subprocess
+import sys
+import termios
 from collections.abc import Iterator
 from contextlib import suppress
 from unittest.mock import patch
@@ -169,3 +173,23 @@ def test_reopened_chat_answers_the_waiting_call(client: Client) -> None:
     with pytest.raises(RequestError) as late:
         list(first.stream(decisions))
     assert (late.value.reason, first.pending) == ("TASK_FINISHED", [])
+
+
+@pytest.mark.process
+def test_sigterm_restores_the_terminal_of_a_chat(instance: str) -> None:
+    controller, terminal = os.openpty()
+    before = termios.tcgetattr(terminal)
+    command = [sys.executable, "-m", "kagent_apply.cli.main", "chat", instance]
+    with open(controller, "rb"), open(terminal, "rb"):
+        chat = subprocess.Popen(
+            command, stdin=terminal, stdout=terminal, stderr=terminal, env=os.environ | {"TERM": "xterm"}
+        )
+        try:
+            shown = b""
+            while b">" not in shown:
+                shown += os.read(controller, 4096)
+            assert termios.tcgetattr(terminal) != before
+        finally:
+            chat.terminate()
+        assert chat.wait(60) == 143
+        assert termios.tcgetattr(terminal) == before

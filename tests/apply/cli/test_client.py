@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 import yaml
@@ -286,3 +286,26 @@ def test_json_is_ascii(fakes: Fakes) -> None:
     assert json.loads(call("get", *IN, uuid(1), "-o", "json").out)["agentInstance"]["labels"] == {
         "team": "é\u202e"
     }
+
+
+def test_operator_of_one_namespace_sees_its_own_instances_in_the_others(fakes: Fakes) -> None:
+    elsewhere = replace(instance().agent, namespace="other")
+    stored = [
+        instance(1, creator="bob"),
+        instance(2, agent=elsewhere),
+        instance(3, creator="bob", agent=elsewhere),
+    ]
+    fakes.store.rows = {item.id: item for item in stored}
+    fakes.store.templates = {"other": [], "payments": []}
+    with patch.object(
+        fakes.policy, "allows", lambda _, verb, namespace: (verb, namespace) != ("all-creators", "other")
+    ):
+        listed = call("list", "-A", "--all-creators", "-o", "json").out
+    assert [item.id in listed for item in stored] == [True, True, False]
+
+
+def test_transcript_does_not_hide_a_refusal_behind_a_local_conversation(fakes: Fakes) -> None:
+    fakes.policy.forbidden = {"get", "list"}
+    with patch("kagent_apply.cli.transcript.find_local") as find_local:
+        assert "PERMISSION_DENIED" in call("transcript", "-n", "payments", "triage").err
+    assert not find_local.called

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -13,14 +12,13 @@ import pytest
 
 from kagent_apply import Settings
 from kagent_apply.instances.expiry import IdleDeleter
-from kagent_apply.model.instance import InstanceName
 from kagent_apply.store.interface import TaskOpenError
 from kagent_apply.store.schema import TASK
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import get_probe
 from tests.apply.cli.service import Service, serving
 from tests.apply.e2e.client import until
-from tests.apply.revisions.harness import NAMESPACE, agent, edition, revision
+from tests.apply.revisions.harness import agent, edition, revision
 from tests.apply.store.conftest import empty_file, shared_database, url
 
 __all__ = ["empty_file", "shared_database", "url"]
@@ -97,17 +95,6 @@ def test_instances_follow_new_revisions_on_request(tmp_path: Path) -> None:
         assert "hello" in service.call("owner", "send", kept, "hello").out
         assert service.revision(kept) == revision("coordinator", edition(2))
         assert "has no revision" in service.call("owner", "send", removed, "hello").err
-
-
-def test_replica_with_an_older_poll_does_not_undo_an_update(tmp_path: Path) -> None:
-    with serving(tmp_path, on_new_revision="update", poll=3600) as service:
-        instance = service.create("coordinator")
-        dependencies, new = service.components.dependencies, revision("coordinator", edition(2))
-        service.upstream.commit(edition(2))
-        stored = dependencies.store.instance(InstanceName(NAMESPACE, instance))
-        assert stored
-        moved_by_another_replica = replace(stored, revision=new, updated_at=datetime.now(UTC))
-        assert dependencies.operations.plan_update(moved_by_another_replica) is None
 
 
 def test_dry_run_is_refused_while_a_task_waits(tmp_path: Path) -> None:

@@ -120,12 +120,12 @@ class Scenario:
         """Request an operation on the instance."""
         if operation is Operation.CREATE:
             return process.create(CREATOR, CREATION, timeout)
-        method: Callable[[str, InstanceName, float], Instance] = {
+        methods: dict[Operation, Callable[[str, InstanceName, float], Instance]] = {
             Operation.SUSPEND: process.suspend,
             Operation.RESUME: process.resume,
             Operation.DELETE: process.delete,
-        }[operation]
-        return method(CREATOR, self.instance_name(), timeout)
+        }
+        return methods[operation](CREATOR, self.instance_name(), timeout)
 
     def advance_to(self, operation: Operation) -> None:
         """Bring the instance to the operation's start state and clear the recorded calls."""

@@ -38,11 +38,9 @@ def _errors(root: Path, *arguments: str) -> list[str]:
 
 def _served(root: Path, branch: str) -> VerifiedRevision:
     repository = LocalRepository(root, branch)
-    reader = CommitReader(repository)
-    listing = reader.list_pairs(repository.tip())
-    (state,) = reader.states(listing, listing.locations).values()
-    assert isinstance(state, VerifiedRevision), state
-    return state
+    (found,) = CommitReader(repository).read(repository.tip(), None).pairs.values()
+    assert found.candidate, found.problem
+    return found.candidate
 
 
 def _last_word(verified: VerifiedRevision) -> str:
