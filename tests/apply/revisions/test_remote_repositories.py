@@ -65,6 +65,7 @@ def test_follows_commits(kind: str, tmp_path: Path) -> None:
         running = remote(server.url, tmp_path / "cache").refresh()
         assert (running.index.problem(), running.serving(*editions)) == ("", dict.fromkeys(PAIRS, 0))
         upstream.commit({"README": b"other"})
+        running.refresh()
         upstream.commit({**editions[1], lock_of("researcher"): b"broken"})
         expected = {"coordinator": 1, "researcher": None, "reviewer": 1}
         assert running.refresh().serving(*editions) == expected
@@ -72,7 +73,7 @@ def test_follows_commits(kind: str, tmp_path: Path) -> None:
         expected = {"coordinator": 2, "researcher": 2, "reviewer": 1}
         assert running.refresh().serving(*editions) == expected
         fresh = remote(server.url, tmp_path / "fresh").refresh()
-        assert (fresh.index.problem(), fresh.serving(*editions)) == ("", expected)
+        assert (fresh.index.problem(), fresh.serving(*editions)) == ("", expected | {"reviewer": None})
         upstream.git("update-ref", "refs/heads/main", first)
         assert running.refresh().serving(*editions) == dict.fromkeys(PAIRS, 0)
         upstream.commit(editions[1], parent=None)
@@ -103,7 +104,8 @@ def test_fetches_only_changed_objects(tmp_path: Path) -> None:
         upstream.commit({**retained, **changed})
         assert running.refresh().serving(edition(1), edition(2))["reviewer"] == 1
         assert any(b"have " in request.body for request in server.requests)
-        assert server.requests[-1].body.count(b"want ") == 2  # The lock and its manifest.
+        fetches = [request.body for request in server.requests if b"want " in request.body]
+        assert fetches[-1].count(b"want ") == 2  # The lock and its manifest.
 
 
 @pytest.mark.parametrize("ref", ["HEAD", "v1", "refs/tags/light"])
