@@ -91,7 +91,9 @@ def test_slow_poll_does_not_undo_a_later_one(upstream: MemoryRepository, replica
     stale, other = upstream.tip(), MemoryRepository()
     other.commit(edition(2))
     with patch.object(upstream, "tip", lambda: replica.restart(other).refresh() and stale):
-        assert serving(replica.refresh()) == SECOND
+        replica.index._poll()
+    assert serving(replica) == SECOND
+    assert replica.index._refresh_requested.is_set()
 
 
 def test_unreadable_namespace_removes_nothing(upstream: MemoryRepository, replica: IndexHarness) -> None:
