@@ -29,7 +29,7 @@ class Healthy:
     """Stands in for both a healthy index and healthy operations."""
 
     draining = False
-    is_loaded = True
+    commit = "c0ffee"
 
     def problem(self) -> str:
         return ""

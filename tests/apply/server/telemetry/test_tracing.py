@@ -24,6 +24,7 @@ from kagent_apply.server.telemetry.instrumentation import (
     trace_methods,
 )
 from kagent_apply.server.telemetry.tracing import continue_trace, open_tracer, outgoing_headers, start_span
+from kagent_apply.store.interface import StoreError
 from tests.apply.server.telemetry.collector import Collector, collecting
 from tests.apply.server.telemetry.echo import SERVICE, serving
 from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
@@ -155,7 +156,7 @@ class Store:
         return f"{name} {hold}"
 
     def ping(self) -> None:
-        raise OSError("hunter2")
+        raise StoreError("hunter2")
 
 
 class Operations:
@@ -172,7 +173,7 @@ class Operations:
 
     def _work(self) -> None:
         assert self._store.reserve("a", hold=3) == "a 3"
-        with pytest.raises(OSError, match="hunter2"):
+        with pytest.raises(StoreError, match="hunter2"):
             self._store.ping()
         assert self._driver.create() == "made"
 
@@ -249,7 +250,7 @@ def test_failed_spans_omit_error_text(collected: Collector) -> None:
         "store ping",
         "substrate.ateapi.v1.Control/GetActor",
     }
-    assert collected.attributes("store ping")["error.type"] == "OSError"
+    assert collected.attributes("store ping")["error.type"] == "StoreError"
     assert collected.attributes(_PATH.lstrip("/"))["rpc.response.status_code"] == "UNAVAILABLE"
     assert collected.attributes("substrate.ateapi.v1.Control/GetActor")["error.type"] == "UNAVAILABLE"
     assert "hunter2" not in str(collected.spans)
