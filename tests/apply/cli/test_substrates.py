@@ -55,7 +55,7 @@ def test_detects_wrong_api_version(tmp_path: Path) -> None:
         with running(tmp_path / "run", "--repo", str(repository), *flags) as server:
             server.until("does not implement the API")
             assert not [pair for pair in server.pairs().values() if pair.get("serving")]
-            assert server.call("create", *AGENT).status == 1
+            assert server.call("create", *AGENT, "--timeout", "1").status == 1
     assert not control.atespaces
 
 
