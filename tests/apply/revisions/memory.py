@@ -7,14 +7,9 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from kagent_apply.revisions.repository import MAX_BLOB_BYTES, blob_too_large_error
 from kagent_render.sources.git.errors import ObjectError, RefError
-from kagent_render.sources.git.objects import (
-    MAX_BLOB_BYTES,
-    Commit,
-    blob_too_large_error,
-    compute_object_id,
-    parse_commit,
-)
+from kagent_render.sources.git.objects import Commit, compute_object_id, parse_commit
 from tests.render.artifacts.git.repositories import Files, Node
 
 _MODES = {"file": b"100644", "program": b"100755", "link": b"120000", "submodule": b"160000"}

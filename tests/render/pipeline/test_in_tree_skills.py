@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from kagent_apply.revisions.reader import CommitReader
+from kagent_apply.revisions.repository import LocalRepository
 from kagent_apply.revisions.verified import VerifiedRevision
-from kagent_render.sources.git.local import LocalRepository
 from tests.git_repositories import ENVIRONMENT, git
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
 from tests.render.team import edit

@@ -17,12 +17,12 @@ from typing import Final
 
 from filelock import FileLock, Timeout
 
+from kagent_apply.revisions.repository import LocalRepository
 from kagent_render.common.diagnostics.redaction import is_ssh_address, redact_url
 from kagent_render.common.net import MIB, FetchContext, SizeLimits
 from kagent_render.sources.git.access import GitConnection, read_user_settings
 from kagent_render.sources.git.errors import GitFetchError, RefError
 from kagent_render.sources.git.fetch import Clone, list_refs
-from kagent_render.sources.git.local import LocalRepository
 from kagent_render.sources.git.objects import Commit, expand_ref
 
 _DEFAULT_CONTEXT: Final = FetchContext(SizeLimits(content=128 * MIB, archive=256 * MIB))
