@@ -35,6 +35,7 @@ from kagent_render.manifests.hub import OciSource, Origin
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.oci_errors import OciError
 from kagent_render.manifests.packages.package import Package, PackageFile
+from kagent_render.pipeline.images import choose_mode
 from kagent_render.pipeline.options import RunOptions
 
 OLD, NEW = f"sha256:{'a' * 64}", f"sha256:{'b' * 64}"
@@ -101,7 +102,7 @@ def select(
 ) -> ResolvedImages:
     locks = LockedImages({pin.reference: pin for pin in pins}, DAMAGED, {})
     context = FetchOptions({OciSource: registry}, cache, online=not options.offline, jobs=1)
-    return select_images(references, locks, options, context)
+    return select_images(references, locks.unlock(options.unlocked_images), choose_mode(options), context)
 
 
 def summarize(outcomes: Mapping[str, ImageOutcome]) -> dict[str, PluginImage | str]:
