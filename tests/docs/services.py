@@ -8,6 +8,7 @@ import os
 import re
 import secrets
 from collections.abc import Callable
+from pathlib import Path
 
 import requests
 import trustme
@@ -119,12 +120,8 @@ def _serve_skill_repository(shell: Shell) -> None:
 
 
 def _serve_runtime_image(shell: Shell) -> None:
-    """Serve `registry.example.com/agent-runtime:0.1.0` from a real registry.
-
-    The page reaches the registry through a proxy, so that no random port gets into a manifest or a digest.
-    """
-    directory = shell.home / ".registry"
-    (directory / "tls").mkdir(parents=True)
+    """Serve `registry.example.com/agent-runtime:0.1.0` from a real registry."""
+    directory = _serve_registry(shell)
     library = Library()
     settings = json.dumps({"os": "linux", "config": {"Labels": RUNTIME_LABELS}}).encode()
     layer = library.blob(ordinary_tar({"empty": b""}, "w"))
@@ -135,6 +132,14 @@ def _serve_runtime_image(shell: Shell) -> None:
         url = f"http://{plain.host}/v2/agent-runtime/manifests/0.1.0"
         requests.put(url, manifest, headers={"Content-Type": media_type}).raise_for_status()
 
+
+def _serve_registry(shell: Shell) -> Path:
+    """Serve `registry.example.com` from a real registry, and return the directory that has its `storage`.
+
+    The page reaches the registry through a proxy, so that no random port gets into a manifest or a digest.
+    """
+    directory = shell.home / ".registry"
+    (directory / "tls").mkdir(parents=True)
     authority, certificate = trustme.CA(), directory / "server.pem"
     authority.cert_pem.write_to_path(directory / "ca.pem")
     authority.issue_cert("registry.example.com").private_key_and_cert_chain_pem.write_to_path(certificate)
@@ -147,6 +152,17 @@ def _serve_runtime_image(shell: Shell) -> None:
 
     shell.environment["HTTPS_PROXY"] = shell.cleanup.enter_context(serving(connect_to_registry)).url
     shell.environment["SSL_CERT_FILE"] = str(directory / "ca.pem")
+    return directory
+
+
+def _provide_registry_and_builder(shell: Shell) -> None:
+    """Provide an empty registry, and keep Buildah's images out of the user's own storage."""
+    directory = _serve_registry(shell)
+    settings = directory / "storage.conf"
+    settings.write_text(
+        f'[storage]\ndriver = "vfs"\ngraphroot = "{directory}/images"\nrunroot = "{directory}/run"\n'
+    )
+    shell.environment["CONTAINERS_STORAGE_CONF"] = str(settings)
 
 
 def _serve_image_and_skills(shell: Shell) -> None:
@@ -167,6 +183,7 @@ def _provide_tokens(shell: Shell) -> None:
 
 SERVICES: dict[str, Callable[[Shell], None]] = {
     "docs/guides/access-control.md": _provide_tokens,
+    "docs/guides/agent-plugins.md": _provide_registry_and_builder,
     "docs/guides/ollama.md": _provide_git_server,
     "docs/guides/running-locally.md": lambda shell: _serve_local_model(shell, _answer_as_assistant),
     "docs/guides/skills.md": _serve_skill_repository,

@@ -71,7 +71,7 @@ GATEWAY = Path(__file__).with_name("gateway")
 """The objects that the operator creates for the example's agent, without plugins."""
 
 MOUNTS = [
-    "/opt/agent-plugins/platform/pubsubadapter",
+    "/opt/data/plugins/pubsubadapter",
     "/opt/data/plugins/runbooks",
     "/opt/agent-plugins/platform/stockoutinvestigator",
 ]

@@ -37,7 +37,7 @@ _CONTROLLER_TARGETS = {"kagent-v0": "v0: routine", "kagent-v1": "v1: new plain a
 
 def _freeze_projects(target: Path) -> None:
     for name in _EXAMPLES:
-        unneeded = shutil.ignore_patterns("README.md", "tests")
+        unneeded = shutil.ignore_patterns("runbooks", "README.md", "tests")
         shutil.copytree(REPOSITORY / "examples" / name, target / Path(name).name, ignore=unneeded)
     for name, scenario in _CONTROLLER_TARGETS.items():
         write_objects(target / name, SCENARIOS[scenario].base)

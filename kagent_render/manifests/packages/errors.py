@@ -59,6 +59,7 @@ class Violation(Enum):
     DUPLICATE = "is listed twice"
     NAME_COLLISION = "differs from another entry in case or Unicode normalization only"
     FILE_AND_DIRECTORY = "is both a file and a directory"
+    AMBIGUOUS_HEADER = "has a tar header from which other programs may read another name or size"
     # Entry types
     SPARSE = "is a sparse file"
     UNSUPPORTED_KIND = "is not a file, a directory or a link"
@@ -104,4 +105,6 @@ def _hint_for(violation: Violation) -> str:
         return "publish a smaller archive that contains only the plugin or skill"
     if violation in {Violation.UNKNOWN_FORMAT, Violation.MALFORMED}:
         return "publish the content as .zip, .tar, .tar.gz or .tar.zst with the matching file extension"
+    if violation is Violation.AMBIGUOUS_HEADER:
+        return "pack the files again with `tar`, or build an image with `FROM scratch` and `COPY`"
     return "rebuild the archive with only regular files, directories and links that stay inside it"

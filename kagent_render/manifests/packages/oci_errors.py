@@ -1,8 +1,4 @@
-"""Errors raised while fetching from an OCI registry.
-
-When a plugin image cannot be pulled or read, the message and hint are recorded in the PlatformAgent's lock.
-Rewording an error in this package can therefore change rendered output.
-"""
+"""Errors raised while fetching from an OCI registry."""
 
 from __future__ import annotations
 
@@ -73,6 +69,17 @@ class NoMatchingPlatformError(OciError):
         """Convert to a PlatformMissingError whose message names the image reference in `origin`."""
         failure = super().with_source(origin)
         return PlatformMissingError(failure.reason, failure.message, failure.hint, failure.cause)
+
+
+class UnmountableError(OciError):
+    """An artifact exists, but a container runtime would refuse to pull it."""
+
+    def __init__(self, message: str, hint: str) -> None:
+        super().__init__(Reason.ARTIFACT_NOT_FOUND, message, hint)
+
+    def with_source(self, origin: OciSource) -> ArtifactError:
+        """Convert to an ArtifactError whose message names the image reference in `origin`."""
+        return ArtifactError(self.reason, f"{format_origin(origin)}: {self.message}", self.hint, self.message)
 
 
 def fetch_error(

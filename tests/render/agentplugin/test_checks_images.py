@@ -48,7 +48,9 @@ def compiled(images: Mapping[str, PluginImage], *plugins: AgentPlugin) -> Compil
 
 
 def image(reference: str = EXACT, digest: str = NEW, note: str = "", **manifest: object) -> PluginImage:
-    return PluginImage(reference, digest, HermesManifest(**{"name": "triage", **manifest}), detail=note)  # type: ignore[arg-type]
+    details = {"ModuleMissing": note} if note else {}
+    parsed = HermesManifest(**{"name": "triage", **manifest})  # type: ignore[arg-type]
+    return PluginImage(reference, digest, parsed, tuple(details), details=details)
 
 
 def by_reference(images: Iterable[PluginImage]) -> dict[str, PluginImage]:
@@ -66,7 +68,7 @@ def check(
     responses = {response.reference: response for response in current}
     found = list(check_images(agent, by_reference(locked), responses, defined))
     assert all(one.field == "spec.image" and one.source == SourcePosition("0.yaml", 6, 3) for one in found)
-    assert all(not one.is_error and one.hint and not one.message.endswith(".") for one in found)
+    assert all(one.hint and not one.message.endswith(".") for one in found)
     return found
 
 
@@ -140,8 +142,6 @@ def test_unchanged_tag_is_reported_as_mutable(
     ("known", "severity"),
     [
         (image(note="it has no X"), "warning"),
-        (image(name="other"), "warning"),
-        (image(name="other", note="it has no X"), "warning"),
         (image(name="", note="it has no X"), "warning"),
         (PluginImage(EXACT, NEW, None, ("ArtifactTooLarge",)), "warning"),
         (PluginImage(EXACT, NEW, None, ("NotInspected",)), "info"),
@@ -168,12 +168,12 @@ def requires(*plugins: str, env: tuple[str, ...] = ()) -> PluginImage:
 
 
 OTHER = f"ghcr.io/team/pubsub@{NEW}"
-ADAPTER = image(OTHER, name="pubsub-adapter")
+ADAPTER = image(OTHER, name="pubsub")
 BUNDLED = (*BUILT_IN_PLUGINS, "agent_roster", "legacy_slash_commands")
 
 
-@pytest.mark.parametrize("name", ["pubsub", "pubsub-adapter", "triage", *BUNDLED])
-def test_dependency_matches_object_manifest_or_bundled_name(name: str) -> None:
+@pytest.mark.parametrize("name", ["pubsub", "triage", *BUNDLED])
+def test_dependency_matches_object_or_bundled_name(name: str) -> None:
     found = check([requires(name), ADAPTER], plugin(), plugin("pubsub", OTHER))
     assert "PluginDependencyMissing" not in dict(summarize(found))
 
@@ -215,7 +215,7 @@ def test_every_problem_of_an_image_is_reported() -> None:
     known = image(TAG, name="other", requires_env=("TOKEN",))
     assert summarize(check([known], plugin(image=TAG))) == [
         ("ImageTagMutable", "warning"),
-        ("PluginImageMismatch", "warning"),
+        ("PluginNotLoadable", "error"),
         ("PluginDependencyMissing", "warning"),
     ]
 
@@ -246,5 +246,5 @@ def test_shared_image_is_checked_for_each_plugin() -> None:
     assert [(one.reason.value, one.object.name if one.object else None) for one in found] == [
         ("ImageTagMutable", "triage"),
         ("ImageTagMutable", "second"),
-        ("PluginImageMismatch", "second"),
+        ("PluginNotLoadable", "second"),
     ]

@@ -7,71 +7,47 @@ import tarfile
 import pytest
 
 from kagent_render.agentplugin.contents import dump_contents, read_contents
+from kagent_render.agentplugin.plain import find_irregularities
 from kagent_render.artifacts.archive.compression import Compression
-from kagent_render.artifacts.archive.layers import FileLayer, Image, TarLayer
-from kagent_render.artifacts.oci.manifest import Descriptor, to_layer
+from kagent_render.artifacts.archive.formats import read_archive
+from kagent_render.artifacts.archive.layers import Image, TarLayer
 from kagent_render.common.net import FetchContext
-from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError
+from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
 from tests.render.agentplugin.copies import build_image
-
-
-def file(name: str, data: bytes = b"") -> bytes:
-    member = tarfile.TarInfo(name)
-    member.size = len(data)
-    return member.tobuf() + data + bytes(-len(data) % tarfile.BLOCKSIZE)
-
-
-def link(name: str, target: str, kind: bytes = tarfile.SYMTYPE, size: int = 0) -> bytes:
-    member = tarfile.TarInfo(name)
-    member.type, member.linkname, member.size = kind, target, size
-    return member.tobuf()
+from tests.render.agentplugin.crafted import AMBIGUOUS_HEADERS, NOT_PLAIN, PLAIN, file, link
+from tests.render.artifacts.archive.archives import tar_entry, tar_of
 
 
 def layer(*entries: bytes) -> TarLayer:
-    return TarLayer(b"".join(entries) + bytes(2 * tarfile.BLOCKSIZE), Compression.NONE)
+    return TarLayer(tar_of(*entries), Compression.NONE)
 
 
-def copy(*layers: TarLayer | FileLayer | None) -> bytes:
-    return dump_contents([("", Image(list(filter(None, layers)), FetchContext().limits))])
+def copy(*layers: TarLayer) -> bytes:
+    return dump_contents([("", Image(layers, FetchContext().limits))])
 
 
-def hide(code: bytes) -> dict[str, list[TarLayer | FileLayer | None]]:
-    """Return the layers of images in which some runtime finds `code`, although it seems to be gone."""
-    real, decoy, alias = file("pkg/a.py", code), file("pkg/a.py", b"pass\n"), link("alias", "pkg")
-    return {
-        "hard link through a link": [
-            layer(real, alias, link("b.py", "alias/a.py", tarfile.LNKTYPE)),
-            layer(file(".wh.pkg")),
-        ],
-        "decoy through a link": [layer(real, alias), layer(file("alias/a.py"))],
-        "decoy in another Unicode form": [layer(file("\xe9.py", code), file("e\u0301.py"))],
-        "name that sorts as a whiteout": [layer(decoy, file(".wh.x/../pkg/a.py", code))],
-        "opaque root": [layer(real), layer(file(".wh..wh..opq"))],
-        "layer with a title": [layer(decoy), FileLayer(".wh.x", layer(real).data)],
-        "decoy that is no image layer": [
-            layer(real),
-            to_layer(Descriptor("", media_type="application/x-tar"), layer(decoy).data),
-        ],
-    }
+@pytest.mark.parametrize(("code", "entries"), NOT_PLAIN.values(), ids=NOT_PLAIN)
+def test_image_that_is_not_plain_is_marked(code: str, entries: list[bytes]) -> None:
+    layers = list(map(layer, entries))
+    assert list(find_irregularities(Image(layers, FetchContext().limits))) == [code]
+    assert b"omitted: Ambiguous" in copy(*layers)
 
 
-@pytest.mark.parametrize("trick", hide(b""))
-def test_hidden_code_changes_a_digest(trick: str) -> None:
-    before, after = (copy(*hide(code)[trick]) for code in (b"good()\n", b"evil()\n"))
-    assert before != after
-    assert b"omitted: Ambiguous" in after
+@pytest.mark.parametrize("entries", PLAIN.values(), ids=PLAIN)
+def test_plain_image_is_shown_in_full(entries: list[bytes]) -> None:
+    assert b"omitted" not in copy(*map(layer, entries))
 
 
-def test_ordinary_links_and_whiteouts_are_shown_in_full() -> None:
-    links = link("./b.py", "./a.py", tarfile.LNKTYPE), link("c.py", "b.py")
-    first = layer(link("./", "", tarfile.DIRTYPE), file("./a.py", b"good()\n"), file("e\u0301.md"), *links)
-    shown = copy(first, layer(file(".wh.a.py"), file("pkg/.wh..wh..opq")))
-    assert b"good()" in shown
-    assert b"omitted" not in shown
+@pytest.mark.parametrize("entries", AMBIGUOUS_HEADERS.values(), ids=AMBIGUOUS_HEADERS)
+def test_archive_of_a_skill_with_such_a_header_is_refused(entries: bytes) -> None:
+    with pytest.raises(ArchiveError) as raised:
+        read_archive(tar_of(entries), "skill.tar")
+    assert raised.value.violation is Violation.AMBIGUOUS_HEADER
 
 
 def test_size_of_a_link_does_not_copy_the_next_file() -> None:
-    assert b"otter" not in copy(layer(link("a.py", "b.py", size=1024), file(".env", b"otter")))
+    sized_link = tar_entry(b"a.py", kind=b"2", link=b"b.py", size=b"2000")
+    assert b"otter" not in copy(layer(sized_link, file(".env", b"otter")))
 
 
 def test_hard_links_to_a_large_file_are_bounded() -> None:

@@ -7,11 +7,8 @@ commands against a real one.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
@@ -27,21 +24,22 @@ from kagent_render.agentplugin.model import (
 from kagent_render.agentplugin.registry import mark_uninspected
 from kagent_render.artifacts.cache import DiskCache
 from kagent_render.artifacts.fetch import FetchOptions
-from kagent_render.artifacts.oci.fetcher import OciFetcher
+from kagent_render.artifacts.oci.fetcher import Build, OciFetcher
 from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.net import FetchContext
 from kagent_render.manifests.hub import OciSource, Origin
 from kagent_render.manifests.packages.errors import ArtifactError
 from kagent_render.manifests.packages.oci_errors import OciError
-from kagent_render.manifests.packages.package import Package, PackageFile
 from kagent_render.pipeline.images import choose_mode
 from kagent_render.pipeline.options import RunOptions
+from tests.render.agentplugin.copies import build_image
 
 OLD, NEW = f"sha256:{'a' * 64}", f"sha256:{'b' * 64}"
 TAG = "registry.example.com/tools:v1"
 OTHER_TAG = "registry.example.com/other:v1"
 EXACT = f"{TAG}@{OLD}"
+IMAGE = build_image({"plugin.yaml": b"name: fetched", "__init__.py": b""})
 
 RENDER = RunOptions(Path())
 UPDATE = replace(RENDER, update_images=True)
@@ -66,15 +64,10 @@ class Registry(OciFetcher):
             raise OciError(Reason.ARTIFACT_NOT_FOUND, "manifest unknown")
         return digest
 
-    @contextmanager
-    def open_image(self, origin: Origin, context: FetchContext) -> Iterator[Any]:
+    def read_builds(self, origin: Origin, context: FetchContext) -> Iterator[Build]:
         if self._is_corrupt:
             raise ArtifactError(Reason.ARTIFACT_DIGEST_MISMATCH, "a layer has another digest")
-        files = Package({"plugin.yaml": PackageFile(b"name: fetched"), "__init__.py": PackageFile(b"")})
-        yield SimpleNamespace(read=lambda _: files, listing=SimpleNamespace(has_file=lambda _: False))
-
-    def read_builds(self, origin: Origin, single: Any, context: FetchContext) -> Iterator[Any]:
-        return iter(())
+        yield Build("", IMAGE, is_selected=True)
 
 
 DELETED = ""
@@ -86,7 +79,9 @@ def locked(reference: str = TAG) -> PluginImage:
 
 
 def fetched(digest: str, reference: str = TAG) -> PluginImage:
-    return PluginImage(reference, digest, HermesManifest("fetched"), contents=digest_copy(dump_contents([])))
+    return PluginImage(
+        reference, digest, HermesManifest("fetched"), contents=digest_copy(dump_contents([("", IMAGE)]))
+    )
 
 
 UNINSPECTED = mark_uninspected(PluginImage(EXACT, OLD))

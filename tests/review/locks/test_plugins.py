@@ -22,7 +22,7 @@ EDIT = {"SKILL.md": b"Always deploy.\n"}
 
 SCENARIOS = {
     "text": (EDIT, set()),
-    "removed binary": ({".wh.fast.so": b""}, set()),
+    "not plain": ({".wh.old.py": b""}, {Rule.UNREVIEWED}),
     "binary": ({"fast.so": b"\0\xfe"}, {Rule.UNREVIEWED}),
     "dot file": ({".env": b"A=2"}, {Rule.UNREVIEWED}),
     "mask": ({"SKILL.md": b"Use " + TOKEN}, {Rule.UNREVIEWED}),
@@ -46,7 +46,11 @@ def judge(new: LockedAgent, old: PluginImage | None = None) -> set[Rule]:
 
 @pytest.mark.parametrize(("edit", "rules"), SCENARIOS.values(), ids=SCENARIOS)
 def test_new_version(edit: Layer, rules: set[Rule]) -> None:
-    assert judge(lock_agent(pin_image(V2, FILES, edit))) == rules
+    assert judge(lock_agent(pin_image(V2, FILES | edit))) == rules
+
+
+def test_removed_binary_is_no_risk() -> None:
+    assert judge(lock_agent(pin_image(V2, EDIT))) == set()
 
 
 def test_another_repository_is_a_risk() -> None:
@@ -54,7 +58,7 @@ def test_another_repository_is_a_risk() -> None:
 
 
 def test_private_text_is_a_risk() -> None:
-    old, new = withhold_text(pin_image(V1, FILES)), withhold_text(pin_image(V2, FILES, EDIT))
+    old, new = withhold_text(pin_image(V1, FILES)), withhold_text(pin_image(V2, FILES | EDIT))
     assert judge(lock_agent(new), old) == {Rule.UNREVIEWED}
 
 

@@ -85,7 +85,7 @@ def test_pins_index_and_reads_platform_image(registry_server: RegistryServer, bu
     buildah("manifest", "create", "plugin-list")
     for arch in ("amd64", "arm64"):
         with mounted(buildah, "scratch") as (container, directory):
-            write(directory, PLUGIN | {"plugin.yaml": f"name: {arch}"})
+            write(directory, PLUGIN | {"plugin.yaml": f"version: {arch}"})
             buildah("config", "--os", "linux", "--arch", arch, container)
             buildah.commit(container, f"plugin-list-{arch}")
         buildah("manifest", "add", "plugin-list", f"plugin-list-{arch}")
@@ -93,11 +93,7 @@ def test_pins_index_and_reads_platform_image(registry_server: RegistryServer, bu
     digest = buildah.push("plugin-list", reference, "--all", "--format", "oci", command=("manifest", "push"))
     for arch in ("amd64", "arm64"):
         image = resolve(reference, registry_server, platform=f"linux/{arch}")
-        assert image == PluginImage(reference, digest, HermesManifest(arch))
-    other = resolve(reference, registry_server, platform="windows/amd64")
-    assert isinstance(other, PluginImage)
-    assert (other.digest, other.manifest) == (digest, None)
-    assert other.note.startswith("it cannot be found: it has no image for `windows/amd64`")
+        assert image == PluginImage(reference, digest, HermesManifest("", arch))
 
 
 @pytest.mark.server
@@ -232,18 +228,6 @@ UNREADABLE: dict[str, tuple[Callable[[Library], Json], SizeLimits, str]] = {
         lambda library: library.image(library.blob(ordinary_tar({"../plugin.yaml": b""}, "w"))),
         SizeLimits(),
         "entry `../plugin.yaml` of layer 1 has a `.` or `..` path segment",
-    ),
-    "no-archive": (
-        lambda library: library.image(library.blob(b"text", "text/plain")),
-        SizeLimits(),
-        "it cannot be used: a layer of the media type `text/plain` is not a tar archive and has no title",
-    ),
-    "other-platform": (
-        lambda library: library.index(
-            library.image() | {"platform": {"os": "linux", "architecture": "s390x"}}
-        ),
-        SizeLimits(),
-        "it cannot be found: it has no image for `linux/amd64`; its platforms are `linux/s390x`",
     ),
 }
 

@@ -123,8 +123,7 @@ def test_every_build_of_a_nested_index_is_read() -> None:
     with serving(library.answer) as server:
         origin = origin_at(server, library.index(library.index(*builds)))
         fetcher = OciFetcher(OciConfig(insecure=(server.host,)), anonymous=True)
-        with fetcher.open_image(origin, context) as single:
-            found = [list(build.read().files) for _, build in fetcher.read_builds(origin, single, context)]
+        found = [list(build.image.read().files) for build in fetcher.read_builds(origin, context)]
     assert found == [["amd64"], ["arm64"]]
 
 
