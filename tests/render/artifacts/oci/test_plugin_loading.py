@@ -126,7 +126,9 @@ def test_image_that_is_not_plain_is_a_risk_and_never_verified(render: Render, tm
     assert review.status == 0, review.out
 
 
-@pytest.mark.parametrize("publish", [image(ROOT, **{FOLDED_KEY: []}), image(AMBIGUOUS_HEADERS["two long names"])])
+@pytest.mark.parametrize(
+    "publish", [image(ROOT, **{FOLDED_KEY: []}), image(AMBIGUOUS_HEADERS["two long names"])]
+)
 def test_skill_that_go_reads_differently_is_refused(publish: Publish) -> None:
     library = Library()
     with serving(library.answer) as server:

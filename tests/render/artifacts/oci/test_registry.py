@@ -64,7 +64,7 @@ def test_requests_each_manifest_and_blob_once() -> None:
         )
         assert set(package.files) == {"SKILL.md", "plugin.json"}
         assert paths(server.requests) == [
-            image["digest"], digest_of(b'{"os":"linux"}'), layer["digest"], other["digest"]
+            image["digest"], library.config(layer, other, layer)["digest"], layer["digest"], other["digest"]
         ]  # fmt: skip
         assert f"/v2/{REPOSITORY}/manifests/" in server.requests[0].path
         assert MANIFEST in server.requests[0].headers["Accept"]
@@ -236,7 +236,8 @@ def test_limits_blob_to_declared_size() -> None:
 
     with serving(answer) as server:
         failure = fetch_error(origin_at(server, image), server)
-    assert (failure.reason, "got more than 14 bytes" in failure.message) == (MISMATCH, True)
+    size = library.config(library.blob(LAYER))["size"]
+    assert (failure.reason, f"got more than {size} bytes" in failure.message) == (MISMATCH, True)
 
 
 def test_checks_total_layer_size_before_download() -> None:
