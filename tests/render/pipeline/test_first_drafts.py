@@ -157,3 +157,13 @@ def test_missing_harnesses_is_reported_with_the_first_errors(tmp_path: Path) -> 
     found = run("render", "-o", "json", cwd=tmp_path).json["diagnostics"]
     reasons = {problem["reason"] for problem in found if problem["source"]["path"] == "a.yaml"}
     assert reasons == {"InvalidSpec", "TemplateUnused"}
+
+
+def test_address_in_a_binding_is_moved_to_a_server() -> None:
+    found = check_template("tools: [{name: k8s, mcpServer: {url: 'http://k8s.example'}}]")
+    assert {"into a RemoteMCPServer" in str(problem.hint) for problem in found} == {True}
+
+
+def test_container_of_a_harness_is_not_taken_for_its_engine() -> None:
+    hints = {problem.field: problem.hint for problem in check("Harness", "container: {image: a}")}
+    assert "`workload`" in str(hints["spec.container"])
