@@ -22,7 +22,7 @@ def prepare_platform_agents(
     diagnostics: Sequence[Diagnostic],
     resolve: Callable[[Sequence[str]], ResolvedImages],
     *,
-    is_incomplete: bool,
+    source_errors: Sequence[Diagnostic],
 ) -> PlatformAgents:
     """Compile the PlatformAgents and their AgentPlugins.
 
@@ -30,22 +30,22 @@ def prepare_platform_agents(
         project: The result of `validate`.
         diagnostics: The project's problems so far.
         resolve: Resolves the image references of plugins.
-        is_incomplete: True if some source files were unreadable, so that plugins may be missing.
+        source_errors: The errors of source files that were unreadable, and that may hold plugins.
     """
     inputs, index = project.inputs, project.index
     if not _has_platform_agents(index):
         return PlatformAgents()
     from kagent_render.agentplugin.compile import compile_platform_agents
 
-    invalid = {diagnostic.object for diagnostic in diagnostics if diagnostic.is_error}
+    errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
     return compile_platform_agents(
         inputs.documents,
         index,
         inputs.config,
         resolve,
-        invalid,
+        errors,
         strict=inputs.strict,
-        unreadable_sources=is_incomplete,
+        source_errors=source_errors,
     )
 
 

@@ -15,15 +15,13 @@ if TYPE_CHECKING:
 class AgentOutcome:
     """The result of compiling one PlatformAgent.
 
-    On failure `compiled` is None. `blocked` is true if the agent was skipped because a manifest is invalid.
-    That manifest's errors are reported by validation and are not repeated here. `statuses` has the
-    predictions for the plugins of an agent that failed because of one of them.
+    On failure `compiled` is None, and `errors` has the causes. `statuses` has the predictions for the plugins
+    of an agent that failed because of one of them.
     """
 
     ref: PlatformAgentRef
     compiled: CompiledAgent | None
     errors: tuple[Diagnostic, ...] = ()
-    blocked: bool = False
     statuses: tuple[PluginStatus, ...] = ()
 
 

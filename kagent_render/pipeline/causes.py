@@ -13,18 +13,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, ObjectRef, PairRef
+from kagent_render.common.diagnostics.model import Diagnostic, PairRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.values import group_by
-from kagent_render.compiler.controller.stand_ins import find_references
 from kagent_render.pipeline.ignored import MISSING_KINDS, list_wanted_names
 from kagent_render.pipeline.results import ProjectReport
 
 _SHARED_REASONS: Final = frozenset({*MISSING_KINDS, Reason.NOT_ADMITTED})
 """The errors that are reported at each reference to an object, although one edit of it corrects them all."""
-
-_ObjectKey = tuple[str, str | None, str | None]
-"""The kind, namespace and name of an object."""
 
 
 def merge_errors(
@@ -46,7 +42,7 @@ def merge_errors(
     errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
     if not errors:
         return list(diagnostics)
-    failures = _Failures(report)
+    stopped = _index_agents(report)
     syntax_errors = [error for error in errors if error.reason is Reason.YAML_INVALID]
     merged = []
     affected: defaultdict[Diagnostic, set[PairRef]] = defaultdict(set)
@@ -55,7 +51,9 @@ def merge_errors(
         if cause is None:
             merged.append(replace(first, repeats=tuple(repeats)))
         for error in (first, *repeats):
-            affected[cause or first] |= failures.find_agents(error)
+            affected[cause or first] |= stopped[_without_agent(error)]
+            if error.pair:
+                affected[cause or first].add(error.pair)
 
     result = [diagnostic for diagnostic in diagnostics if not diagnostic.is_error]
     for error in merged:
@@ -85,47 +83,16 @@ def _find_unparsed_definition(
     return None
 
 
-class _Failures:
-    """Finds the agents that fail because of an error."""
-
-    def __init__(self, report: ProjectReport) -> None:
-        self._reporters: defaultdict[Diagnostic, set[PairRef]] = defaultdict(set)
-        self._agents: defaultdict[_ObjectKey, set[PairRef]] = defaultdict(set)
-        self._referrers: defaultdict[_ObjectKey, set[_ObjectKey]] = defaultdict(set)
-        if report.compilation is None:
-            return
-        preparation = report.compilation.preparation
-        for outcome in preparation.outcomes:
+def _index_agents(report: ProjectReport) -> defaultdict[Diagnostic, set[PairRef]]:
+    """Return the agents that have each diagnostic. An agent has the errors of every object that it needs."""
+    agents: defaultdict[Diagnostic, set[PairRef]] = defaultdict(set)
+    if report.compilation is not None:
+        for outcome in report.compilation.preparation.outcomes:
             for diagnostic in outcome.diagnostics:
-                self._reporters[_without_agent(diagnostic)].add(outcome.pair)
-        for outcome in preparation.pairs:
-            if outcome.compiled is None:
-                pair, kind = outcome.pair, "Agent" if outcome.graph.candidate.agent else "AgentTemplate"
-                self._agents[kind, pair.namespace, pair.template].add(pair)
-                self._agents["Harness", pair.namespace, pair.harness].add(pair)
-        for referrer, _, kind, name in find_references(preparation.index):
-            self._referrers[kind, referrer.namespace, name].add(_key(referrer.document.ref))
-
-    def find_agents(self, error: Diagnostic) -> set[PairRef]:
-        """Return the agents that report an error, or else the failed agents that use its object."""
-        if error.pair is not None:
-            return {error.pair, *self._reporters[_without_agent(error)]}
-        # An invalid object is reported before any agent is compiled, so we follow the references to it.
-        agents: set[PairRef] = set()
-        pending = [_key(error.object)] if error.object else []
-        seen = set(pending)
-        while pending:
-            key = pending.pop()
-            agents |= self._agents[key]
-            pending += self._referrers[key] - seen
-            seen |= self._referrers[key]
-        return agents
+                agents[_without_agent(diagnostic)].add(outcome.pair)
+    return agents
 
 
 def _without_agent(diagnostic: Diagnostic) -> Diagnostic:
     """Keep the reason and the place of a diagnostic, because its wording may name the agent."""
     return replace(diagnostic, pair=None, message="", hint=None)
-
-
-def _key(ref: ObjectRef) -> _ObjectKey:
-    return ref.kind, ref.namespace, ref.name

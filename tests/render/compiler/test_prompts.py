@@ -19,14 +19,16 @@ from kagent_render.manifests.hub import (
     ConfigMapKeyRef,
     Isolation,
     McpBinding,
+    ObjectKey,
     PromptSource,
 )
+from kagent_render.manifests.index import ObjectIndex
 from tests.sample_manifests import build_manifest
 
 TOOLS = (
-    McpBinding("RemoteMCPServer", "k8s", ("get", "list")),
+    McpBinding(ObjectKey("RemoteMCPServer", "team", "k8s"), ("get", "list")),
     AgentBinding("logs", "Reads logs.", "log-reader", Isolation.SHARED),
-    McpBinding("RemoteMCPServer", "prom", ("query", "get")),
+    McpBinding(ObjectKey("RemoteMCPServer", "team", "prom"), ("query", "get")),
 )
 
 
@@ -52,7 +54,7 @@ def agent(
         document=source,
         labels={},
         description=description,
-        model_config="model",
+        model_config=ObjectKey("ModelConfig", "team", "model"),
         system_prompt=prompt,
         prompt_sources=sources if templated else None,
         tools=TOOLS,
@@ -75,19 +77,19 @@ MAPS = {
 
 
 def compose(template: AgentTemplate) -> Prompt:
-    prompt = compose_prompt(template, MAPS.get)
+    prompt = compose_prompt(template, ObjectIndex().with_objects(MAPS.values()))
     assert isinstance(prompt, Prompt), prompt
     return prompt
 
 
 def diagnostics(template: AgentTemplate) -> list[tuple[Reason, str | None, str]]:
-    found = compose_prompt(template, MAPS.get)
+    found = compose_prompt(template, ObjectIndex().with_objects(MAPS.values()))
     assert not isinstance(found, Prompt)
     return [(diagnostic.reason, diagnostic.field, diagnostic.message) for diagnostic in found]
 
 
 def single_error(template: AgentTemplate) -> Diagnostic:
-    found = compose_prompt(template, MAPS.get)
+    found = compose_prompt(template, ObjectIndex().with_objects(MAPS.values()))
     assert not isinstance(found, Prompt)
     assert len(found) == 1
     return found[0]
@@ -143,7 +145,7 @@ def test_prompt_from_config_map() -> None:
 def test_used_keys_are_sorted_and_unique() -> None:
     maps = {**MAPS, "more": config_map("more", {"own": '{{include "more/own"}}{{include "alone/a"}}'})}
     template = agent(ConfigMapKeyRef("more", "own"), PromptSource("more"), PromptSource("alone"))
-    prompt = compose_prompt(template, maps.get)
+    prompt = compose_prompt(template, ObjectIndex().with_objects(maps.values()))
     assert isinstance(prompt, Prompt)
     assert prompt.used == (("alone", "a"), ("more", "own"))
 
@@ -244,9 +246,7 @@ def test_missing_key_position_and_hints() -> None:
 def test_plain_prompt_does_not_read_sources() -> None:
     requested: list[str] = []
 
-    def lookup(name: str) -> ConfigMap | None:
-        requested.append(name)
-        return None
-
-    assert isinstance(compose_prompt(agent("x", PromptSource("gone"), templated=False), lookup), Prompt)
+    assert isinstance(
+        compose_prompt(agent("x", PromptSource("gone"), templated=False), ObjectIndex()), Prompt
+    )
     assert requested == []

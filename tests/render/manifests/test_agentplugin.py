@@ -34,7 +34,7 @@ def decode_valid(value: dict[str, Any]) -> AgentPlugin:
 def decode_invalid(**spec: Any) -> list[Diagnostic]:
     index, diagnostics = decode_value(plugin(**spec))
     assert not index.agent_plugins
-    assert index.broken == {("AgentPlugin", "team", "subject")}
+    assert index.broken.keys() == {("AgentPlugin", "team", "subject")}
     return deduplicate(diagnostics)
 
 

@@ -413,7 +413,7 @@ def test_rejects_invalid_template(spec: str, reason: str, field: str, line: int)
 
 def decode_invalid(kind: str, spec: str) -> list[tuple[str, str | None, int | None]]:
     index, diagnostics = decode_text(yaml_manifest("v1alpha2", kind, spec))
-    assert index.broken == {(kind, "team", "subject")}
+    assert index.broken.keys() == {(kind, "team", "subject")}
     assert not index.harnesses
     assert not index.templates
     assert all(diagnostic.object is not None and diagnostic.object.kind == kind for diagnostic in diagnostics)

@@ -12,8 +12,8 @@ CLEAN = [("True", "Accepted"), ("True", "Resolved"), ("True", "Compatible"), ("T
 BLOCKED = ("False", "Blocked")
 
 
-def conditions(*errors: Diagnostic, blocked: bool = False) -> list[tuple[str, str]]:
-    result = derive_conditions(errors, blocked=blocked)
+def conditions(*errors: Diagnostic) -> list[tuple[str, str]]:
+    result = derive_conditions(errors)
     assert [condition.type.value for condition in result] == [
         "Accepted",
         "ResolvedRefs",
@@ -68,11 +68,11 @@ def test_warnings_and_notes_do_not_fail_conditions(severity: Severity) -> None:
 
 
 def test_invalid_document_blocks_all_conditions() -> None:
-    assert conditions(blocked=True) == [BLOCKED] * 4
+    assert conditions(make_diagnostic(Reason.DUPLICATE_OBJECT)) == [BLOCKED] * 4
 
 
 def test_condition_messages() -> None:
-    result = derive_conditions([make_diagnostic(Reason.CYCLE_DETECTED)], blocked=False)
+    result = derive_conditions([make_diagnostic(Reason.CYCLE_DETECTED)])
     assert [condition.message for condition in result] == [
         "",
         "CycleDetected message",

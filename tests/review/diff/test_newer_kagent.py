@@ -9,6 +9,7 @@ import pytest
 
 from kagent_render.manifests.decoding import KIND_VERSIONS, KindVersion
 from kagent_render.manifests.hub import KAGENT_V1
+from kagent_render.manifests.schemas import conversion
 from kagent_render.manifests.schemas.api_kagent_dev import agents
 from kagent_render.manifests.schemas.kagent_dev.harness import Workload
 from tests.git_repositories import commit_all, git
@@ -39,7 +40,7 @@ class NewerHarnessSpec(agents.HarnessSpec):
 def test_field_that_a_maintainer_adds_to_a_schema_is_a_risk(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, target: str
 ) -> None:
-    newer = KindVersion(NewerHarnessSpec, agents.convert_harness)
+    newer = KindVersion(NewerHarnessSpec, conversion.convert_harness)
     monkeypatch.setitem(KIND_VERSIONS, (KAGENT_V1, "Harness"), newer)
     commit_versions(
         tmp_path, {}, {"runtime": {"workload": {"image": IMAGE, "hostAccess": True}}}, target=target

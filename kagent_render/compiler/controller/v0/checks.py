@@ -25,8 +25,9 @@ from kagent_render.compiler.controller.v0.model import CallNode, Use
 from kagent_render.manifests import v0
 from kagent_render.manifests.annotations import check_annotations
 from kagent_render.manifests.decoding import check_outer_fields, check_readable, check_variables
-from kagent_render.manifests.external import MissingObject, report_missing, tolerate_missing
+from kagent_render.manifests.external import report_missing, tolerate_missing
 from kagent_render.manifests.headers import check_header
+from kagent_render.manifests.hub import ObjectKey, Reference
 from kagent_render.manifests.misplaced import find_homes, format_move_hint
 from kagent_render.manifests.objects import (
     admits_other_namespaces,
@@ -94,15 +95,11 @@ def check_dependencies(agent: Document, uses: Sequence[Use], chart_namespace: st
             )
     for use in uses:
         if not use.definitions and use.kind != "Secret":  # Secrets are never looked up.
-            namespace, _, name = use.name.rpartition("/")
+            target = ObjectKey.parse(use.kind, use.name, agent.ref.namespace)
             # A SandboxAgent is reported like an Agent, and an older kind such as ToolServer like a server.
             reason = v0.NOT_FOUND.get(use.kind.removeprefix("Sandbox"), Reason.MCP_SERVER_NOT_FOUND)
-            missing = report_missing(
-                use.referrer, reason, use.field, use.kind, name, namespace=namespace or None
-            )
-            yield tolerate_missing(
-                missing, MissingObject.named_by(agent, use.kind, use.name), chart_namespace
-            )
+            missing = report_missing(Reference(target, use.referrer, use.field), reason)
+            yield tolerate_missing(missing, target, chart_namespace)
     yield from _as_warnings(check_variables(agent))
     yield from _as_warnings(_check_headers(agent, uses))
 

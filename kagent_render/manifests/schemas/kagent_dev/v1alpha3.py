@@ -5,12 +5,10 @@ and a Harness must name its image and Substrate settings. Do not confuse it with
 `api.kagent.dev/v1alpha3`, whose models are in `api_kagent_dev/`.
 """
 
-from collections.abc import Mapping
-from typing import Annotated, Any, ClassVar, Final, Literal
+from typing import Annotated, ClassVar, Final, Literal
 
 from pydantic import Field
 
-from kagent_render.common.formats.document import Document
 from kagent_render.manifests import hub
 from kagent_render.manifests.schemas.base import (
     BaseReference,
@@ -29,10 +27,6 @@ from kagent_render.manifests.schemas.kagent_dev.agenttemplate import (
     PromptTemplate,
     SkillNames,
     ToolNames,
-    convert_agent_tool,
-    convert_prompt,
-    convert_prompt_sources,
-    convert_source,
 )
 from kagent_render.manifests.schemas.kagent_dev.harness import (
     Admission,
@@ -40,8 +34,6 @@ from kagent_render.manifests.schemas.kagent_dev.harness import (
     Runtime,
     Substrate,
     WorkloadWithImage,
-    convert_admission,
-    convert_env,
 )
 
 _USE_V1: Final = f"set `apiVersion: {hub.KAGENT_V1}`, and create an Agent for each Harness and template"
@@ -147,50 +139,3 @@ class AgentTemplateSpec(TemplateContent):
     """MCP tools and sub-agents that the agent can call."""
 
     moved_fields = dict.fromkeys(("outputSchema", "outputSchemaFrom"), _USE_V1)
-
-
-def convert_harness(document: Document, spec: Mapping[str, Any], model: HarnessSpec) -> hub.Harness:
-    """Convert a validated Harness to its version-independent type."""
-    return hub.Harness(
-        ref=document.ref,
-        spec=spec,
-        document=document,
-        variant=next(variant for variant in hub.Variant if variant in spec),
-        image=model.workload.image,
-        env=convert_env(model.env),
-        worker_pool=model.substrate.worker_pool_ref.name,
-        snapshot_location=model.substrate.snapshot_policy.location,
-        admission=convert_admission(model.allowed_agent_templates),
-        command=tuple(model.workload.command or ()),
-        args=tuple(model.workload.args or ()),
-    )
-
-
-def convert_template(
-    document: Document, spec: Mapping[str, Any], model: AgentTemplateSpec
-) -> hub.AgentTemplate:
-    """Convert a validated AgentTemplate to its version-independent type."""
-    return hub.AgentTemplate(
-        ref=document.ref,
-        spec=spec,
-        document=document,
-        labels=dict(document.value["metadata"].get("labels") or {}),
-        description=model.description or "",
-        model_config=model.model_ref.name,
-        system_prompt=convert_prompt(model.system_prompt, model.system_prompt_from),
-        prompt_sources=convert_prompt_sources(model.prompt_template),
-        tools=tuple(_convert_tool(tool) for tool in model.tools or ()),
-        skills=tuple(hub.Skill(skill.name, convert_source(skill.source)) for skill in model.skills or ()),
-        plugins=tuple(
-            hub.PluginBundle(convert_source(plugin.source), tuple(plugin.skills or ()))
-            for plugin in model.plugins or ()
-        ),
-        harnesses=None,
-    )
-
-
-def _convert_tool(tool: ToolBinding) -> hub.ToolBinding:
-    if tool.agent is not None:
-        return convert_agent_tool(tool.agent)
-    assert tool.mcp is not None  # guaranteed by ToolBinding.rules
-    return hub.McpBinding(tool.mcp.server.kind, tool.mcp.server.name, tuple(tool.mcp.tools or ()))

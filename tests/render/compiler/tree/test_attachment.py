@@ -22,6 +22,7 @@ from kagent_render.manifests.hub import AgentTemplate, Isolation, LabelRequireme
 from tests.render.compiler.tree.build import (
     DEDICATED,
     EVERYTHING,
+    INVALID,
     bind,
     graph_of,
     graphs,
@@ -164,7 +165,7 @@ def test_candidate_records_include_index() -> None:
 
 def test_included_harness_that_is_broken_blocks_the_candidate() -> None:
     (found,) = find_candidates(object_index(template("t"), broken=[("Harness", "h")]))
-    assert (found.harness, found.blocked) == (None, True)
+    assert (found.harness, found.errors) == (None, INVALID)
 
 
 @pytest.mark.parametrize(
@@ -183,28 +184,27 @@ def test_invalid_harness_still_selects_v1alpha3_templates(
     objects = object_index(template("t", include=None, labels={"k": "v"}), broken=[("Harness", "h")])
     found = find_candidates(objects, broken_harnesses=broken)
     assert pairs_of(found) == expected
-    assert all(candidate.blocked and candidate.harness is None for candidate in found)
-
-
-def test_invalid_duplicate_blocks_pairs() -> None:
-    objects = object_index(harness(), template("t"), template("u"), broken=[("AgentTemplate", "t")])
-    assert [(c.pair.template, c.blocked) for c in find_candidates(objects)] == [("t", True), ("u", False)]
+    assert all(candidate.errors == INVALID and candidate.harness is None for candidate in found)
 
 
 @pytest.mark.parametrize(
     ("broken", "expected"),
     [
-        pytest.param(BrokenTemplate("ns", "t", ("h", "g"), {}), ["ns/g/t", "ns/h/t"], id="by its includes"),
-        pytest.param(BrokenTemplate("ns", "t", (), {}), [], id="by its empty includes"),
-        pytest.param(BrokenTemplate("ns", "t", None, {"k": "v"}), ["ns/h/t"], id="by its labels"),
-        pytest.param(BrokenTemplate("ns", "t", None, {}), [], id="by labels that no Harness admits"),
-        pytest.param(BrokenTemplate("other", "t", ("h",), {}), ["other/h/t"], id="alone in its namespace"),
+        pytest.param(
+            BrokenTemplate("ns", "t", ("h", "g"), {}, INVALID), ["ns/g/t", "ns/h/t"], id="by its includes"
+        ),
+        pytest.param(BrokenTemplate("ns", "t", (), {}, INVALID), [], id="by its empty includes"),
+        pytest.param(BrokenTemplate("ns", "t", None, {"k": "v"}, INVALID), ["ns/h/t"], id="by its labels"),
+        pytest.param(BrokenTemplate("ns", "t", None, {}, INVALID), [], id="by labels that no Harness admits"),
+        pytest.param(
+            BrokenTemplate("other", "t", ("h",), {}, INVALID), ["other/h/t"], id="alone in its namespace"
+        ),
     ],
 )
 def test_broken_template_lists_its_pairs_as_blocked(broken: BrokenTemplate, expected: list[str]) -> None:
     found = find_candidates(object_index(harness(admission=match(k="v"))), [broken])
     assert pairs_of(found) == expected
-    assert all(candidate.blocked and candidate.template is None for candidate in found)
+    assert all(candidate.errors == INVALID and candidate.template is None for candidate in found)
 
 
 def test_matching_scales_to_thousands_of_objects() -> None:
@@ -311,7 +311,7 @@ def test_missing_harness_skips_include_check_of_children() -> None:
 
 def test_invalid_harness_blocks_pair_without_new_error() -> None:
     graph = graph_of("r", template("r"), broken=[("Harness", "h")])
-    assert (graph.diagnostics, graph.blocked, graph.is_valid) == ((), True, False)
+    assert summarize(graph.diagnostics) == summarize(INVALID)
 
 
 @pytest.mark.parametrize("selector", MISMATCHES.values(), ids=MISMATCHES)
@@ -364,10 +364,10 @@ def test_collects_all_errors_in_source_order() -> None:
 
 
 def test_pair_of_a_broken_root_is_blocked_without_a_tree() -> None:
-    broken = BrokenTemplate("ns", "r", ("h",), {})
+    broken = BrokenTemplate("ns", "r", ("h",), {}, INVALID)
     (graph,) = resolve_pairs(object_index(harness(), broken=[("AgentTemplate", "r")]), [broken])
-    assert (graph.tree, graph.boundaries, graph.diagnostics) == (None, (), ())
-    assert (graph.blocked, graph.is_valid) == (True, False)
+    assert (graph.tree, graph.boundaries) == (None, ())
+    assert summarize(graph.diagnostics) == summarize(INVALID)
 
 
 @pytest.mark.parametrize(
@@ -379,11 +379,10 @@ def test_broken_template_blocks_every_pair_above_it(chain: tuple[str, ...]) -> N
         template(name, bind(child, isolation=DEDICATED)) for name, child in zip(chain, nested, strict=True)
     ]
     found = graphs(harness(), *templates, template("other"), broken=[("AgentTemplate", "broken")])
-    assert {name: graph.blocked for name, graph in found.items()} == {
+    assert {name: summarize(graph.diagnostics) == summarize(INVALID) for name, graph in found.items()} == {
         **{f"ns/h/{name}": True for name in chain},
         "ns/h/other": False,
     }
-    assert all(graph.diagnostics == () for graph in found.values())
 
 
 _BINDINGS = st.lists(
@@ -429,7 +428,7 @@ def test_tree_of_random_graph_matches_brute_force(edges: Edges) -> None:
         assert [node.template.name for node in graph.tree.nodes] == [line[-1] for line in nodes]
         assert templates_with_reason(graph, "CycleDetected") == {line[-2] for line in cyclic}
         assert templates_with_reason(graph, "TemplateNotFound") == missing
-        assert graph.blocked == any(line[-1] == "broken" for line in lines)
+        assert ("InvalidSpec" in reasons) == any(line[-1] == "broken" for line in lines)
 
 
 def templates_with_reason(graph: PairGraph, reason: str) -> set[str]:

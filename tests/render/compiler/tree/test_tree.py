@@ -6,7 +6,16 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_render.compiler.tree.tree import MAX_NODES, TreeExpansion, build_tree
 from kagent_render.manifests.hub import AgentTemplate
-from tests.render.compiler.tree.build import DEDICATED, MCP, SHARED, bind, namespace_of, summarize, template
+from tests.render.compiler.tree.build import (
+    DEDICATED,
+    INVALID,
+    MCP,
+    SHARED,
+    bind,
+    namespace_of,
+    summarize,
+    template,
+)
 
 REF = "agent.templateRef.name"
 
@@ -119,7 +128,6 @@ def test_reports_missing_templates_and_cycles(
     errors = [(reason, name, f"spec.tools[{tool}].{REF}") for reason, name, tool in expected]
     assert sorted(summarize(expansion.diagnostics)) == errors
     assert {diagnostic.condition for diagnostic in expansion.diagnostics} <= {Condition.RESOLVED_REFS}
-    assert not expansion.blocked
 
 
 @pytest.mark.parametrize(
@@ -150,11 +158,11 @@ def test_missing_template_message(existing: str, snapshot: SnapshotAssertion) ->
 
 def test_invalid_template_blocks_tree_without_new_error() -> None:
     expansion = expand("r", template("r", bind("a"), bind("b")), template("b"), broken=("a",))
-    assert (paths(expansion), expansion.diagnostics, expansion.blocked) == (["", "b"], (), True)
+    assert (paths(expansion), expansion.diagnostics) == (["", "b"], INVALID)
 
 
 def test_unreferenced_invalid_template_does_not_block() -> None:
-    assert not expand("r", template("r"), broken=("a",)).blocked
+    assert not expand("r", template("r"), broken=("a",)).diagnostics
 
 
 def test_expansion_continues_after_error() -> None:
