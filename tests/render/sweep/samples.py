@@ -28,6 +28,7 @@ VALUES: dict[str, Any] = {
     r"(Fields|Headers|matchLabels|podAnnotations|deployment\.env\[\]\.valueFrom)$": {"x": "@@"},
     r"ollama\.options$": ({"seed": "1017"}, {"seed": "1023"}),
     r"operator$": ("NotIn", "In"),
+    r"workerPoolRef\.namespace$": "@@",
     r"(Config|Ref|server)\.namespace$": (None, "NAMESPACE"),
     r"endpointFrom\.key$": "@@-url",
     r"AgentPlugin\.config$": "platform_toolsets: {slack: [@@]}",

@@ -34,7 +34,7 @@ KINDS = (
     *("Harness", "AgentTemplate", "Agent", "ModelConfig", "RemoteMCPServer", "EgressPolicy"),
     *("AgentPlugin", "PlatformAgent"),
 )
-SETTINGS = re.compile(r"RenderConfig\.(substrate|images)\.")
+SETTINGS = re.compile(r"RenderConfig\.(substrate|images|controller)\.")
 """The settings that reach every agent. The others choose files, or need a sub-agent or another runtime."""
 
 ONLY_IN_LOCK = re.compile(
@@ -47,6 +47,8 @@ NO_EFFECT = re.compile(
     # These admit agents, describe an object to people, or say where to find something.
     r"allowedAgentTemplates|harnesses\.include|allowedNamespaces|Server\.description|\.alias$"
     r"|(Config|Ref|server)\.namespace|endpointFrom\.optional"
+    # Its only value asks for what kagent-runtime always does.
+    r"|subAgent\.mode"
 )
 INVALID = re.compile(r"InvalidSpec|NotFound|SkillInvalid|NotAdmitted")
 HASH = re.compile(r"(sha256:|-)[0-9a-f]{12,}")
