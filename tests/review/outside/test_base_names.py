@@ -38,3 +38,13 @@ def test_ambiguous_base_is_an_error_in_every_command(
     for command in commands:
         result = project.run(*command.split())
         assert (result.status, "is ambiguous" in result.out + result.err) == (2, True), command
+
+
+def test_tag_cannot_pose_as_an_abbreviated_commit(project: Project) -> None:
+    base = git(project.path, "rev-parse", "--short", "HEAD").strip()
+    git(project.path, "tag", base)
+    assert project.run("diff", base).status == 0
+    project.merge({"notes.txt": "Later."})
+    git(project.path, "tag", "--force", base)
+    result = project.run("diff", base)
+    assert (result.status, "is ambiguous" in result.out + result.err) == (2, True)
