@@ -13,7 +13,7 @@ from kagent_render.review.report.page import format_html
 from kagent_render.review.report.text import format_text
 from tests.git_repositories import commit_all, git
 from tests.review.diff.builders import edited, review
-from tests.review.locks.projects import SCENARIOS, Objects, compare, patch, write_objects
+from tests.review.locks.projects import SCENARIOS, Objects, Scenario, compare, patch, write_objects
 from tests.running import copy_example, run
 from tests.support import REPOSITORY
 
@@ -56,6 +56,34 @@ def test_shared_prompt_with_a_variable_is_shown_once() -> None:
         for word in ("Ask", "Act")
     )
     assert [block.title for block in compare(old, new).blocks] == ["ConfigMap shop/house"]
+
+
+@pytest.mark.parametrize("word", ["never", ""])
+def test_edit_of_a_key_does_not_hide_the_same_edit_of_a_template(word: str) -> None:
+    joke = 'Joke {{ include "house/when" }}.\n' * 2
+    base = patch(build_fleet(2, f"{joke}Refund {word}.", **INCLUDE), {"ConfigMap/house when": word})
+    own_edit = {"AgentTemplate/team001 systemPrompt": f"Help team 1.\n{joke}Refund always."}
+    template, shared = compare(base, patch(base, {"ConfigMap/house when": "always"}, own_edit)).blocks
+    assert (template.title, shared.title) == ("AgentTemplate shop/team001", "ConfigMap shop/house")
+    assert "+Refund always." in template.edits[0].patches[0].lines
+
+
+def test_invisible_text_is_marked_at_its_own_key() -> None:
+    fleet = build_fleet(1, '{{ include "house/a" }} {{ include "house/b" }}', **INCLUDE)
+    base = patch(fleet, {"ConfigMap/house": {"a": "Ask.", "b": "Cite."}})
+    (block,) = compare(base, patch(base, {"ConfigMap/house": {"a": "Ask.\u200b", "b": "Link."}})).blocks
+    assert [field.name for field in block.fields if field.is_risky] == ["data.a"]
+
+
+def test_only_the_variable_that_reads_an_edited_key_is_named_and_only_once() -> None:
+    env = [{"name": key, "valueFrom": {"configMapKeyRef": {"name": "house", "key": key}}} for key in "AB"]
+    base = patch(
+        Scenario("v0", {}).base,
+        {"ConfigMap/house": {"A": "eu", "B": "eu"}, "Agent/clerk declarative deployment env": env},
+    )
+    base = patch(base, {"Agent/porter": base["Agent/clerk"]})
+    (block,) = compare(base, patch(base, {"ConfigMap/house A": "us"})).blocks
+    assert (len(block.agents), block.effects) == (2, ["an agent reads it for deployment.env.A"])
 
 
 def test_equal_edits_share_a_block_and_keep_their_own_annotations_and_approvals() -> None:
