@@ -220,6 +220,8 @@ def test_tag_does_not_replace_the_base_branch(github: GitHub) -> None:
     assert github.job.review("workflow_dispatch", {}, INPUT_BASE="main") == 2
     assert "names both a branch and a tag" in github.job.log
     assert github.job.review("workflow_dispatch", {}, INPUT_BASE="refs/heads/main") == 1
+    git(github.path, "tag", "abc1234", "HEAD~")
+    assert github.job.review("workflow_dispatch", {}, INPUT_BASE="abc1234") == 2
 
 
 @pytest.mark.parametrize(("gate", "status"), [("risk", 1), ("never", 0), ("ability", 2)])

@@ -159,3 +159,16 @@ def test_every_edit_gets_its_share_of_a_full_comment() -> None:
     assert all(
         text in comment for text in ("Step 60 for a", "Step 60 for b", "Step 60 for c", "Kill any query.")
     )
+
+
+def test_value_that_is_a_credential_to_one_agent_is_hidden_for_all() -> None:
+    base = patch(build_fleet(2, "Hi."), {"ConfigMap/house word": "otter"})
+    for number, header in enumerate(["X-Team", "X-Api-Key"]):
+        headers = [{"name": header, "valueFrom": {"type": "ConfigMap", "name": "house", "key": "word"}}]
+        server = base["RemoteMCPServer/till"] | {"headersFrom": headers}
+        tools = [{"mcp": {"server": {"kind": "RemoteMCPServer", "name": f"s{number}"}, "tools": ["list"]}}]
+        base = patch(
+            base, {f"RemoteMCPServer/s{number}": server, f"AgentTemplate/team00{number} tools": tools}
+        )
+    (block,) = compare(base, patch(base, {"ConfigMap/house word": "zebra"})).blocks
+    assert [edit.new for edit in block.edits] == ["(new value, not shown)"]
