@@ -15,16 +15,28 @@ from tests.support import find_program
 
 pytestmark = pytest.mark.oracle
 
-OBJECT = "{apiVersion: v1, kind: ConfigMap, metadata: {name: lock}, data: {state: reviewed}}"
+OBJECT = """\
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: lock}
+data: {state: reviewed}
+spec: {containers: [{image: "runtime:1"}]}
+"""
 EDIT = '\'[{"op": "add", "path": "/data/state", "value": "patched"}]\''
 PATCHES = f"patches: [{{target: {{kind: ConfigMap}}, patch: {EDIT}}}]\n"
 LISTED = "resources: [../out]\n"
+IMAGES = "images: [{name: reviewed, newName: patched}]\n"
 FILES = {
     "out/lock.yaml": OBJECT,
     "out/kustomization.yaml": "resources: [lock.yaml]",
     "far/away/kustomization.yaml": "resources: [../../out]",
     "far/list.yaml": LISTED,
     "far/patch.yaml": OBJECT.replace("reviewed", "patched"),
+    "specs/kustomization.yaml": "configurations: [ours.yaml]",
+    "specs/ours.yaml": "images: [{kind: ConfigMap, path: data/state}]",
+    "specs/other.yaml": "images: [{kind: Job, path: data/state}, {path: spec/sidecar}]",
+    "far/merge.yaml": "{apiVersion: builtin, kind: ConfigMapGenerator, metadata: {name: lock},"
+    " behavior: merge, literals: [state=patched]}",
     "part/kustomization.yaml": f"Kind: Component\n{PATCHES}",
 }
 LINKS = {
@@ -56,6 +68,11 @@ PATCHING = {
     "linked patch": f"{LISTED}patches: [{{Path: patch.yaml}}]",
     "target in capitals": targeting("{KIND: Config.*}"),
     "target with two spellings": targeting("{kind: ConfigMap, Kind: Job}"),
+    "old name of images": LISTED + "imageTags: [{name: runtime, newTag: patched}]",
+    "pattern of images": LISTED + "images: [{name: run.*, newTag: patched}]",
+    "field spec of a sibling": f"resources: [../out, ../specs]\n{IMAGES}",
+    "field spec of a label": LISTED + "labels: [{pairs: {state: patched}, fields: [{path: data}]}]",
+    "generator plugin": LISTED + "generators: [../far/merge.yaml]",
     "added label": f"{LISTED}Labels: [{{Pairs: {{a: b}}}}]\n"
     f"patchesJson6902: [{{target: {{name: lock, labelSelector: a=b}}, patch: {EDIT}}}]",
 }
@@ -63,6 +80,7 @@ HARMLESS = {
     "patch in a second document": f"{LISTED}---\n{LISTED}{PATCHES}",
     "invalid": f"{LISTED}{PATCHES}a: [",
     "loop of links": f"resources: [../loop]\n{PATCHES}",
+    "other field specs": f"{LISTED}{IMAGES}configurations: [../specs/other.yaml]",
     "other kinds": targeting("{Kind: (Deployment|StatefulSet)}"),
     "other version": targeting("{version: v2}"),
     "other label": targeting("{LabelSelector: 'tier in (web)'}"),
