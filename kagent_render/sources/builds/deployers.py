@@ -306,7 +306,12 @@ def list_path_patterns(document: Document) -> Iterator[str]:
         if _PARAMETER.fullmatch(text):
             names = re.findall(r"\w+", text)
             generated = walk_fields(get_list(spec, "generators"))
-            paths = [value for at, value in generated if at[-1] in names and not _PARAMETER.fullmatch(value)]
+            paths = [
+                # For a generator of files, the parameter `path` is the directory of each file.
+                posixpath.dirname(value) if "files" in at else value
+                for at, value in generated
+                if at[-1] in names and not _PARAMETER.fullmatch(value)
+            ]
         for path in paths:
             # `$values/` stands for the top of the repository in an Application with several sources.
             pattern = _PLACEHOLDER.sub("*", re.sub(r"^\$\w+/", "", path))

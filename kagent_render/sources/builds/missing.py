@@ -54,7 +54,7 @@ def find_missing_paths(
         directory = posixpath.dirname(candidate.plan.path)
         if not candidate.deployer or candidate.plan.resources or not directory or "${" in directory:
             continue
-        # `flux bootstrap` gives the name `flux-system` to the source for the repository itfinder.
+        # `flux bootstrap` gives the name `flux-system` to the source for the repository itself.
         is_local = (
             get_field(candidate.deployer.options, "sourceRef", "name") == "flux-system"
             or candidate.deployer.source_key in local_sources

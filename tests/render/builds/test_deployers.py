@@ -280,3 +280,10 @@ def test_only_this_repository_is_followed(repo: Repository, own: str, other: str
     source = {"kind": "GitRepository", "name": "other"}
     repo.write({"a.yaml": flux(sourceRef=source, patches=[patch("model", "large")])})
     assert ("large" in repo.render()) is followed
+
+
+def test_application_set_may_deploy_the_directories_of_its_files(repo: Repository) -> None:
+    template = {"spec": {"source": {"path": "{{ .path.path }}"}}}
+    spec = {"generators": [{"git": {"files": [{"path": "b*/config.json"}]}}], "template": template}
+    repo.write({"set.yaml": build_manifest("argoproj.io/v1alpha1", "ApplicationSet", "all") | {"spec": spec}})
+    assert repo.findings("warning") == [("BuildUnsupported", "set.yaml")]

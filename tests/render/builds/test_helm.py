@@ -201,3 +201,17 @@ def test_release_must_give_helm_the_same_as_its_entry_point(
 ) -> None:
     repo.write(files)
     assert repo.findings("warning") == ([] if matches else [("BuildUnsupported", "apps/release.yaml")])
+
+
+def test_entry_point_may_list_the_default_values_as_flux_does(repo: Repository) -> None:
+    values = ["chart/values.yaml", "prod.yaml"]
+    entry = {"helm": {"chart": "chart", "values": values, "namespace": "prod"}}
+    repo.write({"kagent-render.yaml": config(entrypoints=[entry]), "chart/values.yaml": "model: small"})
+    repo.write(flux_release(chart={"spec": {"chart": "chart", "valuesFiles": values}}))
+    assert repo.findings("warning") == []
+
+
+def test_overlay_of_a_release_is_reported_if_it_cannot_be_built(repo: Repository) -> None:
+    overlay = ADD_VALUES | {"resources": ["release.yaml", "https://example.com/base"]}
+    repo.write(flux_release() | {"apps/kustomization.yaml": overlay})
+    assert repo.findings("warning") == [("SourceSkipped", "apps/kustomization.yaml")]
