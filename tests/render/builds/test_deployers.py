@@ -287,3 +287,15 @@ def test_application_set_may_deploy_the_directories_of_its_files(repo: Repositor
     spec = {"generators": [{"git": {"files": [{"path": "b*/config.json"}]}}], "template": template}
     repo.write({"set.yaml": build_manifest("argoproj.io/v1alpha1", "ApplicationSet", "all") | {"spec": spec}})
     assert repo.findings("warning") == [("BuildUnsupported", "set.yaml")]
+
+
+def test_broken_part_is_not_skipped_if_it_deploys_agents(repo: Repository) -> None:
+    repo.write(
+        {
+            "cluster/kustomization.yaml": {"resources": ["apps"], "namespace": "flux-system"},
+            "cluster/apps/kustomization.yaml": {"resources": ["sync"]},
+            "cluster/apps/sync/kustomization.yaml": {"resources": ["flux.yaml", "https://example.com/base"]},
+            "cluster/apps/sync/flux.yaml": flux(),
+        }
+    )
+    assert repo.findings() == [("BuildUnsupported", "cluster/apps/sync/kustomization.yaml")]
