@@ -15,8 +15,8 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import redact_url, sanitize_text
 from kagent_render.common.net import FetchContext
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import GitSource, OciSource, S3Source
-from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.packages.errors import ArtifactError, PlatformMissingError
 from kagent_render.manifests.packages.oci_errors import OciError
 from kagent_render.sources.git.access import GitConnection, is_http_url, read_user_settings
 from kagent_render.sources.git.errors import GitFetchError
@@ -34,15 +34,24 @@ class PinResolver:
         self._oci = OciFetcher(config.oci)
         self._s3 = S3Fetcher(config.s3)
 
-    def image_digest(self, reference: str) -> str:
-        """Return the `sha256:...` digest of an image, such as `registry.example.com/runtime:1.2`."""
-        with _name_image(reference):
-            return self._oci.resolve_digest(reference, FetchContext())
+    def find_version(self, origin: Origin) -> str:
+        """Return the digest of an image tag, the commit of a Git ref, or the latest version of an S3 key."""
+        if isinstance(origin, GitSource):
+            return self.git_commit(origin.url, origin.commit)
+        if isinstance(origin, S3Source):
+            return self._s3.resolve_version(origin, FetchContext())
+        assert isinstance(origin, OciSource)
+        with _name_image(origin.reference):
+            return self._oci.resolve_digest(origin.reference, FetchContext())
 
     def read_labels(self, reference: str) -> dict[str, str]:
         """Return the labels of a pinned container image, which must exist for the project's platform."""
-        with _name_image(reference):
-            return self._oci.read_labels(reference, FetchContext())
+        try:
+            with _name_image(reference):
+                return self._oci.read_labels(reference, FetchContext())
+        except PlatformMissingError as error:
+            hint = "build it for your workers' platform, which `artifacts.oci.platform` must name"
+            raise ArtifactError(error.reason, error.message, hint) from error
 
     def list_builds(self, reference: str) -> list[str]:
         """Return the digest of each platform's build in a pinned multi-platform image."""
@@ -79,10 +88,6 @@ class PinResolver:
             return [name.removeprefix("refs/tags/") for name in refs if not name.endswith("^{}")]
         with _name_image(origin.reference):
             return self._oci.list_tags(origin.reference, FetchContext())
-
-    def s3_version(self, source: S3Source) -> str:
-        """Return the ID of an object's latest version. The version in `source` is ignored."""
-        return self._s3.resolve_version(source, FetchContext())
 
 
 @contextmanager
