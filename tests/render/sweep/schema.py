@@ -63,6 +63,8 @@ def _choose_values(name: str, node: Node) -> list[tuple[Any, Any]]:
     if "enum" in node:
         first = node.get("default", node["enum"][0])
         return [(first, other) for other in node["enum"] if other != first]
+    if "const" in node and "default" in node:  # Its only value is its default, so it cannot change.
+        return []
     if "const" in node or node.get("properties") == {}:
         return [(None, node.get("const", {}))]
     default = node.get("default", False)
