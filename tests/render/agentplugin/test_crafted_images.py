@@ -67,3 +67,9 @@ def test_platform_cannot_pass_for_two_others() -> None:
     shown = read_contents(dump_contents((name, build_image({"a.py": code})) for name, code in builds.items()))
     assert shown is not None
     assert shown.files["a.py (linux/amd64, linux/arm64)"].data == b"evil"
+
+
+@pytest.mark.parametrize("magic", [b"\x1f\x8b\x08", b"\x28\xb5\x2f\xfd"], ids=["gzip", "zstd"])
+def test_tar_that_starts_like_a_compressed_stream_is_refused(magic: bytes) -> None:
+    with pytest.raises(ArchiveError):
+        Image([layer(tar_entry(magic), file("skill/SKILL.md"))], FetchContext().limits).read(["skill"])

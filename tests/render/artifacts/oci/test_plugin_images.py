@@ -115,7 +115,8 @@ def test_image_without_plugin_manifest_is_pinned_with_note(
     digest = push_image(buildah, registry_server, "plugins/bare:v1", {"files/plugin.yaml": "name: triage"})
     reference = f"{registry_server.host}/plugins/bare:v1"
     codes = "ManifestMissing", "ModuleMissing"
-    assert resolve(reference, registry_server) == PluginImage(reference, digest, HermesManifest(""), codes)
+    manifest = HermesManifest("triage")  # Hermes finds it one level down.
+    assert resolve(reference, registry_server) == PluginImage(reference, digest, manifest, codes)
 
 
 @pytest.mark.server

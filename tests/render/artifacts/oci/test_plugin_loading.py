@@ -79,6 +79,13 @@ REFUSED: dict[str, tuple[Publish, str, str]] = {
     "built-in name": (image(named(b"tool_call_audit")), NOT_LOADED, "built-in"),
     "name in a huge file": (image(named(b"tool_call_audit\n" + b"#" * 300_000)), NOT_LOADED, "256 KiB"),
     "name on another platform": (index(amd64=ROOT, arm64=named(b"other")), NOT_LOADED, "platforms"),
+    "name in a subdirectory": (image(file("src/plugin.yaml", b"name: my-tools")), NOT_LOADED, "`my-tools`"),
+    "no name in a subdirectory": (image(file("src/plugin.yml")), NOT_LOADED, "`src`"),
+    "name that an init container copies": (
+        image(ROOT + file("files/plugin.yaml", b"name: tool_call_audit")),
+        NOT_LOADED,
+        "`tool_call_audit`",
+    ),
     "private file": (index(amd64=ROOT, arm64=ROOT + file("lib/a.py", mode=0o640)), NOT_LOADED, "lib/a.py"),
     "private directory": (image(ROOT + REAL, directory("pkg", 0o744)), NOT_LOADED, "pkg/a.py"),
     "ORAS artifact": (configured({}, EMPTY), NOT_PULLED, "not a container image"),
@@ -101,6 +108,20 @@ def test_plugin_that_cannot_load_is_an_error(
     done = render(publish)
     assert summarize_errors(done) == [(reason, "AgentPlugin/weather", "spec.image")]
     assert cause in done.errors[0]["message"]
+
+
+@pytest.mark.parametrize(
+    "publish",
+    [
+        image(file("weather/plugin.yaml")),
+        image(file("files/plugin.yaml")),
+        image(ROOT + file("example/plugin.yaml", b"name: other")),
+        index(amd64=ROOT, arm64=file("plugin.yaml") + MODULE),
+    ],
+    ids=["subdirectory", "copied directory", "unused manifest", "name on one platform"],
+)
+def test_plugin_that_hermes_knows_by_its_name_is_accepted(render: Render, publish: Publish) -> None:
+    assert render(publish).status == 0
 
 
 def test_private_files_of_the_agent_or_the_base_image_are_accepted(render: Render) -> None:
