@@ -50,3 +50,21 @@ def test_error_of_a_command_has_no_credential(printed: str) -> None:
     ):
         pass
     assert SECRET[:4] not in caught.value.message
+
+
+@pytest.mark.process
+@pytest.mark.parametrize("argument", ["postgres://app:{}@db/app", "--password {}", "--token={}"])
+def test_error_of_a_command_has_no_credential_from_its_arguments(argument: str) -> None:
+    command = f"sh -c 'echo cannot use $* >&2' sh {argument.format('hunter2otter')}"
+    options = read_flags({"mcp": {"db": command}}).select_servers(["db"])
+    with pytest.raises(ConfigError, match="cannot use") as caught, open_replacements(options):
+        pass
+    assert "hunter2" not in caught.value.message
+
+
+def test_suggested_command_never_takes_another_value_from_the_shell(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("DATABASE_URL", "postgres://production/app")
+    _, shown = read_flags({"mcp_env": [f"DATABASE_URL=postgres://app:{SECRET}@staging/app"]}).to_arguments()
+    assert SECRET not in shown
+    with pytest.raises(ConfigError, match="original value"):
+        read_flags({"mcp": {"db": "server"}, "mcp_env": [shown]}).select_servers(["db"])
