@@ -15,9 +15,7 @@ from typing import Any, Final, TypeVar
 from uuid import uuid4
 
 from kagent_runtime.config import ServerParams
-from kagent_runtime.engine import (
-    Turn,
-)
+from kagent_runtime.engine import Turn
 from kagent_runtime.protocol import CALL_ID_KEY, NOTICES_KEY, usage
 from kagent_runtime.tools.base import TASK_SCHEMA, AgentTool, ToolError, check_task
 from kagent_runtime.tools.connection import Connection, UnavailableError

@@ -402,6 +402,7 @@ class SessionServer:
     Attributes:
         calls: The session, tool and task of each call.
         failing_lists: How many of the next `tools/list` requests get a 503.
+        unknown_status: The HTTP status for a session that it does not know.
     """
 
     url: str = ""
@@ -411,6 +412,7 @@ class SessionServer:
     calls: list[tuple[str, str, str]] = field(default_factory=list)
     is_down: bool = False
     failing_lists: int = 0
+    unknown_status: int = 404
     cursor: str = ""
 
     @property
@@ -430,7 +432,7 @@ class SessionServer:
             info = {"name": "test", "version": "1"}
             result = {"protocolVersion": "2025-06-18", "capabilities": {"tools": {}}, "serverInfo": info}
         elif session not in self.sessions:
-            return request.reply(status=404 if session else 400)
+            return request.reply(status=self.unknown_status if session else 400)
         elif "id" not in message:
             return request.reply(status=202)
         elif message["method"] == "tools/call":

@@ -223,3 +223,28 @@ def test_same_tool_on_two_servers_stays_distinct(world: World, tmp_path: Path, a
     restored = next(prompt for prompt in world.provider.prompts if prompt.results)
     assert sorted(restored.texts("call")) == aliases
     assert world.server.tasks == production.tasks == ["pod"]
+
+
+def test_failing_session_is_replaced_only_if_it_is_the_cause(world: World, tmp_path: Path) -> None:
+    with world.run(tmp_path) as actor:
+        actor.reply("read:select")
+        world.server.failing_lists = 2
+        actor.reply("read:kept")
+        world.server.sessions.clear()
+        world.server.unknown_status = 500
+        actor.reply("read:fresh")
+    first, second, third = (session for session, _, _ in world.server.calls)
+    assert first == second != third
+    assert (was_told(world, "read:kept"), was_told(world, "read:fresh")) == (False, True)
+
+
+def test_model_sees_the_details_of_an_error(world: World, tmp_path: Path) -> None:
+    def run(code: str, request: Request) -> None:
+        error = {"code": int(code), "message": "Invalid params", "data": {"limit": "at most 100"}}
+        body = {"jsonrpc": "2.0", "id": json.loads(request.body)["id"], "error": error}
+        request.reply(json.dumps(body).encode(), Content_Type="application/json")
+
+    world.server.run = run
+    with world.run(tmp_path) as actor:
+        reply = actor.reply("read:-32602 read:-32000")
+    assert reply.count("Invalid params") == reply.count("at most 100") == 2
