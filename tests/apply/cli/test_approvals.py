@@ -123,6 +123,15 @@ def test_late_denial_with_a_reason_is_not_sent_as_a_message(instance: str) -> No
         assert call("send", instance, "approve").out.startswith("deny=True")
 
 
+@pytest.mark.parametrize("is_canceled", [False, True])
+@pytest.mark.parametrize("form", ["Approve {}", "yes {}", "deny {} too risky"])
+def test_no_form_of_a_late_answer_starts_a_task(instance: str, form: str, is_canceled: bool) -> None:
+    answer = form.format(*re.findall(r"\? (\w+)", call("send", instance, "a").err))
+    ended = call("tasks", instance, "--cancel") if is_canceled else call("send", instance, answer)
+    assert ended.status == 0
+    assert "not waiting" in call("send", instance, answer).err
+
+
 def test_piped_chat_answers_with_the_next_line(instance: str) -> None:
     done = call("chat", instance, stdin=b"a\ny\nb\ndeny !\n")
     assert (done.status, done.out) == (0, "a=True\nb=False!\n")
