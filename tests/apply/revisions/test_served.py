@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 import random
 import threading
@@ -16,12 +17,13 @@ from unittest.mock import Mock, patch
 
 import pytest
 
-from kagent_apply.model.errors import DriverUnavailableError
-from kagent_apply.model.instance import AgentName
+from kagent_apply.model.errors import DriverUnavailableError, RefusedError
+from kagent_apply.model.instance import AgentAddress, AgentName
 from kagent_apply.revisions.epochs import Epochs
 from kagent_apply.revisions.index import RevisionIndex, open_repository
 from kagent_apply.revisions.reader import CommitReader, PairEntry, SourceSnapshot
 from kagent_apply.revisions.verified import VerifiedRevision
+from kagent_apply.server.a2a import _find_agent
 from kagent_apply.store.backups import discard_stale_state
 from kagent_apply.store.epochs import EpochStore
 from kagent_apply.store.interface import StoreUnavailableError
@@ -103,6 +105,20 @@ def test_unreadable_namespace_removes_nothing(upstream: MemoryRepository, replic
 
 def test_agent_is_found_by_its_address_before_this_replica_has_seen_it(replica: IndexHarness) -> None:
     assert replica.restart().index.serving(replace(agent("reviewer"), harness="")).agent == agent("reviewer")
+
+
+def test_address_follows_a_move_to_another_harness_that_this_replica_cannot_read(
+    upstream: MemoryRepository, replica: IndexHarness
+) -> None:
+    old = replica.index.serving(agent("reviewer"))
+    moved = replace(old, agent=replace(old.agent, harness="other"))
+    address = AgentAddress(old.agent.namespace, old.agent.agent_template)
+    upstream.offline = True
+    replica.store.swap_served("git", "", moved, "")
+    with pytest.raises(RefusedError, match="several Harnesses"):
+        asyncio.run(_find_agent(replica.refresh().index, address))
+    replica.store.remove_served("git", old.agent, old.revision)
+    assert asyncio.run(_find_agent(replica.refresh().index, address)) == moved.agent
 
 
 def test_neither_another_source_nor_a_backup_supplies_a_fallback(
