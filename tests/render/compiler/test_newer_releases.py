@@ -96,3 +96,12 @@ def test_documented_procedure_for_a_manifest_that_we_refuse(tmp_path: Path, nove
     assert list_risks(shop) == set()
     child["subAgent"]["description"] = "Does more."
     assert list_risks(shop) == {"source"}
+
+
+@pytest.mark.parametrize("target", ["kagent/v1", "ateapi/v1"])
+def test_only_the_limits_of_kagent_lead_to_the_procedure(tmp_path: Path, target: str) -> None:
+    shop = Shop(tmp_path)
+    shop.config["target"] = target
+    shop.inline["outputSchema"] = {"type": "object", "minProperties": 1}
+    (error,) = shop.run("render", "-o", "json").errors
+    assert ("#if-your-kagent-is-newer" in error["hint"]) == (target == "kagent/v1")

@@ -185,3 +185,32 @@ def test_template_that_no_harness_selects_is_unused(tmp_path: Path) -> None:
     assert [error["reason"] for error in shop.run("render", "--strict", "-o", "json").errors] == [
         "TemplateUnused"
     ]
+
+
+def test_name_that_no_cluster_can_have_is_an_error_at_the_reference(tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    shop.config["target"] = "kagent/v1"
+    shop.agent["harnessRef"]["name"], shop.inline["modelConfig"]["name"] = "Runtime", "llama3:8b"
+    assert {reason for reason, _ in shop.errors()} == {"HarnessNotFound", "ModelConfigNotFound"}
+
+
+def test_invalid_pin_stops_an_older_agent(tmp_path: Path) -> None:
+    shop = half_migrate(tmp_path)
+    shop.objects["Agent-clerk"]["spec"]["declarative"]["tools"] = [{"mcpServer": SERVER}]
+    (tmp_path / ".kagent/tools/shop").mkdir(parents=True)
+    (tmp_path / ".kagent/tools/shop/orders.yaml").write_text("kind: ToolPin")
+    assert shop.run("render", "--keep-going").err.count("[ToolPinInvalid]") == 1
+    assert [path.parts[-3] for path in tmp_path.rglob("revision.lock.yaml")] == ["runtime"]
+
+
+def test_summarizer_with_its_own_key_for_the_same_provider(tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    own = {"apiKeySecret": "other", "openAI": {"baseUrl": "https://models.example.com"}}
+    shop.add("ModelConfig", "small", **shop.model | own)
+    summarizer = {"modelConfigRef": {"name": "small"}}
+    shop.harness["kagent"] = {"compaction": {"compactionInterval": 3, "summarizer": summarizer}}
+    assert "the same value in both ModelConfigs" in shop.run("render").err
+    shop.config["target"] = "kagent/v1"
+    shop.add("ConfigMap", "llm", wrong="")
+    shop.objects["ConfigMap-llm"]["kind"] = "Secret"
+    assert "Secret `llm` in the repository has no key `key`" in shop.run("render").err

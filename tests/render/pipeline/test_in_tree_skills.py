@@ -12,8 +12,11 @@ import pytest
 from kagent_apply.revisions.reader import CommitReader
 from kagent_apply.revisions.repository import LocalRepository
 from kagent_apply.revisions.verified import VerifiedRevision
+from kagent_render import Project
+from kagent_render.upgrade.add_skill import choose_template
 from tests.git_repositories import ENVIRONMENT, git
 from tests.render.pipeline.in_tree_skills import SKILL, create_project
+from tests.render.shop import Shop
 from tests.render.team import edit
 from tests.running import run
 from tests.support import REPOSITORY, find_program
@@ -144,3 +147,24 @@ def test_one_lock_fits_all_line_endings(root: Path, attributes: str) -> None:
     git(root, "clone", "-q", "-c", "core.autocrlf=true", ".", "clone")
     assert b"\r\n" in (root / "clone" / SKILL).read_bytes()
     assert _errors(root / "clone", "check", "--frozen") == []
+
+
+def test_hint_does_not_repeat_a_correct_source(tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    shop.inline["skills"] = [{"name": "triage", "source": {"path": path}} for path in ("one", "two")]
+    assert "give each entry a unique `name`" in shop.run("render").err
+
+
+def test_null_character_in_a_path(tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    shop.inline["skills"] = [{"name": "triage", "source": {"path": "skills\0"}}]
+    assert shop.errors() == [("InvalidSpec", "spec.template.inline.skills[0].source.path")]
+
+
+def test_inline_template_does_not_hide_its_namesake(tmp_path: Path) -> None:
+    shop = Shop(tmp_path)
+    shop.add_template("clerk")
+    shop.lock()
+    report = Project.open(tmp_path).check()
+    assert not choose_template(report, "shop/clerk").is_inline
+    assert choose_template(report, "shop/Agent/clerk").is_inline
