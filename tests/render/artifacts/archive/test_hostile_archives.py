@@ -87,4 +87,6 @@ def test_rejects_hostile_layers(layers: Sequence[AnyLayer], violation: Violation
 def test_every_violation_has_a_test_case() -> None:
     # `test_limits.py` covers the two size limits, to avoid keeping 128 MiB in memory here.
     elsewhere = {Violation.ARCHIVE_TOO_LARGE, Violation.TOO_LARGE, *(case[2] for case in LAYERS)}
+    # `agentplugin/test_crafted_images.py` tries each ambiguous header in both an image and an archive.
+    elsewhere.add(Violation.AMBIGUOUS_HEADER)
     assert {case[3] for case in CASES} | elsewhere == set(Violation)
