@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.manifests.packages.plugin import SCHEMA
+from kagent_render.packages.plugin import SCHEMA
 from tests.git_repositories import commit_all, git
 from tests.running import Run, run
 

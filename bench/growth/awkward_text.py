@@ -13,8 +13,8 @@ from pathlib import Path
 
 from bench.growth.results import Result, Size, alternate, ratio_result
 from kagent_render.common.formats.yaml_writer import dump_yaml
-from kagent_render.manifests.redaction.detection import find_credentials
-from kagent_render.manifests.redaction.evidence import locate_evidence
+from kagent_render.redaction.detection import find_credentials
+from kagent_render.redaction.evidence import locate_evidence
 
 LIMIT = 15
 

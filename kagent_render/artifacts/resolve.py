@@ -16,8 +16,8 @@ from kagent_render.common.diagnostics.redaction import redact_url, sanitize_text
 from kagent_render.common.net import FetchContext
 from kagent_render.manifests.config import RenderConfig
 from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
-from kagent_render.manifests.packages.errors import ArtifactError, PlatformMissingError
-from kagent_render.manifests.packages.oci_errors import OciError
+from kagent_render.manifests.oci_errors import OciError
+from kagent_render.packages.errors import ArtifactError, PlatformMissingError
 from kagent_render.sources.git.access import GitConnection, is_http_url, read_user_settings
 from kagent_render.sources.git.errors import GitFetchError
 from kagent_render.sources.git.fetch import list_refs, read_default_branch

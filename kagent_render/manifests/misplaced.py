@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Sequence
 from kagent_render.common.diagnostics.model import FieldPath, format_field
 from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.formats.document import as_list, as_mapping
-from kagent_render.manifests.objects import get_field
+from kagent_render.common.formats.fields import get_field
 
 
 def find_homes(

@@ -11,7 +11,7 @@ from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
 from kagent_render.common.formats.document import ClusterOrigin, Document
 from kagent_render.manifests.objects import unwrap_lists
-from kagent_render.manifests.redaction.display import format_sentence
+from kagent_render.redaction.display import format_sentence
 
 RENDERED_GROUP: Final = "render.kagent.dev"
 RENDERED_RESOURCES: Final = ("preparedactortemplates", "preparedrevisions", "preparedskills")

@@ -2,7 +2,7 @@
 
 A file name in a downloaded archive can contain terminal escape sequences, and a URL can contain a password.
 Messages end up in CI logs and pull request comments, so such values pass through these functions first. To
-find credentials in the values of manifests, see `manifests/redaction/`.
+find credentials in the values of manifests, see `redaction/`.
 """
 
 from __future__ import annotations

@@ -17,9 +17,9 @@ from kagent_render.common.formats.document import as_mapping
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError, read_yaml
 from kagent_render.common.fs import MemoryFiles
 from kagent_render.compiler.lock.model import Lock, LockedArtifact, LockedSkill
-from kagent_render.manifests.packages.package import Package, SkillFiles, skill_directory, tree_digest
-from kagent_render.manifests.packages.prepared import decode_skill
 from kagent_render.manifests.toolpins import digest_definitions, pack_definitions
+from kagent_render.packages.package import Package, SkillFiles, skill_directory, tree_digest
+from kagent_render.packages.prepared import decode_skill
 
 FindCopy = Callable[[LockedSkill], Sequence[Any]]
 """Returns the `spec` of each PreparedSkill of a skill, in order, or nothing if the skill has none."""

@@ -19,9 +19,10 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.common.formats.document import BuildOrigin, Document
+from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.manifests.config import EntryPoint
-from kagent_render.manifests.objects import get_field, unwrap_lists, walk_fields, with_default_namespace
+from kagent_render.manifests.objects import unwrap_lists, with_default_namespace
 from kagent_render.sources.builds.includes import fold_fields
 from kagent_render.sources.builds.problems import BuildError
 from kagent_render.sources.builds.selectors import may_patch

@@ -11,10 +11,8 @@ from functools import cache, cached_property
 from typing import Final
 
 from kagent_render.common.formats.document import Document
-from kagent_render.manifests.objects import (
-    get_field,
-    is_primary,
-)
+from kagent_render.common.formats.fields import get_field
+from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.builds.deployers import Deployer
 from kagent_render.sources.builds.kustomize import BuildPlan

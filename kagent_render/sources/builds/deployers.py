@@ -25,14 +25,12 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Source
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
+from kagent_render.common.formats.fields import get_field, get_list, walk_fields
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.common.values import fingerprint
 from kagent_render.manifests.objects import (
     PRIMARY_KINDS,
     SUPPORTING_KINDS,
-    get_field,
-    get_list,
-    walk_fields,
     with_default_namespace,
     with_metadata,
 )

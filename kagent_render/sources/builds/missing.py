@@ -13,14 +13,14 @@ from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.manifests.objects import (
-    PRIMARY_KINDS,
+from kagent_render.common.formats.fields import (
     get_field,
     get_list,
     walk_fields,
     walk_keys_and_strings,
     walk_strings,
 )
+from kagent_render.manifests.objects import PRIMARY_KINDS
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.problems import build_diagnostic

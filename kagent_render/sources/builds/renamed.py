@@ -15,8 +15,9 @@ from typing import Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.fields import get_field, get_list, walk_fields
 from kagent_render.manifests.external import DISABLE_HASH_HINT
-from kagent_render.manifests.objects import get_field, get_list, is_primary, walk_fields
+from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.syntax import NAME_HASH
 from kagent_render.sources.builds.kustomize import BuildPlan
 

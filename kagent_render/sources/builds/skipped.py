@@ -14,8 +14,8 @@ import posixpath
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
+from kagent_render.common.formats.fields import get_field, get_list
 from kagent_render.common.values import group_by
-from kagent_render.manifests.objects import get_field, get_list
 from kagent_render.sources.builds.entrypoints import Candidate, Finder
 from kagent_render.sources.builds.kustomize import BuildPlan
 from kagent_render.sources.builds.result import SkippedObject

@@ -20,8 +20,8 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document, as_list, as_mapping
+from kagent_render.common.formats.fields import get_field, walk_keys_and_strings
 from kagent_render.common.formats.json import text_digest
-from kagent_render.manifests.objects import get_field, walk_keys_and_strings
 
 MARKER_PREFIX: Final = "kagent-unresolved-"
 

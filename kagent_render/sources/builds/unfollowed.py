@@ -14,15 +14,11 @@ from kagent_render.common.diagnostics.model import Diagnostic, Severity, SourceP
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
 from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.fields import get_field, get_list, walk_keys_and_strings
 from kagent_render.common.formats.yaml_reader import read_valid_yaml
 from kagent_render.common.values import index_by
 from kagent_render.manifests.config import projects_among
-from kagent_render.manifests.objects import (
-    get_field,
-    get_list,
-    is_primary,
-    walk_keys_and_strings,
-)
+from kagent_render.manifests.objects import is_primary
 from kagent_render.manifests.paths import MANIFEST_SUFFIXES, is_within, parent_paths
 from kagent_render.sources.builds.built import SourceTrace
 from kagent_render.sources.builds.catalog import Catalog

@@ -12,7 +12,7 @@ from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.formats import read_archive
 from kagent_render.artifacts.archive.layers import Image, TarLayer
 from kagent_render.common.net import FetchContext
-from kagent_render.manifests.packages.errors import ArchiveError, ArtifactError, Violation
+from kagent_render.packages.errors import ArchiveError, ArtifactError, Violation
 from tests.render.agentplugin.copies import build_image
 from tests.render.agentplugin.crafted import AMBIGUOUS_HEADERS, NOT_PLAIN, PLAIN, file, link
 from tests.render.artifacts.archive.archives import tar_entry, tar_of

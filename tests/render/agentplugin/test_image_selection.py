@@ -29,8 +29,8 @@ from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.net import FetchContext
 from kagent_render.manifests.hub import OciSource, Origin
-from kagent_render.manifests.packages.errors import ArtifactError
-from kagent_render.manifests.packages.oci_errors import OciError
+from kagent_render.manifests.oci_errors import OciError
+from kagent_render.packages.errors import ArtifactError
 from kagent_render.pipeline.images import choose_mode
 from kagent_render.pipeline.options import RunOptions
 from tests.render.agentplugin.copies import build_image

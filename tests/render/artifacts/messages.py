@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.packages.errors import ArtifactError
 
 
 def normalize(text: str) -> str:

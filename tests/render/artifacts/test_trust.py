@@ -18,7 +18,7 @@ from kagent_render.common.net import FetchContext
 from kagent_render.common.trust import TRUST_VARIABLE
 from kagent_render.manifests.config import OciConfig, S3Config
 from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
-from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.packages.errors import ArtifactError
 from kagent_render.sources.git.access import GitConnection
 from kagent_render.sources.git.errors import GitFetchError
 from tests.servers import ScriptedServer, serving

@@ -16,9 +16,9 @@ import pytest
 import yaml
 
 from kagent_render.common.diagnostics.text import wrap_message
-from kagent_render.manifests.packages.servers import _format_command
-from kagent_render.manifests.redaction.display import format_address, format_sentence, hide_phrases
-from kagent_render.manifests.redaction.evidence import find_evidence, find_keys
+from kagent_render.packages.servers import _format_command
+from kagent_render.redaction.display import format_address, format_sentence, hide_phrases
+from kagent_render.redaction.evidence import find_evidence, find_keys
 from tests.git_repositories import commit_all
 from tests.render.shop import SERVER, Shop
 from tests.running import run

@@ -6,9 +6,9 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.common.diagnostics.model import Diagnostic
+from kagent_render.compiler.validate.literals import check_literals
 from kagent_render.manifests.decoding import decode_document
 from kagent_render.manifests.hub import KAGENT_V1
-from kagent_render.manifests.redaction.literals import check_literals
 from tests.render.manifests.manifests import DIGEST, documents
 from tests.sample_manifests import format_manifest
 from tests.tokens import fake_token

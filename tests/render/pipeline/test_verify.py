@@ -10,7 +10,7 @@ import pytest
 
 from kagent_render.artifacts.s3 import S3Fetcher
 from kagent_render.common.net import FetchContext
-from kagent_render.manifests.packages.package import Package
+from kagent_render.packages.package import Package
 from kagent_render.pipeline import cache
 from tests.cached import EXAMPLE_PLUGIN, cache_example_plugin, read_package
 from tests.git_repositories import commit_all

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.manifests.redaction.display import (
+from kagent_render.redaction.display import (
     HIDDEN,
     HIDDEN_NEW,
     format_command,

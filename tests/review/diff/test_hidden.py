@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.manifests.redaction.display import HIDDEN
+from kagent_render.redaction.display import HIDDEN
 from kagent_render.review.fields import describe_edit
 from kagent_render.review.locks.hidden import list_hidden_runs
 from tests.git_repositories import commit_all

@@ -21,6 +21,7 @@ from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severi
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import unknown_field_hint
 from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.fields import get_field, get_list, walk_fields
 from kagent_render.compiler.controller.v0.model import CallNode, Use
 from kagent_render.manifests import v0
 from kagent_render.manifests.annotations import check_annotations
@@ -29,16 +30,10 @@ from kagent_render.manifests.external import report_missing, tolerate_missing
 from kagent_render.manifests.headers import check_header
 from kagent_render.manifests.hub import ObjectKey, Reference
 from kagent_render.manifests.misplaced import find_homes, format_move_hint
-from kagent_render.manifests.objects import (
-    admits_other_namespaces,
-    check_tool_list,
-    get_field,
-    get_list,
-    walk_fields,
-)
+from kagent_render.manifests.objects import admits_other_namespaces, check_tool_list
 from kagent_render.manifests.prompt_hints import check_prompt, suggest_prompt_field
-from kagent_render.manifests.redaction.credentials import contains_credential
 from kagent_render.manifests.v0_fields import SPEC_FIELDS, find_unknown_fields, list_known_fields
+from kagent_render.redaction.credentials import contains_credential
 
 _COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 

@@ -19,11 +19,11 @@ from dataclasses import replace
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document
+from kagent_render.common.formats.fields import get_field, get_list
 from kagent_render.common.gotemplate.errors import TemplateError, TemplateSyntaxError
 from kagent_render.compiler.controller.v0.checks import warn
 from kagent_render.compiler.controller.v0.model import Use
 from kagent_render.manifests import v0
-from kagent_render.manifests.objects import get_field, get_list
 
 
 def compose_prompt(agent: Document, uses: list[Use], diagnostics: list[Diagnostic]) -> tuple[str, list[Use]]:

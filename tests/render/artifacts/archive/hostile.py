@@ -5,7 +5,7 @@ from __future__ import annotations
 import stat
 from collections.abc import Iterator
 
-from kagent_render.manifests.packages.errors import Violation
+from kagent_render.packages.errors import Violation
 from tests.render.artifacts.archive.archives import (
     END,
     ZipEntry,

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from kagent_render.artifacts.archive.compression import Compression
 from kagent_render.artifacts.archive.layers import FileLayer, TarLayer
-from kagent_render.manifests.packages.errors import Violation
+from kagent_render.packages.errors import Violation
 from tests.render.artifacts.archive.archives import ZipEntry, gzip_of, pax, tar_entry, tar_of, zip_of, zstd_of
 
 AnyLayer = TarLayer | FileLayer

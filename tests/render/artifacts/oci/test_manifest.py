@@ -24,7 +24,7 @@ from kagent_render.artifacts.oci.manifest import (
     to_layer,
 )
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.manifests.packages.oci_errors import OciError
+from kagent_render.manifests.oci_errors import OciError
 from tests.render.artifacts.oci.documents import DOCKER_LIST, DOCKER_MANIFEST, INDEX, MANIFEST, TAR
 
 DIGEST = f"sha256:{'a' * 64}"

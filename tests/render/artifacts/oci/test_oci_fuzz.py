@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kagent_render.artifacts.oci.manifest import ImageIndex, parse_document, parse_platform, select_manifest
-from kagent_render.manifests.packages.oci_errors import OciError
-from kagent_render.manifests.packages.oci_reference import parse_reference
+from kagent_render.manifests.oci_errors import OciError
+from kagent_render.manifests.oci_reference import parse_reference
 from tests.render.artifacts.oci.documents import INDEX, MANIFEST, TAR
 
 DIGEST = f"sha256:{'a' * 64}"

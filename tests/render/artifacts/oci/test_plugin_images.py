@@ -20,7 +20,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.net import FetchContext, SizeLimits
 from kagent_render.manifests.config import OciConfig
 from kagent_render.manifests.hub import OciSource
-from kagent_render.manifests.packages.errors import ArtifactError
+from kagent_render.packages.errors import ArtifactError
 from tests.render.artifacts.archive.archives import ordinary_tar
 from tests.render.artifacts.messages import describe
 from tests.render.artifacts.oci.documents import SHORT_RETRY, Host, Json, Library, digest_of

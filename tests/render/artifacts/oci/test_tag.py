@@ -12,7 +12,7 @@ from kagent_render.artifacts.oci.fetcher import OciFetcher
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.net import FetchContext, Timeouts
 from kagent_render.manifests.config import OciConfig
-from kagent_render.manifests.packages.oci_errors import OciError
+from kagent_render.manifests.oci_errors import OciError
 from tests.render.artifacts.oci.documents import (
     DOCKER_LIST,
     DOCKER_MANIFEST,

@@ -11,7 +11,7 @@ import pytest
 from kagent_render.artifacts.oci.fetcher import OciFetcher
 from kagent_render.common.net import FetchContext
 from kagent_render.manifests.config import OciConfig
-from kagent_render.manifests.packages.oci_errors import OciError
+from kagent_render.manifests.oci_errors import OciError
 
 
 def list_tags(pages: dict[str, tuple[list[str], str]]) -> list[str]:

@@ -13,11 +13,12 @@ from typing import Any, Final, NamedTuple
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.values import group_by
 from kagent_render.manifests.hub import KAGENT_V1
-from kagent_render.manifests.objects import get_field, is_data_reference, is_primary, walk_fields
-from kagent_render.manifests.redaction.detection import PROSE
-from kagent_render.manifests.redaction.evidence import find_evidence
+from kagent_render.manifests.objects import is_data_reference, is_primary
+from kagent_render.redaction.detection import PROSE
+from kagent_render.redaction.evidence import find_evidence
 
 _HINTS: Final = {
     "EgressPolicy": "move the value to a Secret and reference it with `secretKeyRef` in an EgressPolicy",

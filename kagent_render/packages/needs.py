@@ -13,9 +13,9 @@ from contextlib import suppress
 from typing import Final
 
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.manifests.objects import walk_keys_and_strings
-from kagent_render.manifests.packages.published import read_front_matter
-from kagent_render.manifests.packages.skill import SKILL_FILE
+from kagent_render.common.formats.fields import walk_keys_and_strings
+from kagent_render.packages.published import read_front_matter
+from kagent_render.packages.skill import SKILL_FILE
 
 MAX_LOADED_LENGTH: Final = 100_000
 """The characters that the model gets of one file. It is kagent-runtime's limit for any tool's result."""

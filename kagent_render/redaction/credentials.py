@@ -195,7 +195,7 @@ def redact_secrets(value: Any, known: Collection[str]) -> Any:
 
 def check_no_keys(document: Document) -> Diagnostic | None:
     """Return an error for the first API key in a tool pin."""
-    from kagent_render.manifests.objects import walk_fields  # Imported late to keep --help fast.
+    from kagent_render.common.formats.fields import walk_fields  # Imported late to keep --help fast.
 
     for field, text in walk_fields(document.value):
         if find_key(text):

@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 
 from kagent_render.common.diagnostics.model import Severity
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.manifests.redaction.credentials import looks_like_credential
-from kagent_render.manifests.redaction.display import hide_edit
-from kagent_render.manifests.redaction.evidence import find_evidence, find_keys
-from kagent_render.manifests.redaction.literals import check_literals
+from kagent_render.compiler.validate.literals import check_literals
+from kagent_render.redaction.credentials import looks_like_credential
+from kagent_render.redaction.display import hide_edit
+from kagent_render.redaction.evidence import find_evidence, find_keys
 from tests.render.manifests.manifests import decode_text, decode_value, manifest, yaml_manifest
 from tests.sample_manifests import documents
 from tests.tokens import fake_token, pem_marker

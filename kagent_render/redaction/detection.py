@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 import yaml
 
-from kagent_render.manifests.redaction.credentials import find_known_tokens
+from kagent_render.redaction.credentials import find_known_tokens
 
 Span = tuple[int, int]
 """The start and the end of a part of a text."""
