@@ -17,7 +17,7 @@ import yaml
 from click.testing import CliRunner
 
 from kagent_render.cli.main import program
-from kagent_render.pipeline.disk import DiskOutput
+from kagent_render.pipeline.output.disk import DiskOutput
 from tests.offline import network_guard
 from tests.support import REPOSITORY
 

@@ -32,7 +32,7 @@ from kagent_render.cli.report import (
 from kagent_render.common.console import Command, ExitCode
 from kagent_render.common.diagnostics.wording import plural
 from kagent_render.gitops.branch import CommitRequest, CommitResult, commit_output
-from kagent_render.pipeline.results import exit_code_for
+from kagent_render.pipeline.reporting.results import exit_code_for
 
 
 @click.command(cls=Command)

@@ -1,6 +1,6 @@
 """Replace a private file, such as a cache entry or a token, so that no reader sees half of it.
 
-Files in a user's repository need protection from links too; see `pipeline/disk.py`.
+Files in a user's repository need protection from links too; see `pipeline/output/disk.py`.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import asdict
 from pathlib import Path
 
-from kagent_render.pipeline.options import Options, RunOptions, no_progress
+from kagent_render.pipeline.model.options import Options, RunOptions, no_progress
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.model import Review
 

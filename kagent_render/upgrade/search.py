@@ -24,10 +24,10 @@ from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.fs import CONFIG_FILE
 from kagent_render.manifests.config import EntryPoint, RenderConfig
 from kagent_render.manifests.external import is_external
-from kagent_render.pipeline.inputs import read_sources
-from kagent_render.pipeline.options import RunOptions
-from kagent_render.pipeline.preparation import Preparation
-from kagent_render.pipeline.projects import OpenedProject
+from kagent_render.pipeline.inputs.loading import read_sources
+from kagent_render.pipeline.model.options import RunOptions
+from kagent_render.pipeline.model.preparation import Preparation
+from kagent_render.pipeline.opening.projects import OpenedProject
 from kagent_render.sources.builds.built import SourceTrace
 from kagent_render.sources.discovery import Sources
 from kagent_render.sources.files.checkout import Checkout

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kagent_render.pipeline import disk
+from kagent_render.pipeline.output import disk
 from tests.running import run
 
 if TYPE_CHECKING:

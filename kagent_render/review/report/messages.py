@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.fs import CONFIG_FILE
-from kagent_render.pipeline.results import ProjectReport
+from kagent_render.pipeline.reporting.results import ProjectReport
 
 
 def drop_repeated(reports: Iterable[ProjectReport]) -> Iterator[ProjectReport]:

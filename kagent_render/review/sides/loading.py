@@ -11,9 +11,9 @@ from collections.abc import Sequence
 
 from kagent_render.common.fs import MemoryFiles, Reader
 from kagent_render.manifests.config import output_path
-from kagent_render.pipeline.formats import find_newer_output, refuse_newer_output
-from kagent_render.pipeline.options import Progress, RunOptions
-from kagent_render.pipeline.projects import (
+from kagent_render.pipeline.model.options import Progress, RunOptions
+from kagent_render.pipeline.opening.formats import find_newer_output, refuse_newer_output
+from kagent_render.pipeline.opening.projects import (
     OpenedProject,
     open_existing_projects,
     open_output_branch,

@@ -13,8 +13,8 @@ from kagent_render.agentplugin.contents import withhold_text
 from kagent_render.agentplugin.images import resolve_as_locked
 from kagent_render.agentplugin.lock import AgentLock
 from kagent_render.agentplugin.model import PluginImage
-from kagent_render.pipeline.fetch import LazyFetchers, build_fetch_context
-from kagent_render.pipeline.options import Progress, RunOptions
+from kagent_render.pipeline.inputs.fetch import LazyFetchers, build_fetch_context
+from kagent_render.pipeline.model.options import Progress, RunOptions
 from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.sides.snapshot import ProjectSnapshot, load_snapshot
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.model.options import RunOptions
 from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.model import SideErrors, SideRef
 from kagent_render.review.sides.deployed import DeployedFiles

@@ -3,7 +3,7 @@
 A kustomization without agents is skipped if we cannot build it, for example because it has a remote base.
 Flux or Argo CD still deploys it, and it may contain an agent's ModelConfig. If the repository has a second
 manifest of that ModelConfig, such as a sample, the lock would describe the sample, and edits of the real one
-would never be reviewed. `pipeline/repository_checks.py` uses this list to refuse such a copy.
+would never be reviewed. `pipeline/safety/repository_checks.py` uses this list to refuse such a copy.
 
 Without a build, we can only estimate an object's namespace and name from the kustomizations above its file.
 """

@@ -31,8 +31,8 @@ from kagent_render.common.net import FetchContext
 from kagent_render.manifests.hub import OciSource, Origin
 from kagent_render.manifests.oci_errors import OciError
 from kagent_render.packages.errors import ArtifactError
-from kagent_render.pipeline.images import choose_mode
-from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.inputs.plugin_images import choose_mode
+from kagent_render.pipeline.model.options import RunOptions
 from tests.render.agentplugin.copies import build_image
 
 OLD, NEW = f"sha256:{'a' * 64}", f"sha256:{'b' * 64}"

@@ -109,7 +109,7 @@ def test_every_field_is_legible_or_reported(
     def fetch(_project: object, _config: object, _options: object, sources: Any, _progress: object) -> Any:
         return {source: make_package(source) for source in sources}
 
-    monkeypatch.setattr("kagent_render.pipeline.fetch.fetch_packages", fetch)
+    monkeypatch.setattr("kagent_render.pipeline.inputs.fetch.fetch_packages", fetch)
     batches = [[edit for kind in KINDS for edit in list_edits(find_spec(api, kind), kind)]]
     if api != PLUGINS:  # A project has only one RenderConfig, so each setting is rendered by itself.
         settings = list_edits(find_spec(CONFIG, "RenderConfig"), "RenderConfig")

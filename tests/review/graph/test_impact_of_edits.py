@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.pipeline.options import RunOptions
+from kagent_render.pipeline.model.options import RunOptions
 from kagent_render.review.graph.impact import find_impact
 from kagent_render.review.show.selection import Selection, select_agents
 from tests.golden.rendering import REPOSITORIES

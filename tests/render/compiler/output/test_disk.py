@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kagent_render.common.fs import OutputBlockedError, OutputEntry, OutputEntryKind, OutputError
-from kagent_render.pipeline.disk import DiskOutput, lock_output
-from kagent_render.pipeline.sync import compare_output, write_plan
+from kagent_render.pipeline.output.disk import DiskOutput, lock_output
+from kagent_render.pipeline.output.sync import compare_output, write_plan
 from tests.render.compiler.output.outputs import AFTER, BEFORE, find_inconsistencies, plan_of
 from tests.support import LINUX_ONLY, REPOSITORY
 
@@ -34,8 +34,8 @@ ONE = plan_of(("a", "py", "one", "v1"))
 
 KILLED_RUN = """
 import os, signal, sys
-from kagent_render.pipeline.disk import DiskOutput
-from kagent_render.pipeline.sync import write_plan
+from kagent_render.pipeline.output.disk import DiskOutput
+from kagent_render.pipeline.output.sync import write_plan
 from tests.render.compiler.output.outputs import AFTER, BEFORE
 
 class Killed(DiskOutput):
@@ -65,7 +65,7 @@ with Killed(sys.argv[1], "rendered") as output:
 
 HOLDER = """
 import sys
-from kagent_render.pipeline.disk import DiskOutput, lock_output
+from kagent_render.pipeline.output.disk import DiskOutput, lock_output
 with DiskOutput(sys.argv[1], "rendered") as output, lock_output(output, lambda: None):
     print("held", flush=True)
     sys.stdin.read()
@@ -288,7 +288,7 @@ def test_replace_does_not_overwrite_directory(tmp_path: Path, output: DiskOutput
 
 
 def test_listing_stops_at_max_depth(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_render.pipeline.disk.MAX_OUTPUT_DEPTH", 1)
+    monkeypatch.setattr("kagent_render.pipeline.output.disk.MAX_OUTPUT_DEPTH", 1)
     create_files(tmp_path, {"store/a/b/c": b"", "store/d": b""})
     with DiskOutput(tmp_path, "store") as directory:
         assert sorted(directory.entries()) == [OutputEntry("a", OutputEntryKind.OTHER), OutputEntry("d")]

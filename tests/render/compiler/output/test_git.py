@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from kagent_render.pipeline.disk import DiskOutput
-from kagent_render.pipeline.sync import write_plan
+from kagent_render.pipeline.output.disk import DiskOutput
+from kagent_render.pipeline.output.sync import write_plan
 from tests.git_repositories import git
 from tests.render.compiler.output.outputs import manifest_paths, plan_of
 from tests.running import object_name
