@@ -20,8 +20,23 @@ LIMIT = 15
 
 _CHARACTERS_PER_TEMPLATE = 5
 _UNITS = (
-    *(" ", "\t", "\n", " \n", "a", "1", "a.", "-", ":", "\\", '["', "$("),
-    *("a=", "token=", 'a="', "name=a value=b ", "http://a/Zx81Kq0Pw7Lm3Nv5B "),
+    " ",
+    "\t",
+    "\n",
+    " \n",
+    "a",
+    "1",
+    "a.",
+    "-",
+    ":",
+    "\\",
+    '["',
+    "$(",
+    "a=",
+    "token=",
+    'a="',
+    "name=a value=b ",
+    "http://a/Zx81Kq0Pw7Lm3Nv5B ",
 )
 
 

@@ -19,8 +19,17 @@ Capabilities = Mapping[str, Any]
 """The content of `status.capabilities`: flags, a depth, lists of modalities, and the record's `version`."""
 
 _PUBLISHED: Final = (
-    *("nativeAgentTools", "maxNativeAgentDepth", "dedicatedAgentTools", "mcpInjection", "streaming"),
-    *("interruption", "inputRequired", "approvals", "inputModalities", "outputModalities", "resume"),
+    "nativeAgentTools",
+    "maxNativeAgentDepth",
+    "dedicatedAgentTools",
+    "mcpInjection",
+    "streaming",
+    "interruption",
+    "inputRequired",
+    "approvals",
+    "inputModalities",
+    "outputModalities",
+    "resume",
     "checkpoint",
 )
 _MAX_DEPTH: Final = 2**31 - 1

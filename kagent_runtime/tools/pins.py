@@ -32,8 +32,16 @@ _CREDENTIAL: Final = r'(?:[^\s"\\]+|-----BEGIN [^"]+)'
 _UNORDERED: Final = ("required", "enum", "type", "allOf", "anyOf", "oneOf")
 """The lists in a JSON Schema whose order has no meaning. Some servers shuffle them on each start."""
 _ENFORCED: Final = (
-    *("type", "enum", "const"),
-    *("properties", "additionalProperties", "items", "prefixItems", "allOf", "anyOf", "$ref"),
+    "type",
+    "enum",
+    "const",
+    "properties",
+    "additionalProperties",
+    "items",
+    "prefixItems",
+    "allOf",
+    "anyOf",
+    "$ref",
 )
 """The JSON Schema keywords that `find_invalid` checks, besides those for required arguments.
 

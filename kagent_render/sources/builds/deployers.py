@@ -52,18 +52,43 @@ _SHARED_EDITS: Final = ("namePrefix", "nameSuffix", "patches", "components", "im
 _ARGOCD_EDITS: Final = (*_SHARED_EDITS, "namespace", "commonLabels", "commonAnnotations")
 # The options that we either imitate or can safely ignore. `_check_options` reports any other.
 _FLUX_OPTIONS: Final = (
-    *(*_SHARED_EDITS, "path", "targetNamespace", "postBuild", "commonMetadata", "ignoreMissingComponents"),
+    *_SHARED_EDITS,
+    "path",
+    "targetNamespace",
+    "postBuild",
+    "commonMetadata",
+    "ignoreMissingComponents",
     "buildMetadata",
     # The remaining options do not change the content of objects.
-    *("sourceRef", "interval", "retryInterval", "timeout", "prune", "deletionPolicy", "force", "suspend"),
-    *("wait", "healthChecks", "healthCheckExprs", "dependsOn", "serviceAccountName", "kubeConfig"),
-    *("decryption", "validation"),
+    "sourceRef",
+    "interval",
+    "retryInterval",
+    "timeout",
+    "prune",
+    "deletionPolicy",
+    "force",
+    "suspend",
+    "wait",
+    "healthChecks",
+    "healthCheckExprs",
+    "dependsOn",
+    "serviceAccountName",
+    "kubeConfig",
+    "decryption",
+    "validation",
 )
 _ARGOCD_OPTIONS: Final = (
-    *(*_ARGOCD_EDITS, "ignoreMissingComponents"),
+    *_ARGOCD_EDITS,
+    "ignoreMissingComponents",
     # The remaining options do not change the objects that the renderer reads.
-    *("replicas", "version", "forceCommonLabels", "forceCommonAnnotations", "labelWithoutSelector"),
-    *("labelIncludeTemplates", "kubeVersion", "apiVersions"),
+    "replicas",
+    "version",
+    "forceCommonLabels",
+    "forceCommonAnnotations",
+    "labelWithoutSelector",
+    "labelIncludeTemplates",
+    "kubeVersion",
+    "apiVersions",
 )
 _PARAMETER: Final = re.compile(r"{{[^{}]*}}")
 """Matches a parameter of an ApplicationSet, such as `{{name}}`."""

@@ -29,7 +29,13 @@ _NAME_FIELDS: Final = {
 """The kinds that create a Secret, and the field with its name. The default is the object's own name."""
 
 _REFERENCE_SUFFIXES: Final = (
-    *("secret", "secrets", "secretname", "secretref", "secretrefs", "secretkeyref", "credentialref"),
+    "secret",
+    "secrets",
+    "secretname",
+    "secretref",
+    "secretrefs",
+    "secretkeyref",
+    "credentialref",
 )
 """The endings, in lowercase, of the fields that refer to a Secret, such as `apiKeySecret`."""
 

@@ -58,13 +58,14 @@ FAILED = _instance(
 CHECKPOINT_RESPONSE = (
     inner(
         1,
-        *(text(1, ID), text(2, "payments"), text(3, "i"), text(4, "task")),
-        *(
-            number(5, 300),
-            number(6, 3),
-            inner(7, number(1, 60)),
-            inner(8, text(1, "Gone"), text(2, "it is gone")),
-        ),
+        text(1, ID),
+        text(2, "payments"),
+        text(3, "i"),
+        text(4, "task"),
+        number(5, 300),
+        number(6, 3),
+        inner(7, number(1, 60)),
+        inner(8, text(1, "Gone"), text(2, "it is gone")),
     ),
     {
         "checkpoint": {

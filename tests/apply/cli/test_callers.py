@@ -101,9 +101,19 @@ def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
     files, repository, probes = Files(tmp_path), commit(tmp_path / "repository", EXAMPLE), free_address()
     run = tmp_path / "run"
     args = (
-        *("--repo", str(repository), "--echo", "--log-level", "debug", "--audit", str(run / "audit.log")),
-        *("--tokens", str(files.token_list("ann", "bob")), "--policy", str(files.policy("ann", "bob"))),
-        *("--metrics-listen", probes),
+        "--repo",
+        str(repository),
+        "--echo",
+        "--log-level",
+        "debug",
+        "--audit",
+        str(run / "audit.log"),
+        "--tokens",
+        str(files.token_list("ann", "bob")),
+        "--policy",
+        str(files.policy("ann", "bob")),
+        "--metrics-listen",
+        probes,
     )
     with collecting() as collector:
         env = {"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://127.0.0.1:{collector.port}"}

@@ -90,7 +90,13 @@ def test_operators_table_fits_80_columns_with_long_names() -> None:
         return lines
 
     assert show(asking, namespaces=True)[1].split() == [
-        *("agent-team", "ab85ff08", "incident…ordinator", "READY", "needs", "input", "system:s…nts:batch")
+        "agent-team",
+        "ab85ff08",
+        "incident…ordinator",
+        "READY",
+        "needs",
+        "input",
+        "system:s…nts:batch",
     ]
     asking.namespace = "名" * 30
     assert "SUSPENDED (RESUME)" in show(resuming, asking, namespaces=True, notes={asking.id: "outdated"})[1]

@@ -49,15 +49,20 @@ def test_cluster_passes_once_it_has_a_pool_and_nothing_is_changed(cluster: Clust
     with postgresql.running() as database, serve(V1Control(), credentials) as (_, port):
         url = database.fresh_database()
         flags = (
-            *("--repo", str(commit(tmp_path / "repository", EXAMPLE)), "--state", str(tmp_path / "state")),
-            *(
-                "--cluster",
-                "--kubeconfig",
-                str(cluster.kubeconfig),
-                "--store",
-                url,
-            ),
-            *("--substrate", f"dns:///localhost:{port}", "--substrate-router", f"localhost:{port}", *files),
+            "--repo",
+            str(commit(tmp_path / "repository", EXAMPLE)),
+            "--state",
+            str(tmp_path / "state"),
+            "--cluster",
+            "--kubeconfig",
+            str(cluster.kubeconfig),
+            "--store",
+            url,
+            "--substrate",
+            f"dns:///localhost:{port}",
+            "--substrate-router",
+            f"localhost:{port}",
+            *files,
         )
         before = cluster.revision("coordinator")
         done = call("doctor", *flags)
@@ -92,11 +97,28 @@ def test_every_failure_is_reported_with_a_fix(
     cluster.server.kubectl("create", "serviceaccount", "nobody", "--namespace", "kagent")
     token = cluster.server.kubectl("create", "token", "nobody", "--namespace", "kagent").out.strip()
     done = call(
-        *("doctor", "--state", str(tmp_path), "--store", "postgresql://ann:hunter2@127.0.0.1:1/agents"),
-        *("--cluster", "--kubeconfig", str(cluster.server.write_kubeconfig("nobody", token))),
-        *("--tls-cert", pem, "--tls-key", pem, "--policy", str(tmp_path / "missing.yaml")),
-        *("--oidc-issuer", "http://127.0.0.1:1", "--oidc-audiences", "agents"),
-        *("--substrate", "dns:///127.0.0.1:1", "--substrate-router", "127.0.0.1:1"),
+        "doctor",
+        "--state",
+        str(tmp_path),
+        "--store",
+        "postgresql://ann:hunter2@127.0.0.1:1/agents",
+        "--cluster",
+        "--kubeconfig",
+        str(cluster.server.write_kubeconfig("nobody", token)),
+        "--tls-cert",
+        pem,
+        "--tls-key",
+        pem,
+        "--policy",
+        str(tmp_path / "missing.yaml"),
+        "--oidc-issuer",
+        "http://127.0.0.1:1",
+        "--oidc-audiences",
+        "agents",
+        "--substrate",
+        "dns:///127.0.0.1:1",
+        "--substrate-router",
+        "127.0.0.1:1",
     )
     assert done.status == 1
     assert marked("✗", done) == {

@@ -82,11 +82,15 @@ def test_whole_life_of_a_tree_with_a_skill(
         applied = cluster.server.kubectl("apply", "--server-side", "-k", str(tmp_path / "source/rendered"))
         assert applied.status == 0, applied.err
         flags = [
-            *("--cluster", f"--kubeconfig={cluster.kubeconfig}", "--poll=1"),
+            "--cluster",
+            f"--kubeconfig={cluster.kubeconfig}",
+            "--poll=1",
             f"--store={postgresql_server.fresh_database()}",
             f"--substrate={stack.enter_context(substrate(control))}",
             f"--substrate-router={stack.enter_context(serve_router(control, tmp_path / 'actors'))}",
-            *("--substrate-plaintext", f"--tools-listen={tools}", f"--metrics-listen={probes}"),
+            "--substrate-plaintext",
+            f"--tools-listen={tools}",
+            f"--metrics-listen={probes}",
         ]
         server = stack.enter_context(service_image.serving(tmp_path / "image", *flags))
         client = stack.enter_context(Client(server.address, timeout=TIMEOUT))

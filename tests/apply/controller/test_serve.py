@@ -161,9 +161,18 @@ def test_remote_repository_and_substrate(cluster: Cluster, tmp_path: Path) -> No
         serve(control, credentials) as (substrate, port),
         running(
             tmp_path / "run",
-            *("--repo", f"{git.url}/agents", "--poll", "1"),
-            *("--substrate", f"dns:///localhost:{port}", *tls),
-            *("--cluster", "--kubeconfig", str(cluster.kubeconfig), "--cluster-grace", "1"),
+            "--repo",
+            f"{git.url}/agents",
+            "--poll",
+            "1",
+            "--substrate",
+            f"dns:///localhost:{port}",
+            *tls,
+            "--cluster",
+            "--kubeconfig",
+            str(cluster.kubeconfig),
+            "--cluster-grace",
+            "1",
         ) as server,
     ):
         wait_for(lambda: is_serving(server) and cluster.reason("reviewer") == "Ready")

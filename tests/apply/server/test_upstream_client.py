@@ -29,6 +29,8 @@ def test_generated_client(tmp_path: Path) -> None:
         )
     assert done.stderr == ""
     assert done.stdout.split() == [
-        *("triage", "AGENT_INSTANCE_STATE_READY"),
-        *("1", "AGENT_INSTANCE_STATE_DELETED"),
+        "triage",
+        "AGENT_INSTANCE_STATE_READY",
+        "1",
+        "AGENT_INSTANCE_STATE_DELETED",
     ]

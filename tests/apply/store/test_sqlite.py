@@ -111,7 +111,13 @@ def test_failing_write_does_not_affect_others(database: SQLiteDatabase) -> None:
         database, [insert(1), insert_then_raise(2), insert(1), insert(3), insert_then_raise(4), insert(5)]
     )
     assert [result.exception() and type(result.exception()) for result in results] == [
-        *(None, None, InjectedError, StoreError, None, InjectedError, None),
+        None,
+        None,
+        InjectedError,
+        StoreError,
+        None,
+        InjectedError,
+        None,
     ]
     assert stored(database) == [1, 3, 5]
 

@@ -13,9 +13,19 @@ from tests.render.shop import SERVER, Shop, sub_agent
 
 OLD = "kagent.dev/v1alpha2"
 OBJECTS = (
-    *("Agent-clerk", "Harness-runtime", "AgentTemplate-root", "AgentTemplate-aide", "EgressPolicy-extra"),
-    *("ModelConfig-model", "ModelConfig-summarizer", "RemoteMCPServer-orders"),
-    *("ConfigMap-prompt", "ConfigMap-fragment", "ConfigMap-schema", "ConfigMap-header", "ConfigMap-endpoint"),
+    "Agent-clerk",
+    "Harness-runtime",
+    "AgentTemplate-root",
+    "AgentTemplate-aide",
+    "EgressPolicy-extra",
+    "ModelConfig-model",
+    "ModelConfig-summarizer",
+    "RemoteMCPServer-orders",
+    "ConfigMap-prompt",
+    "ConfigMap-fragment",
+    "ConfigMap-schema",
+    "ConfigMap-header",
+    "ConfigMap-endpoint",
 )
 SHARED = ("ModelConfig-summarizer", "RemoteMCPServer-orders", "ConfigMap-header", "ConfigMap-endpoint")
 

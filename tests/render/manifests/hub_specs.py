@@ -10,7 +10,10 @@ if TYPE_CHECKING:
 
 def hub_spec(index: Any) -> Any:
     tables = (
-        *(index.harnesses, index.templates, index.model_configs, index.mcp_servers),
+        index.harnesses,
+        index.templates,
+        index.model_configs,
+        index.mcp_servers,
         index.agent_plugins,
     )
     return next((value.spec for table in tables for value in table.values()), None)

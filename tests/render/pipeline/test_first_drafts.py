@@ -51,8 +51,13 @@ def test_short_prompt_gets_no_warning(prompt: str) -> None:
 @pytest.mark.parametrize(
     "field",
     [
-        *("systemPromptFile: a.md", "instructionsFile: a", "instructions: a.md", "promptTemplate: a.tmpl"),
-        *("systemPrompt: {file: a.md}", "systemPromptFrom: a.md", "systemPromptFrom: {path: a.md}"),
+        "systemPromptFile: a.md",
+        "instructionsFile: a",
+        "instructions: a.md",
+        "promptTemplate: a.tmpl",
+        "systemPrompt: {file: a.md}",
+        "systemPromptFrom: a.md",
+        "systemPromptFrom: {path: a.md}",
     ],
 )
 def test_field_that_names_a_prompt_file_gets_the_recipe(field: str) -> None:
@@ -97,15 +102,25 @@ def test_recipe_works_as_it_is_printed(tmp_path: Path, target: str) -> None:
 def test_hints_show_outlines(snapshot: SnapshotAssertion) -> None:
     drafts = {}
     for fields in (
-        *("tools: [search]", "tools: [{mcp: {server: search, tools: [find]}}]", "mcpServers: [search]"),
+        "tools: [search]",
+        "tools: [{mcp: {server: search, tools: [find]}}]",
+        "mcpServers: [search]",
         "tools: [{server: search, tools: [find], requireApproval: true}]",
         "tools: [{mcpServer: search, requireApproval: true}]",
-        *("tools: [{agent: checker}]", "subAgents: [checker]", "harness: main", "harnesses: [main]"),
-        *("skills: [notes]", "skills: [{name: notes, source: 'ghcr.io/acme/notes:v1'}]"),
+        "tools: [{agent: checker}]",
+        "subAgents: [checker]",
+        "harness: main",
+        "harnesses: [main]",
+        "skills: [notes]",
+        "skills: [{name: notes, source: 'ghcr.io/acme/notes:v1'}]",
         "skills: [{name: notes, image: 'ghcr.io/acme/notes:v1'}]",
         "skills: [{name: notes, git: 'https://example.com/a', path: notes}]",
-        *("systemPromptRef: {name: a, key: a.md}", "systemPromt: Help.", "temperature: 1", "role: A poet."),
-        *("systemPrompt: {configMapRef: {name: a, key: b}}", "systemPrompt: Help., promptFragments: [rules]"),
+        "systemPromptRef: {name: a, key: a.md}",
+        "systemPromt: Help.",
+        "temperature: 1",
+        "role: A poet.",
+        "systemPrompt: {configMapRef: {name: a, key: b}}",
+        "systemPrompt: Help., promptFragments: [rules]",
         "systemPrompt: Help., systemPromptFrom: {name: a, key: b}",
         """systemPrompt: '{{ include "a/b" }}', skills: [{name: a, source: {local: skills/a}}]""",
     ):

@@ -34,8 +34,22 @@ CANARY = "hush-hush-value"
 
 
 FIELDS = (
-    *("name", "value", "env", "git", "url", "source", "skills", "tools", "python", "model"),
-    *("agentRef", "image", "config", "harness", "deployment", "valueFrom"),
+    "name",
+    "value",
+    "env",
+    "git",
+    "url",
+    "source",
+    "skills",
+    "tools",
+    "python",
+    "model",
+    "agentRef",
+    "image",
+    "config",
+    "harness",
+    "deployment",
+    "valueFrom",
 )
 
 
@@ -143,23 +157,31 @@ KAGENT_CASES = {
 TOKEN = fake_token("ghp_", 36)
 KUBEAGENTS_CASES = [
     pytest.param(
-        *("AgentPlugin", f"{PLUGIN}env: [{{name: A}}, {{name: SERVICE_TOKEN, value: {PASSWORD}}}]"),
-        *("spec.env[1].value", "valueFrom.secretKeyRef"),
+        "AgentPlugin",
+        f"{PLUGIN}env: [{{name: A}}, {{name: SERVICE_TOKEN, value: {PASSWORD}}}]",
+        "spec.env[1].value",
+        "valueFrom.secretKeyRef",
         id="a variable of a plugin",
     ),
     pytest.param(
-        *("AgentPlugin", f"{PLUGIN}config: |\n  platforms:\n    slack: {{token: {fake_token('xoxb-', 30)}}}"),
-        *("spec.config", "valueFrom.secretKeyRef"),
+        "AgentPlugin",
+        f"{PLUGIN}config: |\n  platforms:\n    slack: {{token: {fake_token('xoxb-', 30)}}}",
+        "spec.config",
+        "valueFrom.secretKeyRef",
         id="a token in a plugin's config",
     ),
     pytest.param(
-        *("AgentPlugin", f"{PLUGIN}config: |\n  {'# x' * 9000}\n  a: {TOKEN}\n  b: {TOKEN}"),
-        *("spec.config", "valueFrom.secretKeyRef"),
+        "AgentPlugin",
+        f"{PLUGIN}config: |\n  {'# x' * 9000}\n  a: {TOKEN}\n  b: {TOKEN}",
+        "spec.config",
+        "valueFrom.secretKeyRef",
         id="a token far down in a plugin's config",
     ),
     pytest.param(
-        *("PlatformAgent", f"{AGENT}deployment: {{env: [{{name: A, value: {TOKEN}}}]}}"),
-        *("spec.deployment.env[0].value", "valueFrom.secretKeyRef"),
+        "PlatformAgent",
+        f"{AGENT}deployment: {{env: [{{name: A, value: {TOKEN}}}]}}",
+        "spec.deployment.env[0].value",
+        "valueFrom.secretKeyRef",
         id="a variable of an agent",
     ),
 ]
@@ -361,8 +383,24 @@ def test_random_specs_never_leak_values(subject: tuple[str, str], spec: Any) -> 
 @pytest.mark.parametrize(
     "prefix",
     [
-        *("ABSK", "ya29.", "gsk_", "npm_", "sk_live_", "rk_live_", "gho_", "ghr_", "ghs_", "ghu_"),
-        *("xoxa-", "xoxe-", "xoxo-", "xoxp-", "xoxr-", "xoxs-", "xapp-", "hooks.slack.com/services/T1/B1/"),
+        "ABSK",
+        "ya29.",
+        "gsk_",
+        "npm_",
+        "sk_live_",
+        "rk_live_",
+        "gho_",
+        "ghr_",
+        "ghs_",
+        "ghu_",
+        "xoxa-",
+        "xoxe-",
+        "xoxo-",
+        "xoxp-",
+        "xoxr-",
+        "xoxs-",
+        "xapp-",
+        "hooks.slack.com/services/T1/B1/",
         pytest.param(pem_marker("BEGIN") + r"\n", id="private key in JSON"),
     ],
 )

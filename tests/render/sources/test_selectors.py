@@ -25,8 +25,18 @@ _CONDITIONS = {
     "name": ["runtime", "run", "run.*", "go-.*", "(eu|us)-.*", "(uk|us)-.*", "[[:alpha:]]+"],
     "annotationSelector": ["owner=ops", "owner=dev"],
     "labelSelector": [
-        *("tier", "!tier", "canary", "!canary", "tier == web", "tier=db", "tier!=web", "canary!=yes"),
-        *("tier=web,env=dev", "env in (dev, prod), tier", "env in (dev)", "env notin (dev,prod)"),
+        "tier",
+        "!tier",
+        "canary",
+        "!canary",
+        "tier == web",
+        "tier=db",
+        "tier!=web",
+        "canary!=yes",
+        "tier=web,env=dev",
+        "env in (dev, prod), tier",
+        "env in (dev)",
+        "env notin (dev,prod)",
     ],
 }
 

@@ -31,8 +31,14 @@ from tests.render.sweep.schema import Edit, find_spec, list_edits
 from tests.review.locks.every_field import MAY_PASS, passes_gate
 
 KINDS = (
-    *("Harness", "AgentTemplate", "Agent", "ModelConfig", "RemoteMCPServer", "EgressPolicy"),
-    *("AgentPlugin", "PlatformAgent"),
+    "Harness",
+    "AgentTemplate",
+    "Agent",
+    "ModelConfig",
+    "RemoteMCPServer",
+    "EgressPolicy",
+    "AgentPlugin",
+    "PlatformAgent",
 )
 SETTINGS = re.compile(r"RenderConfig\.(substrate|images|controller)\.")
 """The settings that reach every agent. The others choose files, or need a sub-agent or another runtime."""

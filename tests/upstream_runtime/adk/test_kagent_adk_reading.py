@@ -50,8 +50,12 @@ _TLS = {"model.tls_insecure_skip_verify", "model.tls_ca_cert_path", "model.tls_d
 UNREAD: dict[str, set[str]] = {
     "Anthropic": {"model.max_tokens", "model.temperature", "model.top_p", "model.top_k"},
     "AzureOpenAI": {
-        *("model.max_tokens", "model.temperature", "model.top_p"),
-        *("model.endpoint", "model.deployment", "model.api_version"),  # read from the environment
+        "model.max_tokens",
+        "model.temperature",
+        "model.top_p",
+        "model.endpoint",
+        "model.deployment",
+        "model.api_version",  # read from the environment
     },
     "Bedrock": {"model.guardrail.identifier", "model.guardrail.version", "model.guardrail.trace"},
 }
@@ -75,8 +79,10 @@ def analysis(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, An
     models["Passing"] = "{model: m, apiKeyPassthrough: true}"
     lead = template(
         "lead",
-        *(mcp("http", "a"), mcp("sse", "b")),
-        *(agent("child", "passing"), agent("far", "passing", "Dedicated")),
+        mcp("http", "a"),
+        mcp("sse", "b"),
+        agent("child", "passing"),
+        agent("far", "passing", "Dedicated"),
         model="passing",
         skills=f"{{name: one, source: {{{source % _SOURCE.endpoint}}}}}",
     )

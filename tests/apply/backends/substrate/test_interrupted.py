@@ -46,14 +46,16 @@ SCRIPTS = some.fixed_dictionaries(
     optional={
         method: some.lists(FAULTS, max_size=5)
         for method in (
-            *("CreateAtespace", "GetActorTemplate", "CreateActorTemplate", "CreateActor", "GetActor"),
-            *(
-                "CreateActorEgressPolicy",
-                "GetActorEgressPolicy",
-                "ResumeActor",
-                "SuspendActor",
-                "DeleteActor",
-            ),
+            "CreateAtespace",
+            "GetActorTemplate",
+            "CreateActorTemplate",
+            "CreateActor",
+            "GetActor",
+            "CreateActorEgressPolicy",
+            "GetActorEgressPolicy",
+            "ResumeActor",
+            "SuspendActor",
+            "DeleteActor",
             "DeleteActorTemplate",
         )
     },

@@ -75,7 +75,11 @@ def test_shared_hint_follows_last_warning_that_has_it() -> None:
         *(make_diagnostic(message, Severity.WARNING, hint=hint) for message, hint in diagnostics)
     ).splitlines()
     assert [line.rpartition(": ")[2] for line in lines if "-->" not in line] == [
-        *("one", "two", "do y", "three", "do x")
+        "one",
+        "two",
+        "do y",
+        "three",
+        "do x",
     ]
 
 
