@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from kagent_render.artifacts.archive.headers import read_extended_fields
-from kagent_render.artifacts.archive.selection import OPAQUE, WHITEOUT, normalize_path
+from kagent_render.artifacts.archive.listing import OPAQUE, WHITEOUT, normalize_path
 
 if TYPE_CHECKING:
     from kagent_render.artifacts.archive.layers import Image

@@ -3,7 +3,7 @@
 The agent in a file is often not the agent that is deployed, because an overlay patches it or a chart fills in
 its values. A lock must describe the deployed one, so we run the same builds. Read the modules in this order:
 
-1. `selection` decides what a project builds. `entrypoints` has the graph of the candidates, and `catalog`
+1. `project` decides what a project builds. `entrypoints` has the graph of the candidates, and `catalog`
    says what is written in their files.
 2. `kustomize`, `deployers` and `releases` work out which files and options a build needs, and run nothing.
    Only `includes` says what a kustomization includes, and only `selectors` what a patch selects.

@@ -72,7 +72,7 @@ def test_finds_the_shell_as_a_container_would() -> None:
 
 
 def test_work_on_unselected_entries_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_render.artifacts.archive.selection._MAX_STEPS", 10)
+    monkeypatch.setattr("kagent_render.artifacts.archive.listing._MAX_STEPS", 10)
     with pytest.raises(ArchiveError) as raised:
         build().read(["skills/triage"])
     assert raised.value.violation is Violation.TOO_MANY_ENTRIES
