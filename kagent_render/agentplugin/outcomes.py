@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class AgentOutcome:
+class PlatformAgentOutcome:
     """The result of compiling one PlatformAgent.
 
     On failure `compiled` is None, and `errors` has the causes. `statuses` has the predictions for the plugins
@@ -34,7 +34,7 @@ class PlatformAgents:
         orphans: The statuses of plugins whose agent does not exist.
     """
 
-    outcomes: tuple[AgentOutcome, ...] = ()
+    outcomes: tuple[PlatformAgentOutcome, ...] = ()
     diagnostics: tuple[Diagnostic, ...] = ()
     orphans: tuple[PluginStatus, ...] = ()
 

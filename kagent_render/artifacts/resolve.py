@@ -15,7 +15,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import redact_url, sanitize_text
 from kagent_render.common.net import FetchContext
 from kagent_render.manifests.config import RenderConfig
-from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.hub import Artifact, GitSource, OciSource, S3Source
 from kagent_render.manifests.oci_errors import OciError
 from kagent_render.packages.errors import ArtifactError, PlatformMissingError
 from kagent_render.sources.git.access import GitConnection, is_http_url, read_user_settings
@@ -34,15 +34,15 @@ class PinResolver:
         self._oci = OciFetcher(config.oci)
         self._s3 = S3Fetcher(config.s3)
 
-    def find_version(self, origin: Origin) -> str:
+    def find_version(self, artifact: Artifact) -> str:
         """Return the digest of an image tag, the commit of a Git ref, or the latest version of an S3 key."""
-        if isinstance(origin, GitSource):
-            return self.git_commit(origin.url, origin.commit)
-        if isinstance(origin, S3Source):
-            return self._s3.resolve_version(origin, FetchContext())
-        assert isinstance(origin, OciSource)
-        with _name_image(origin.reference):
-            return self._oci.resolve_digest(origin.reference, FetchContext())
+        if isinstance(artifact, GitSource):
+            return self.git_commit(artifact.url, artifact.commit)
+        if isinstance(artifact, S3Source):
+            return self._s3.resolve_version(artifact, FetchContext())
+        assert isinstance(artifact, OciSource)
+        with _name_image(artifact.reference):
+            return self._oci.resolve_digest(artifact.reference, FetchContext())
 
     def read_labels(self, reference: str) -> dict[str, str]:
         """Return the labels of a pinned container image, which must exist for the project's platform."""
@@ -80,14 +80,14 @@ class PinResolver:
         with _connect(url) as access:
             return read_default_branch(access, FetchContext())
 
-    def list_tags(self, origin: OciSource | GitSource) -> list[str]:
+    def list_tags(self, artifact: OciSource | GitSource) -> list[str]:
         """Return all tags of an image's repository or a Git repository."""
-        if isinstance(origin, GitSource):
-            with _connect(origin.url) as access:
+        if isinstance(artifact, GitSource):
+            with _connect(artifact.url) as access:
                 refs = list_refs(access, ["refs/tags/*"], FetchContext())
             return [name.removeprefix("refs/tags/") for name in refs if not name.endswith("^{}")]
-        with _name_image(origin.reference):
-            return self._oci.list_tags(origin.reference, FetchContext())
+        with _name_image(artifact.reference):
+            return self._oci.list_tags(artifact.reference, FetchContext())
 
 
 @contextmanager

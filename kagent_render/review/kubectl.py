@@ -9,7 +9,7 @@ from typing import Final
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.text import printable
 from kagent_render.common.errors import RenderError
-from kagent_render.common.formats.document import ClusterOrigin, Document
+from kagent_render.common.formats.document import ClusterLocator, Document
 from kagent_render.manifests.objects import unwrap_lists
 from kagent_render.redaction.display import format_sentence
 
@@ -54,7 +54,7 @@ def read_rendered_objects(context: str | None) -> list[Document]:
         if result.returncode:
             raise _describe_failure(result.stderr)
         try:
-            objects += unwrap_lists("", json.loads(result.stdout), ClusterOrigin())
+            objects += unwrap_lists("", json.loads(result.stdout), ClusterLocator())
         except ValueError:
             raise _describe_failure("kubectl did not print JSON") from None
         except RecursionError:

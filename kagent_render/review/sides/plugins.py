@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from kagent_render.agentplugin.contents import withhold_text
 from kagent_render.agentplugin.images import resolve_as_locked
-from kagent_render.agentplugin.lock import AgentLock
+from kagent_render.agentplugin.lock import PlatformAgentLock
 from kagent_render.agentplugin.model import PluginImage
 from kagent_render.pipeline.inputs.fetch import LazyFetchers, build_fetch_context
 from kagent_render.pipeline.model.options import Progress, RunOptions
@@ -56,5 +56,5 @@ def verify_changed_plugins(
 
 
 def _list_images(agents: Sequence[LockedAgent]) -> list[PluginImage]:
-    locks = [agent.lock for agent in agents if isinstance(agent.lock, AgentLock)]
+    locks = [agent.lock for agent in agents if isinstance(agent.lock, PlatformAgentLock)]
     return [image for lock in locks for image in lock.images.values()]

@@ -18,7 +18,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
-from kagent_render.common.formats.document import BuildOrigin, Document
+from kagent_render.common.formats.document import BuildLocator, Document
 from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.manifests.config import EntryPoint
@@ -51,7 +51,7 @@ def parse_built(text: str, path: str) -> list[Document]:
 
 
 @dataclass(frozen=True, eq=False)
-class SourceTrace(BuildOrigin):
+class SourceTrace(BuildLocator):
     """Finds the file and line that set each field of a built object. Files are parsed only when needed.
 
     Attributes:

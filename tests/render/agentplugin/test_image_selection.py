@@ -28,7 +28,7 @@ from kagent_render.artifacts.oci.fetcher import Build, OciFetcher
 from kagent_render.common.diagnostics.model import Diagnostic, PlatformAgentRef
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.net import FetchContext
-from kagent_render.manifests.hub import OciSource, Origin
+from kagent_render.manifests.hub import Artifact, OciSource
 from kagent_render.manifests.oci_errors import OciError
 from kagent_render.packages.errors import ArtifactError
 from kagent_render.pipeline.inputs.plugin_images import choose_mode
@@ -64,7 +64,7 @@ class Registry(OciFetcher):
             raise OciError(Reason.ARTIFACT_NOT_FOUND, "manifest unknown")
         return digest
 
-    def read_builds(self, origin: Origin, context: FetchContext) -> Iterator[Build]:
+    def read_builds(self, artifact: Artifact, context: FetchContext) -> Iterator[Build]:
         if self._is_corrupt:
             raise ArtifactError(Reason.ARTIFACT_DIGEST_MISMATCH, "a layer has another digest")
         yield Build("", IMAGE, is_selected=True)

@@ -17,7 +17,7 @@ from kagent_render.artifacts.s3 import S3Fetcher
 from kagent_render.common.net import FetchContext
 from kagent_render.common.trust import TRUST_VARIABLE
 from kagent_render.manifests.config import OciConfig, S3Config
-from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.hub import Artifact, GitSource, OciSource, S3Source
 from kagent_render.packages.errors import ArtifactError
 from kagent_render.sources.git.access import GitConnection
 from kagent_render.sources.git.errors import GitFetchError
@@ -50,7 +50,7 @@ def server() -> Iterator[ScriptedServer]:
 
 def fetch(kind: str, host: str, *insecure: str) -> ArtifactError:
     url = f"http://{host}"
-    sources: dict[str, tuple[Fetcher, Origin]] = {
+    sources: dict[str, tuple[Fetcher, Artifact]] = {
         "s3": (S3Fetcher(), S3Source("bucket", "a.zip", "v1", url)),
         "s3-config": (S3Fetcher(S3Config(url)), SKILL),
         "git": (GitFetcher(), GitSource(f"{url}/r", "1" * 40)),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kagent_render.compiler.model.origins import artifact_origin, s3_endpoint, url_origin
-from kagent_render.manifests.hub import GitSource, OciSource, Origin, S3Source
+from kagent_render.manifests.hub import Artifact, GitSource, OciSource, S3Source
 
 DIGEST = "sha256:" + "0" * 64
 
@@ -58,5 +58,5 @@ def test_s3_endpoint_precedence(
     ],
     ids=["Git", "Git with a port", "S3", "OCI", "OCI without TLS", "OCI with a port", "OCI of Docker Hub"],
 )
-def test_artifact_origin(source: Origin, expected: str) -> None:
+def test_artifact_origin(source: Artifact, expected: str) -> None:
     assert artifact_origin(source, None, "eu-1", ("plain:5000",)) == expected

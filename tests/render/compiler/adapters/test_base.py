@@ -69,7 +69,7 @@ def test_considers_every_text_field(texts: tuple[str, ...], name: str, field: tu
 
 def test_card_is_attributed_to_description() -> None:
     boundary, _ = claude(template("lead", "description: Leads.", prompt=f"systemPrompt: {LONG}"))
-    origins = {variable.name: variable.origin for variable in boundary.adapter.documents}
+    origins = {variable.name: variable.provenance for variable in boundary.output.documents}
     assert {name: origin and origin.field for name, origin in origins.items()} == {
         "KAGENT_CONFIG_JSON": ("spec", "systemPrompt"),
         "KAGENT_AGENT_CARD_JSON": ("spec", "description"),
