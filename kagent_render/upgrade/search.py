@@ -28,7 +28,7 @@ from kagent_render.pipeline.inputs.loading import read_sources
 from kagent_render.pipeline.model.options import RunOptions
 from kagent_render.pipeline.model.preparation import Preparation
 from kagent_render.pipeline.opening.projects import OpenedProject
-from kagent_render.sources.builds.built import SourceTrace
+from kagent_render.sources.builds.running.trace import SourceTrace
 from kagent_render.sources.discovery import Sources
 from kagent_render.sources.files.checkout import Checkout
 from kagent_render.upgrade.edits import EditedFiles

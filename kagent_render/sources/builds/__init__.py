@@ -1,15 +1,16 @@
 """Build manifests as kustomize, Helm, Flux and Argo CD do.
 
 The agent in a file is often not the agent that is deployed, because an overlay patches it or a chart fills in
-its values. A lock must describe the deployed one, so we run the same builds. Read the modules in this order:
+its values. A lock must describe the deployed one, so we run the same builds. `project.py` is the place to
+start reading. It takes three steps, each of which has a package that uses only the earlier ones:
 
-1. `project` decides what a project builds. `entrypoints` has the graph of the candidates, and `catalog`
-   says what is written in their files.
-2. `kustomize`, `deployers` and `releases` work out which files and options a build needs, and run nothing.
-   Only `includes` says what a kustomization includes, and only `selectors` what a patch selects.
-3. `builder` carries out the builds, through `kustomize_build`, `helm` and `substitution`.
-4. `built` traces each resulting object back to its file, for diagnostics.
-5. `problems` gives each failure its severity, and `unfollowed` names what we could not look into.
+1. `planning` reads the repository, and runs nothing. Its `graph` has everything that could be built, each
+   with a `plan` of the files that it needs, and its `scope` says which of that concerns the project. Only
+   `includes` says what a kustomization includes, and only `selectors` what a patch selects.
+2. `running` carries out the builds, starting from `builder`, and traces each object back to its file.
+3. `checks` looks for signs that the builds have missed something, such as a base that no longer exists.
+
+Any step can find a problem, and `problems.py` gives it its severity.
 
 The package has one word for each state of a file:
 
@@ -18,6 +19,7 @@ The package has one word for each state of a file:
 - An *unlisted* file has agents, but no entry point includes it.
 - An *excluded* file is left out of every build on purpose, as the rendered output is.
 - A *skipped* kustomization cannot be built and has no agents, so we go on without it.
+- An *omitted* path, such as a symbolic link, is one that a directory listing does not count as a file.
 
 The repository may come from an untrusted pull request. `programs` therefore gives kustomize and Helm only a
 copy of the checked files, and `secrets` keeps the values of Secrets out of the results.

@@ -9,7 +9,7 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
-from kagent_render.sources.builds.substitution import Variables
+from kagent_render.sources.builds.running.substitution import Variables
 from tests.render.repository import (
     AGENTS,
     Repository,

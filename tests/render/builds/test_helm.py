@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.sources.builds import programs
+from kagent_render.sources.builds.running import programs
 from tests.render.repository import (
     AGENTS,
     Repository,

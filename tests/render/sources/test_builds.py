@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from kagent_render.common.diagnostics.model import SourcePosition
-from kagent_render.sources.builds.programs import run_builder
+from kagent_render.sources.builds.running.programs import run_builder
 from tests.git_repositories import git
 from tests.render.artifacts.git.helpers import script
 from tests.render.repository import AGENTS, Repository, config

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_render.sources.builds.overlays import Kustomizations
+from kagent_render.sources.builds.checks.overlays import Kustomizations
 from kagent_render.sources.files.checkout import Checkout
 from kagent_render.sources.files.readers import WorkTree
 from tests.render.repository import OVERLAY, Repository

@@ -9,7 +9,7 @@ import yaml
 
 from kagent_render.common.diagnostics.model import FieldPath
 from kagent_render.common.formats.document import Document
-from kagent_render.sources.builds.substitution import (
+from kagent_render.sources.builds.running.substitution import (
     Variables,
     list_variables,
     load_variables,

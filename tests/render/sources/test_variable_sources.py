@@ -8,11 +8,11 @@ import pytest
 import yaml
 
 from kagent_render.common.fs import MemoryFiles
-from kagent_render.sources.builds.catalog import Catalog
-from kagent_render.sources.builds.entrypoints import Finder
-from kagent_render.sources.builds.output import BuildOutputReader
+from kagent_render.sources.builds.planning.catalog import Catalog
+from kagent_render.sources.builds.planning.graph import BuildGraph
 from kagent_render.sources.builds.problems import BuildError
-from kagent_render.sources.builds.variable_sources import VariableSources
+from kagent_render.sources.builds.running.output import BuildOutputReader
+from kagent_render.sources.builds.running.variable_sources import VariableSources
 from kagent_render.sources.files.checkout import Checkout
 from tests.render.repository import flux, patch
 from tests.sample_manifests import build_manifest
@@ -32,9 +32,9 @@ def open_sources(files: dict[str, Any], *peers: str, project: str = "") -> Varia
     """Return the sources of the Kustomization in `OWN`. `peers` are the files of the builds beside it."""
     contents = {path: yaml.safe_dump(value).encode() for path, value in (FILES | files).items()}
     checkout = Checkout(MemoryFiles({} if project else contents), MemoryFiles(contents), project)
-    finder = Finder(Catalog(checkout))
-    own, *others = (finder.candidates(path)[0] for path in (OWN, *peers))
-    return VariableSources(finder, BuildOutputReader(finder), own, others)
+    graph = BuildGraph(Catalog(checkout))
+    own, *others = (graph.candidates(path)[0] for path in (OWN, *peers))
+    return VariableSources(graph, BuildOutputReader(graph), own, others)
 
 
 def find_path(sources: VariableSources, kind: str = "ConfigMap") -> str | None:

@@ -24,11 +24,11 @@ from kagent_render.common.formats.json import CanonicalFormError
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.objects import is_input
-from kagent_render.sources.builds.built import parse_built
-from kagent_render.sources.builds.kustomize import BuildPlan, select_values
+from kagent_render.sources.builds.planning.kustomize import BuildPlan, select_values
 from kagent_render.sources.builds.problems import BuildError, build_warning
-from kagent_render.sources.builds.programs import COPY, cache_build, run_builder
-from kagent_render.sources.builds.secrets import blank_sources, find_copies
+from kagent_render.sources.builds.running.programs import COPY, cache_build, run_builder
+from kagent_render.sources.builds.running.secrets import blank_sources, find_copies
+from kagent_render.sources.builds.running.trace import parse_built
 from kagent_render.sources.files.checkout import Checkout, resolve_path
 from kagent_render.sources.files.parsing import mentions_compiled_version, mentions_deployer
 

@@ -23,9 +23,9 @@ from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
 from kagent_render.manifests.config import EntryPoint
 from kagent_render.manifests.objects import unwrap_lists, with_default_namespace
-from kagent_render.sources.builds.includes import fold_fields
+from kagent_render.sources.builds.planning.includes import fold_fields
+from kagent_render.sources.builds.planning.selectors import may_patch
 from kagent_render.sources.builds.problems import BuildError
-from kagent_render.sources.builds.selectors import may_patch
 from kagent_render.sources.files.checkout import Checkout, read_shared, resolve_path
 
 _SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)

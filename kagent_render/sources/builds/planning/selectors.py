@@ -16,7 +16,7 @@ from typing import Final
 
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.fields import get_field
-from kagent_render.sources.builds.includes import fold_fields
+from kagent_render.sources.builds.planning.includes import fold_fields
 
 _REQUIREMENT: Final = re.compile(r"(!?) *([\w./-]+)(?: *(!=|==?| in\b| notin\b)([\w.,() -]*))?")
 """Splits a requirement such as `!canary` or `env in (a, b)` into its negation, key, operator and values."""

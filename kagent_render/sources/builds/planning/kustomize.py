@@ -27,7 +27,7 @@ from kagent_render.common.formats.json import CanonicalFormError
 from kagent_render.common.formats.yaml_reader import read_valid_yaml
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import describe_ciphertext
-from kagent_render.sources.builds.includes import (
+from kagent_render.sources.builds.planning.includes import (
     INCLUDE_FIELDS,
     INERT_FIELDS,
     REMOTE,

@@ -16,20 +16,20 @@ from typing import Any
 
 from kagent_render.common.formats.fields import get_field, get_list
 from kagent_render.common.values import group_by
-from kagent_render.sources.builds.entrypoints import Candidate, Finder
-from kagent_render.sources.builds.kustomize import BuildPlan
+from kagent_render.sources.builds.planning.graph import BuildGraph, Candidate
+from kagent_render.sources.builds.planning.kustomize import BuildPlan
 from kagent_render.sources.builds.result import SkippedObject
 from kagent_render.sources.files.checkout import is_kustomization
 
 
 def list_skipped_objects(
-    finder: Finder, candidates: Iterable[Candidate], failed: Collection[Candidate], namespace: str | None
+    graph: BuildGraph, candidates: Iterable[Candidate], failed: Collection[Candidate], namespace: str | None
 ) -> Iterator[SkippedObject]:
     """Yield the objects of the `failed` builds, and of the parts that other builds leave out.
 
     `candidates` are the project's entry points, and `namespace` is for objects that get none from a build.
     """
-    builds = [build for candidate in candidates for build in finder.descend(candidate)]
+    builds = [build for candidate in candidates for build in graph.descend(candidate)]
     pending = [(build, build in failed) for build in (*failed, *builds)]
     seen = set()
     while pending:
@@ -38,15 +38,15 @@ def list_skipped_objects(
             continue
         seen.add(item)
         if is_skipped:
-            yield from _list_objects(finder, build, build.plan, namespace)
+            yield from _list_objects(graph, build, build.plan, namespace)
         for part in build.plan.skipped_parts:
-            yield from _list_objects(finder, build, part, namespace)
+            yield from _list_objects(graph, build, part, namespace)
             # The Flux and Argo CD objects in that part are not built either.
-            pending += ((child, True) for child in finder.descend(Candidate(part.path, part))[1:])
+            pending += ((child, True) for child in graph.descend(Candidate(part.path, part))[1:])
 
 
 def _list_objects(
-    finder: Finder, build: Candidate, part: BuildPlan, default_namespace: str | None
+    graph: BuildGraph, build: Candidate, part: BuildPlan, default_namespace: str | None
 ) -> Iterator[SkippedObject]:
     """Yield the objects of `part`, which is either all of `build` or a kustomization that it includes."""
     if build.deployer:
@@ -57,7 +57,7 @@ def _list_objects(
         contents |= skipped.rewritten
     references = group_by(build.plan.references, lambda reference: reference[2])
 
-    for path, kind, metadata in _list_written(finder, part):
+    for path, kind, metadata in _list_written(graph, part):
         above = [get_field(contents.get(file), 0) for file in _list_includers(path, references)]
         namespaces = {str(fields["namespace"]) for fields in above if get_field(fields, "namespace")}
         written_namespace = get_field(metadata, "namespace") or default_namespace
@@ -66,16 +66,16 @@ def _list_objects(
             name=str(get_field(metadata, "name")),
             namespaces=frozenset(namespaces or [str(written_namespace)]),
             is_renamed=any(map(_renames_objects, above)),
-            path=finder.checkout.to_project(path),
-            kustomization=finder.checkout.to_project(posixpath.dirname(part.path)),
+            path=graph.checkout.to_project(path),
+            kustomization=graph.checkout.to_project(posixpath.dirname(part.path)),
             has_deployer=build.deployer is not None,
         )
 
 
-def _list_written(finder: Finder, plan: BuildPlan) -> Iterator[tuple[str, str, object]]:
+def _list_written(graph: BuildGraph, plan: BuildPlan) -> Iterator[tuple[str, str, object]]:
     """Yield the file, kind and metadata of each object that a kustomization lists or generates."""
     for path in sorted(plan.resources):
-        for document in finder.catalog.parse(path).documents:
+        for document in graph.catalog.parse(path).documents:
             yield path, document.ref.kind, document.value.get("metadata")
     for path, documents in plan.rewritten.items():
         for generator in get_list(documents, 0, "configmapgenerator"):

@@ -1,0 +1,1 @@
+"""Work out what a repository can build, and which files and options each build needs."""
