@@ -2,6 +2,7 @@
 
     projects/      sources, with their rendered output
     installation/  a database and its sandboxes, with a finished task, a checkpoint and a waiting approval
+    conversation/  the same for the real python engine, with the requests that its model is sent next
     api.binpb      the protobuf descriptors of the server's API
     names.txt      the actor protocol, the runtime's settings, the CRDs, stored keys and migrations' digests
 
@@ -15,14 +16,11 @@ import shutil
 import sys
 import tempfile
 from pathlib import Path
-from unittest.mock import patch
 
-from kagent_apply.instances.idle import IdleLimits
 from kagent_render import __version__
-from tests.apply.cli.real_server import wait_for
-from tests.apply.e2e.actors import in_substrate
 from tests.git_repositories import git
 from tests.golden.rendering import render_copy
+from tests.releases.conversation import freeze_conversation
 from tests.releases.frozen import DIRECTORY
 from tests.releases.installation import NAMESPACE, Installation, create_instance
 from tests.releases.names import build_descriptors, list_names
@@ -41,6 +39,9 @@ def _freeze_projects(target: Path) -> None:
         shutil.copytree(REPOSITORY / "examples" / name, target / Path(name).name, ignore=unneeded)
     for name, scenario in _CONTROLLER_TARGETS.items():
         write_objects(target / name, SCENARIOS[scenario].base)
+    (target / "conversation").mkdir()
+    shutil.copy(DIRECTORY / "conversation.yaml", target / "conversation/agents.yaml")
+    shutil.copy(target / "oncall/kagent-render.yaml", target / "conversation")
     for project in target.iterdir():
         done = run("render", "--offline", cwd=project)
         assert done.status == 0, done.err
@@ -49,21 +50,11 @@ def _freeze_projects(target: Path) -> None:
 
 
 def freeze_installation(installation: Installation, target: Path) -> None:
-    # A waiting approval would normally keep its sandbox running for minutes.
-    limits = IdleLimits(idle_timeout=1, approval_seconds=0)
-    with (
-        patch("kagent_apply.server.components.IdleLimits", return_value=limits),
-        installation.serve() as client,
-    ):
+    with installation.serve_and_save(target) as client:
         instance = create_instance(client, "frozen")
         client.send(NAMESPACE, instance, "write first 0", message_id="first")
         client.create_checkpoint(NAMESPACE, instance)
         client.send(NAMESPACE, instance, "pay second 0")
-        # Only a paused sandbox has its files in a snapshot.
-        wait_for(
-            lambda: {actor.state for actor in in_substrate(installation.control).values()} == {"SUSPENDED"}
-        )
-    installation.save(target)
 
 
 def main() -> None:
@@ -77,6 +68,7 @@ def main() -> None:
         _freeze_projects(release / "projects")
         with Installation(Path(temporary), release / "projects/incident") as installation:
             freeze_installation(installation, release / "installation")
+        freeze_conversation(release, Path(temporary))
         (release / "api.binpb").write_bytes(build_descriptors().SerializeToString())
         (release / "names.txt").write_text("\n".join(sorted(list_names())) + "\n")
         shutil.rmtree(DIRECTORY / __version__, ignore_errors=True)

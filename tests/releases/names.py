@@ -163,6 +163,10 @@ def _list_payloads() -> Iterator[str]:
     for detail in (protocol.Activity("1", "tool", "pay", "started"), protocol.TaskFailure("CODE", "text")):
         status = protocol.status_event("", "", a2a_pb2.TASK_STATE_WORKING, detail).status_update.status
         yield from _flatten("status", json_format.MessageToDict(status.message.parts[-1]))
+    parts = [a2a_pb2.Part(text="Look."), a2a_pb2.Part(raw=b"%PDF-", filename="a.pdf")]
+    attached = a2a_pb2.Message(parts=parts)
+    yield f"detached files = {attachments.detach_files(attached)!r}"
+    yield f"file label = {attached.parts[1].text}"
     tokens = usage.Usage()
     tokens.add("small", 10, 5, reasoning=2, cached=1)
     yield from _flatten("usage", tokens.payload())
@@ -205,6 +209,10 @@ def list_written(installation: Path) -> Iterator[str]:
     for path in installation.glob("sandboxes/**/*"):
         if path.is_file():
             yield re.sub("[-0-9a-f]{36,}", "*", path.relative_to(installation).as_posix())
+        if path.suffix == ".json":
+            yield from (
+                line.partition(" = ")[0] for line in _flatten(path.name, json.loads(path.read_bytes()))
+            )
     with closing(sqlite3.connect(":memory:")) as database:
         database.executescript((installation / "database.sql").read_text())
         (fingerprint,) = database.execute("SELECT fingerprint FROM origin").fetchone()
