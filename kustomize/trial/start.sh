@@ -9,6 +9,9 @@ spec:
   - {subject: trial, token: "$(cat "$KAGENT_APPLY_TOKEN_FILE")"}
 END
 
+if grep -q '^substrate:' "$KAGENT_APPLY_CONFIG"; then
+  exec kagent-apply serve
+fi
 echo "This trial is not a sandbox: agents share the server's files, credentials and network." >&2
 if env | grep -qE '^([A-Z_]+_API_KEY|KAGENT_APPLY_BASE_URL)=.'; then
   exec kagent-apply serve

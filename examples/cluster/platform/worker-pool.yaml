@@ -10,7 +10,7 @@ metadata:
 spec:
   # An instance needs room for the sandboxes of its root agent and all its Dedicated sub-agents at once.
   replicas: 4
-  workerImage: registry.example.com/substrate/ateworker-gvisor:v1.0.1
+  workerImage: ghcr.io/kagent-dev/substrate/ateworker-gvisor:v1.0.1
   sandboxClasses:
   - name: gvisor
   template:

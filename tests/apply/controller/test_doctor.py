@@ -19,22 +19,10 @@ from tests.apply.cli.real_server import commit
 from tests.apply.cli.substrates import certificates
 from tests.apply.controller.cluster import Cluster, objects
 from tests.apply.revisions.harness import NAMESPACE, edition
+from tests.cluster.definitions import WORKER_POOLS
 from tests.running import EXAMPLE, Run, run, tree
 
 pytestmark = pytest.mark.server
-
-_SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
-_POOLS = {
-    "apiVersion": "apiextensions.k8s.io/v1",
-    "kind": "CustomResourceDefinition",
-    "metadata": {"name": "workerpools.ate.dev"},
-    "spec": {
-        "group": "ate.dev",
-        "scope": "Namespaced",
-        "names": {"kind": "WorkerPool", "plural": "workerpools"},
-        "versions": [{"name": "v1", "served": True, "storage": True, "schema": _SCHEMA}],
-    },
-}
 
 
 def marked(mark: str, done: Run) -> set[str]:
@@ -44,7 +32,7 @@ def marked(mark: str, done: Run) -> set[str]:
 def test_cluster_passes_once_it_has_a_pool_and_nothing_is_changed(cluster: Cluster, tmp_path: Path) -> None:
     values = objects(edition(1))
     cluster.apply(values)
-    cluster.server.define(_POOLS)
+    cluster.server.define(WORKER_POOLS)
     credentials, files = certificates(tmp_path)
     with postgresql.running() as database, serve(V1Control(), credentials) as (_, port):
         url = database.fresh_database()

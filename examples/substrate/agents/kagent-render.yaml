@@ -1,0 +1,7 @@
+apiVersion: render.kagent.dev/v1alpha1
+kind: RenderConfig
+spec:
+  target: ateapi/v1
+  artifacts:
+    oci:
+      insecure: ["localhost:5001"] # The trial's registry has no TLS.

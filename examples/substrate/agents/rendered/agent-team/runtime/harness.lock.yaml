@@ -1,0 +1,17 @@
+# Written by kagent-render: edits are replaced.
+apiVersion: render.kagent.dev/v1alpha1
+kind: HarnessLock
+metadata:
+  namespace: agent-team
+  name: runtime
+spec:
+  format: 1
+  target: ateapi/v1
+  harness:
+    name: runtime
+    apiVersion: kagent.dev/v1alpha2
+    python: {}
+    workload.image: localhost:5001/kagent-runtime:trial@sha256:0000000000000000000000000000000000000000000000000000000000000000
+    substrate.workerPoolRef.name: shared-pool
+    allowedAgentTemplates.selector.matchLabels[example.com/runtime]: python
+  runtime: kagent-runtime
