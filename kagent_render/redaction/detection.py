@@ -276,10 +276,40 @@ def _find_secret_literals(text: str) -> Iterator[Span]:
         for match in _FROM_LITERAL.finditer(text, *command.span()):
             if not _PLACEHOLDER.fullmatch(value := match[1].lstrip("\"'")):
                 yield match.end() - len(value), match.end()
+    if "#" in text:
+        yield from _find_commented_data(text)
     if "secretgenerator" in text.lower():
         # Only a parser knows where a literal ends. If the text is no YAML, the rules for lines still apply.
         with suppress(yaml.YAMLError, RecursionError):
             yield from _find_generator_literals(text)
+
+
+_COMMENT: Final = re.compile(
+    r"""[ \t]*+#[-# \t]*+(?:["']?(?P<name>[\w.-]++)["']?(?:=(?=[^=\s])|:(?!\S)[ \t]*))?"""
+    r"(?P<value>[^\r\x85\u2028\u2029]*)"  # YAML ends a comment at each of these characters.
+)
+"""Captures `db` and `otter` in `# - db=otter` and `# db: otter`. Any other comment is all value."""
+
+
+def _find_commented_data(text: str) -> Iterator[Span]:
+    """Yield the comments among a Secret's data, where people leave the previous password."""
+    offset = 0
+    for document in _DOCUMENT_START.split(text):
+        lines = document.split("\n")
+        comments = [line.replace("#", " ", 1) if line.lstrip().startswith("#") else "" for line in lines]
+        is_secret = _SECRET_KIND.search(document)
+        is_generator = re.search(r"kind\W+SecretGenerator", document)
+        position = offset
+        # A comment's indentation means nothing, so it belongs to whichever block the last live line is in.
+        for line, live, commented in zip(lines, list_parents(lines), list_parents(comments), strict=True):
+            comment = _COMMENT.match(line)
+            if comment and set(live).isdisjoint(PROSE) and not _PLACEHOLDER.fullmatch(comment["value"]):
+                keys = {key.lower() for key in (*live, *commented, comment["name"] or "")}
+                in_literals = "literals" in keys and (is_generator or "secretgenerator" in keys)
+                if in_literals or "stringdata" in keys or (is_secret and "data" in keys):
+                    yield position + comment.start("value"), position + comment.end("value")
+            position += len(line) + 1
+        offset += len(document)
 
 
 def _find_generator_literals(text: str) -> Iterator[Span]:
