@@ -17,8 +17,8 @@ from kagent_render.review.fields import format_name
 from kagent_render.review.graph.diagram import Arrow, Diagram, Vertex
 from kagent_render.review.locks.contents import Member, ObjectKey
 from kagent_render.review.locks.sandboxes import format_host, list_grants
+from kagent_render.review.show.agents import ShownAgent
 from kagent_render.review.show.description import Json, describe_agent, display, find_origins
-from kagent_render.review.show.selection import ShownAgent
 from kagent_render.review.show.text import RUNS_CODE
 
 _POD: Final = ("pod", "Pod, not a sandbox")

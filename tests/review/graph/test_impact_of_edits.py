@@ -13,7 +13,7 @@ import yaml
 
 from kagent_render.pipeline.model.options import RunOptions
 from kagent_render.review.graph.impact import find_impact
-from kagent_render.review.show.selection import Selection, select_agents
+from kagent_render.review.show.agents import Selection, select_agents
 from tests.golden.rendering import REPOSITORIES
 from tests.render.team import edit
 from tests.running import run
