@@ -14,7 +14,7 @@ from pathlib import Path
 from bench.growth.results import Result, Size, alternate, ratio_result
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.redaction.detection import find_credentials
-from kagent_render.redaction.evidence import locate_evidence
+from kagent_render.redaction.evidence import locate_evidence, locate_prose_evidence
 
 LIMIT = 15
 
@@ -51,6 +51,7 @@ def awkward_text(_directory: Path, size: Size) -> Iterator[Result]:
 
 def _search(text: str) -> None:
     locate_evidence.cache_clear()
+    locate_prose_evidence.cache_clear()
     locate_evidence("prompt", text)
     locate_evidence("token", text)
     list(find_credentials(text))

@@ -16,7 +16,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from kagent_render.redaction.credentials import redact_credentials
+from kagent_render.redaction.tokens import redact_credentials
 from kagent_render.sources.git.command import strip_credentials_in_text
 
 _LOGGER: Final = logging.getLogger(__name__)

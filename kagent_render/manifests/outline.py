@@ -19,7 +19,7 @@ from kagent_render.common.diagnostics.wording import format_choices
 from kagent_render.common.formats.fields import walk_keys_and_strings
 from kagent_render.manifests.schemas.base import StrictModel
 from kagent_render.manifests.shape import FieldShape, find_field_shape, get_shape
-from kagent_render.redaction.detection import to_snake_case
+from kagent_render.redaction.names import to_snake_case
 
 _ALWAYS_SHOWN: Final = frozenset(
     {

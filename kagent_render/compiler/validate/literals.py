@@ -17,8 +17,8 @@ from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.values import group_by
 from kagent_render.manifests.hub import KAGENT_V1
 from kagent_render.manifests.objects import is_data_reference, is_primary
-from kagent_render.redaction.detection import PROSE
 from kagent_render.redaction.evidence import find_evidence
+from kagent_render.redaction.names import PROSE
 
 _HINTS: Final = {
     "EgressPolicy": "move the value to a Secret and reference it with `secretKeyRef` in an EgressPolicy",

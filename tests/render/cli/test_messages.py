@@ -16,9 +16,9 @@ import pytest
 import yaml
 
 from kagent_render.common.diagnostics.text import wrap_message
-from kagent_render.packages.servers import _format_command
 from kagent_render.redaction.display import format_address, format_sentence, hide_phrases
 from kagent_render.redaction.evidence import find_evidence, find_keys
+from kagent_render.redaction.plugin_servers import format_server_command
 from tests.git_repositories import commit_all
 from tests.render.shop import SERVER, Shop
 from tests.running import run
@@ -169,7 +169,7 @@ def test_host_is_never_masked(host: str) -> None:
 )
 def test_command_of_a_plugin_shows_its_host(arguments: str) -> None:
     host = "xoxb-7k2m9x4q1z8w.example:8443"
-    shown = _format_command(["proxy", *arguments.format(host).split(), "--password", "hunter2.again"])
+    shown = format_server_command(["proxy", *arguments.format(host).split(), "--password", "hunter2.again"])
     assert host in shown
     assert "hunter2" not in shown
 

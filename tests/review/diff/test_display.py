@@ -282,3 +282,7 @@ def test_key_in_an_address_or_a_header_is_in_no_output(tmp_path: Path, project: 
     for command in ("diff -v", "diff -o json", "show -v clerk", "show -o json", "graph"):
         shown = run(*command.split(), cwd=tmp_path)
         assert (shown.status, "tulip" in shown.out + shown.err) == (0, False), command
+
+
+def test_repeated_token_is_hidden_each_time() -> None:
+    assert show_added("q7Zk2LmX9v, q7Zk2LmX9v", ("API_KEYS",)) == f"{HIDDEN}, {HIDDEN}"
