@@ -1,1 +1,1 @@
-"""The steps of the GitHub action in action.yml."""
+"""The steps of the GitHub action in action.yml. They need only the standard library, `git` and `gh`."""

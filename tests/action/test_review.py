@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 import pytest
 
-from action.review import Record
+from action.approvals import Record
 from tests.action.github import TOKEN, GitHub, Json
 from tests.git_repositories import commit_all, git
 from tests.render.team import edit

@@ -140,6 +140,12 @@ HOSTILE_MODULES = (
 )
 
 
+def test_review_does_not_import_modules_from_checkout(tmp_path: Path) -> None:
+    for name in (*HOSTILE_MODULES, "action", "msvcrt"):  # `subprocess` tries to import the last one.
+        (tmp_path / f"{name}.py").write_text("raise SystemExit('hostile')\n")
+    assert Job(tmp_path, tmp_path, tmp_path).review("push", {"deleted": True}) == 0
+
+
 def test_install_does_not_import_modules_from_checkout(job: Job, tmp_path: Path) -> None:
     for name in HOSTILE_MODULES:
         (job.checkout / f"{name}.py").write_text("raise SystemExit('hostile')\n")
