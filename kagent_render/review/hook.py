@@ -14,7 +14,7 @@ from pathlib import Path
 import click
 
 from kagent_render.pipeline.model.options import Progress, RunOptions
-from kagent_render.pipeline.opening.projects import EMPTY_TREE
+from kagent_render.pipeline.opening.search import EMPTY_TREE
 from kagent_render.review.diff import diff_revisions
 from kagent_render.review.model import Review
 from kagent_render.review.outside.merges import keep_common_findings, list_published_parents

@@ -18,7 +18,7 @@ from kagent_render.common.errors import RenderError
 from kagent_render.pipeline.model.options import Progress, RunOptions
 from kagent_render.pipeline.model.status import AgentResult, StatusCondition
 from kagent_render.pipeline.opening.formats import refuse_newer_output
-from kagent_render.pipeline.opening.projects import open_projects
+from kagent_render.pipeline.opening.search import open_projects
 from kagent_render.pipeline.reporting.results import ProjectReport
 from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.sides.snapshot import ProjectSnapshot, load_snapshot

@@ -13,13 +13,11 @@ from kagent_render.common.fs import MemoryFiles, Reader
 from kagent_render.manifests.config import output_path
 from kagent_render.pipeline.model.options import Progress, RunOptions
 from kagent_render.pipeline.opening.formats import find_newer_output, refuse_newer_output
+from kagent_render.pipeline.opening.outputs import open_output_branch
 from kagent_render.pipeline.opening.projects import (
     OpenedProject,
-    open_existing_projects,
-    open_output_branch,
-    open_projects_at,
-    open_repository_files,
 )
+from kagent_render.pipeline.opening.search import ProjectFinder
 from kagent_render.review.model import SideRef
 from kagent_render.review.sides.committed import read_committed_agents
 from kagent_render.review.sides.deployed import DeployedFiles
@@ -47,7 +45,7 @@ def load_version(revision: str | None, options: RunOptions, progress: Progress) 
     """
     commit = resolve_revision(nearest_existing_directory(options.path), revision) if revision else None
     side = _make_side(SideRef(revision or "the working tree", commit), options)
-    for project in open_existing_projects(side.options, nested=True):
+    for project in ProjectFinder(side.options).open_selected(nested=True):
         side.projects[project.repo_path] = load_snapshot(
             refuse_newer_output(project), side.options, progress, sources_only=True
         )
@@ -57,14 +55,14 @@ def load_version(revision: str | None, options: RunOptions, progress: Progress) 
 def _make_side(ref: SideRef, options: RunOptions) -> Side:
     staged = options.staged and ref.commit is None
     options = dataclasses.replace(options, revision=ref.commit, staged=staged)
-    return Side(ref, options, DeployedFiles(open_repository_files(options)))
+    return Side(ref, options, DeployedFiles(ProjectFinder(options).files))
 
 
 def _load_projects(base: Side, head: Side, progress: Progress) -> None:
     """Load both versions of each selected project that has a `kagent-render.yaml` on either side."""
     paths = set()
     for side in (base, head):
-        for project in open_existing_projects(side.options, nested=True, reader=side.files.reader):
+        for project in ProjectFinder(side.options, side.files.reader).open_selected(nested=True):
             paths.add(project.repo_path)
     for path in sorted(paths):
         _load_project(base, head, path, progress)
@@ -80,8 +78,9 @@ def _load_project(base: Side, head: Side, path: str, progress: Progress) -> None
     """Compile the project at `path` in the head, and read its locks in the base."""
     versions = []
     for side in (base, head):
-        for project in open_projects_at(side.options, [path], side.files.reader):
-            versions.append((side, project))
+        finder = ProjectFinder(side.options, side.files.reader)
+        if finder.is_project(path):
+            versions.append((side, finder.open(path)))
     configs = [project.output_settings for _, project in versions if project.output_settings]
     outputs = {output_path(path, config.output) for config in configs}
 

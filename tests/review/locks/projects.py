@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 import yaml
 
 from kagent_render.pipeline.model.options import RunOptions, no_progress
-from kagent_render.pipeline.opening.projects import open_projects
+from kagent_render.pipeline.opening.search import open_projects
 from kagent_render.review.blocks import BlockWriter
 from kagent_render.review.compare import compare_locks
 from kagent_render.review.model import Review, SideRef
