@@ -1,12 +1,13 @@
 """Rendering options and the progress callback.
 
-`Options` is what a caller of the Python API can choose. `RunOptions` adds where the input comes from, and the
-settings that only our own commands use.
+`Options` is what a caller of the Python API can choose, and `Location` says where the input comes from.
+`RunOptions` has both, and adds how far our own commands rely on the existing output.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import IntEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
@@ -39,8 +40,8 @@ class Options:
 
 
 @dataclass(frozen=True)
-class RunOptions(Options):
-    """`Options` plus the location of the input.
+class Location:
+    """Where a command reads its input. By default, that is the working tree.
 
     Attributes:
         path: The directory where the search for projects starts.
@@ -48,13 +49,7 @@ class RunOptions(Options):
         revision: Read this Git revision instead of the working tree.
         fills_sparse_checkout: Read from the Git index the files that a sparse checkout leaves out.
         stdin: Read the manifests from this YAML stream instead of from files.
-        unlocked_images: Resolve these plugin image tags again, and keep the locked digests of the others.
         top: The top directory of a copy of a repository that has no `.git`. Defaults to `path`.
-        originals: Artifacts that a review has already downloaded.
-        allows_unreachable: Keep an artifact's locked digests if its server does not answer.
-        allows_missing_artifacts: Make up digests for an artifact that is unavailable offline. Never set
-            this for a command that writes output.
-        verified_commit: With `refresh`, skip the artifacts that this commit pins with the same content.
     """
 
     path: Path
@@ -62,27 +57,47 @@ class RunOptions(Options):
     revision: str | None = None
     fills_sparse_checkout: bool = False
     stdin: bytes | None = None
-    unlocked_images: frozenset[str] = frozenset()
     top: Path | None = None
-    originals: Packages | None = None
-    allows_missing_artifacts: bool = False
-    allows_unreachable: bool = False
+
+
+class Trust(IntEnum):
+    """What may stand in for the download of a skill or plugin. Each level includes those before it."""
+
+    NOTHING = 0
+    """The output is what is being verified, so it is no evidence."""
+    COPIES = 1
+    """A copy in the output that matches its lock. Offline, the lock's digests are enough."""
+    DIGESTS = 2
+    """The lock's digests also if a server fails, so that one lost source does not stop all other work."""
+    PLACEHOLDERS = 3
+    """Made-up digests for an artifact that no lock has. The result may be reviewed, but never written."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RunOptions(Location, Options):
+    """All that one run of the pipeline needs to know.
+
+    Attributes:
+        max_trust: How far the command would trust the output. Read `trust`, which also respects `refresh`.
+        verified_commit: With `refresh`, skip the artifacts that this commit pins with the same content.
+        originals: Artifacts that a review has already downloaded, to use instead of their copies.
+        unlocked_images: Resolve these plugin image tags again, and keep the locked digests of the others.
+    """
+
+    max_trust: Trust = Trust.COPIES
     verified_commit: str | None = None
+    originals: Packages | None = None
+    unlocked_images: frozenset[str] = frozenset()
 
     @property
-    def uses_build_cache(self) -> bool:
-        """True if the output of kustomize and Helm may come from the cache."""
-        return self.use_cache and not self.refresh
+    def trust(self) -> Trust:
+        """What may stand in for a download in this run."""
+        return Trust.NOTHING if self.refresh else self.max_trust
 
     @property
     def resolves_image_tags(self) -> bool:
         """True if plugin image tags are resolved again even when a lock already records their digests."""
         return self.refresh or self.update_images
-
-    @property
-    def downloads_everything(self) -> bool:
-        """True if artifacts are downloaded even when they are cached or have a copy."""
-        return self.refresh and not self.offline
 
 
 class Progress(Protocol):

@@ -13,7 +13,7 @@ from kagent_render.agentplugin.contents import withhold_text
 from kagent_render.agentplugin.images import resolve_as_locked
 from kagent_render.agentplugin.lock import PlatformAgentLock
 from kagent_render.agentplugin.model import PluginImage
-from kagent_render.pipeline.inputs.fetch import LazyFetchers, build_fetch_context
+from kagent_render.pipeline.inputs.downloads import build_review_context
 from kagent_render.pipeline.model.options import Progress, RunOptions
 from kagent_render.review.locks.agent import LockedAgent
 from kagent_render.review.sides.snapshot import ProjectSnapshot, load_snapshot
@@ -34,11 +34,7 @@ def verify_changed_plugins(
     config = project.opened.config
     if not claims or config is None:
         return project
-    context = replace(
-        build_fetch_context(project.opened, config, options, progress),
-        fetchers=LazyFetchers(config, anonymous=options.offline),
-        online=options.anonymous_downloads or not options.offline,
-    )
+    context = build_review_context(project.opened, config, options, progress)
     originals = resolve_as_locked(list(claims), claims, context, require_contents=True)
     if not all(claim.contents for claim in claims.values()):  # The compiler now finds them in the cache.
         project = load_snapshot(project.opened, options, progress, sources_only=True)

@@ -21,7 +21,7 @@ from kagent_render.common.net import FetchContext, SizeLimits, Timeouts
 from kagent_render.manifests.config import RenderConfig, S3Config
 from kagent_render.manifests.hub import S3Source
 from kagent_render.packages.errors import ArtifactError
-from kagent_render.pipeline.inputs.fetch import LazyFetchers
+from kagent_render.pipeline.inputs.downloads import LazyFetchers
 from tests.render.artifacts.archive.archives import ordinary_zip
 from tests.render.artifacts.messages import describe
 from tests.sample_manifests import documents
