@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, PairRef
@@ -30,36 +31,37 @@ def merge_errors(
 
     If the result `annotates` lines in CI, equal errors stay apart if each needs an edit of its own.
     """
-
-    def identify(error: Diagnostic) -> object:
-        if annotates and error.reason not in _SHARED_REASONS:
-            return error
-        # The message names a sub-agent and its labels, but the hint depends only on what the Harness demands.
-        if error.reason is Reason.NOT_ADMITTED and error.pair:
-            return error.pair.namespace, error.pair.harness, error.hint
-        return error.reason, error.message, error.hint
-
     errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
+    others = [diagnostic for diagnostic in diagnostics if not diagnostic.is_error]
     if not errors:
-        return list(diagnostics)
-    stopped = _index_agents(report)
+        return others
     syntax_errors = [error for error in errors if error.reason is Reason.YAML_INVALID]
-    merged = []
-    affected: defaultdict[Diagnostic, set[PairRef]] = defaultdict(set)
+    identify = partial(_identify_mistake, annotates=annotates)
+    stopped = _index_agents(report)
+
+    # An error that merely follows from another is left out, and its agents count for that other one.
+    mistakes: list[Diagnostic] = []
+    affected: defaultdict[Hashable, set[PairRef]] = defaultdict(set)
     for first, *repeats in group_by(errors, identify).values():
         cause = _find_unparsed_definition(first, syntax_errors, report)
         if cause is None:
-            merged.append(replace(first, repeats=tuple(repeats)))
+            mistakes.append(replace(first, repeats=tuple(repeats)))
+        agents = affected[identify(cause or first)]
         for error in (first, *repeats):
-            affected[cause or first] |= stopped[_without_agent(error)]
+            agents.update(stopped[_without_agent(error)])
             if error.pair:
-                affected[cause or first].add(error.pair)
+                agents.add(error.pair)
+    return others + [replace(error, affected=frozenset(affected[identify(error)])) for error in mistakes]
 
-    result = [diagnostic for diagnostic in diagnostics if not diagnostic.is_error]
-    for error in merged:
-        agents = affected[error].union(*(affected[repeat] for repeat in error.repeats))
-        result.append(replace(error, affected=frozenset(agents)))
-    return result
+
+def _identify_mistake(error: Diagnostic, *, annotates: bool) -> Hashable:
+    """Return a key that is equal for the errors that should be shown as one."""
+    if annotates and error.reason not in _SHARED_REASONS:
+        return error
+    # The message names a sub-agent and its labels, but the hint depends only on what the Harness demands.
+    if error.reason is Reason.NOT_ADMITTED and error.pair:
+        return error.pair.namespace, error.pair.harness, error.hint
+    return error.reason, error.message, error.hint
 
 
 def _find_unparsed_definition(
@@ -74,13 +76,20 @@ def _find_unparsed_definition(
         if candidate.source is None:
             continue
         text = checkout.peek(checkout.to_repository(candidate.source.path)).decode(errors="replace")
-        for document in text.split("\n---"):
-            # An object's own kind and name normally come before those of the objects that it refers to.
-            kind = re.search(r"\bkind\W?:\W*(\w+)", document)
-            name = re.search(r"\bname\W?:\W*([\w.-]+)", document)
-            if kind and name and kind[1] in MISSING_KINDS[error.reason] and name[1] in names:
+        for kind, name in _guess_objects(text):
+            if kind in MISSING_KINDS[error.reason] and name in names:
                 return candidate
     return None
+
+
+def _guess_objects(text: str) -> Iterator[tuple[str, str]]:
+    """Yield the kind and name of each object in invalid YAML. A wrong guess changes only what is printed."""
+    for document in text.split("\n---"):
+        # An object's own kind and name normally come before those of the objects that it refers to.
+        kind = re.search(r"\bkind\W?:\W*(\w+)", document)
+        name = re.search(r"\bname\W?:\W*([\w.-]+)", document)
+        if kind and name:
+            yield kind[1], name[1]
 
 
 def _index_agents(report: ProjectReport) -> defaultdict[Diagnostic, set[PairRef]]:
