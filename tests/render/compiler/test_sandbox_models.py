@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from kagent_render.manifests.objects import DEDICATED_ANNOTATION
+from kagent_render.manifests.annotations import DEDICATED_ANNOTATION
 from tests.render.shop import Shop, sub_agent
 
 OLLAMA = {"host": "https://ollama.example.com"}

@@ -25,12 +25,12 @@ from kagent_render.common.formats.fields import get_field, get_list, walk_fields
 from kagent_render.compiler.controller.v0.model import CallNode, Use
 from kagent_render.manifests import v0
 from kagent_render.manifests.annotations import check_annotations
-from kagent_render.manifests.decoding import check_outer_fields, check_readable, check_variables
+from kagent_render.manifests.decoding import check_tool_list
+from kagent_render.manifests.envelope import check_outer_fields, check_readable, check_variables
 from kagent_render.manifests.external import report_missing, tolerate_missing
 from kagent_render.manifests.headers import check_header
-from kagent_render.manifests.hub import ObjectKey, Reference
+from kagent_render.manifests.hub import ObjectKey, Reference, admits_other_namespaces
 from kagent_render.manifests.misplaced import find_homes, format_move_hint
-from kagent_render.manifests.objects import admits_other_namespaces, check_tool_list
 from kagent_render.manifests.prompt_hints import check_prompt, suggest_prompt_field
 from kagent_render.manifests.v0_fields import SPEC_FIELDS, find_unknown_fields, list_known_fields
 from kagent_render.redaction.credentials import contains_credential
