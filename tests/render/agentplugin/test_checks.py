@@ -11,11 +11,12 @@ from kagent_render.agentplugin.checks import check_agent, check_replaced_entries
 from kagent_render.agentplugin.model import PullFailure
 from kagent_render.agentplugin.status import report_orphans
 from kagent_render.common.diagnostics.model import Diagnostic
-from kagent_render.manifests.external import STAND_IN_PATH
+from kagent_render.manifests.external import create_stand_in_document
 from kagent_render.manifests.hub import (
     IMAGE_VOLUMES_ANNOTATION,
     AgentPlugin,
     GoogleChat,
+    ObjectKey,
     PlatformAgent,
     PluginEnvVar,
 )
@@ -236,20 +237,21 @@ def test_replacing_the_operators_entries_is_a_warning() -> None:
 
 
 @pytest.mark.parametrize(
-    ("path", "kube_version", "fields"),
+    ("is_known", "kube_version", "fields"),
     [
-        ("agent.yaml", "1.35", []),
-        ("agent.yaml", "1.34", []),
-        ("agent.yaml", None, ["kind"]),
-        (STAND_IN_PATH, "1.35", ["spec.agentRef"]),
-        (STAND_IN_PATH, None, ["spec.agentRef", "kind"]),
+        (True, "1.35", []),
+        (True, "1.34", []),
+        (True, None, ["kind"]),
+        (False, "1.35", ["spec.agentRef"]),
+        (False, None, ["spec.agentRef", "kind"]),
     ],
 )
 def test_unknown_agent_or_cluster_is_noted_on_the_first_plugin(
-    path: str, kube_version: str | None, fields: list[str]
+    is_known: bool, kube_version: str | None, fields: list[str]
 ) -> None:
     of = agent()
-    of = replace(of, document=replace(of.document, path=path))
+    if not is_known:
+        of = replace(of, document=create_stand_in_document(of.ref.api_version, ObjectKey.of(of.ref)))
     found = list(
         report_assumptions(compile_plugins(plugin("p"), plugin("q"), of=of, kube_version=kube_version))
     )

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import yaml
 
-from kagent_render.manifests.v0 import AGENT_SHAPE
+from kagent_render.manifests.v0_fields import AGENT_FIELDS, Unread
 from tests.review.locks.every_field import MAY_PASS
 from tests.review.locks.projects import Scenario, compare
 from tests.support import upstream_crd
@@ -71,11 +71,14 @@ def test_every_field_fails_the_gate_unless_it_is_expected_to_pass(version: str, 
     assert 0 < len(passing) < len(fields)
 
 
-def test_interpreted_fields_have_the_types_in_the_crd() -> None:
-    pending: list[tuple[Any, Any]] = [(AGENT_SHAPE, get_schema("v1alpha2"))]
+def test_fields_have_the_names_and_types_in_the_crd() -> None:
+    pending: list[tuple[Any, Any]] = [(AGENT_FIELDS, get_schema("v1alpha2"))]
     for shape, schema in pending:
-        assert (shape if isinstance(shape, type) else type(shape)) is _TYPES[schema["type"]]
+        if shape is not object and not isinstance(shape, Unread):
+            assert (shape if isinstance(shape, type) else type(shape)) is _TYPES[schema["type"]]
         if isinstance(shape, list):
             pending.append((shape[0], schema["items"]))
         elif isinstance(shape, dict):
-            pending += ((child, schema["properties"][name]) for name, child in shape.items())
+            properties = schema.get("items", schema)["properties"]
+            assert shape.keys() == properties.keys()
+            pending += ((child, properties[name]) for name, child in shape.items())

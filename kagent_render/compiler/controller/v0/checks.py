@@ -22,17 +22,24 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.wording import unknown_field_hint
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.fields import get_field, get_list, walk_fields
+from kagent_render.compiler.controller.stand_ins import tolerate_missing
 from kagent_render.compiler.controller.v0.model import CallNode, Use
 from kagent_render.manifests import v0
 from kagent_render.manifests.annotations import check_annotations
 from kagent_render.manifests.decoding import check_tool_list
 from kagent_render.manifests.envelope import check_outer_fields, check_readable, check_variables
-from kagent_render.manifests.external import report_missing, tolerate_missing
+from kagent_render.manifests.external import report_missing
 from kagent_render.manifests.headers import check_header
 from kagent_render.manifests.hub import ObjectKey, Reference, admits_other_namespaces
 from kagent_render.manifests.misplaced import find_homes, format_move_hint
 from kagent_render.manifests.prompt_hints import check_prompt, suggest_prompt_field
-from kagent_render.manifests.v0_fields import SPEC_FIELDS, find_unknown_fields, list_known_fields
+from kagent_render.manifests.v0_fields import (
+    AGENT_FIELDS,
+    SPEC_FIELDS,
+    find_unknown_fields,
+    find_wrong_types,
+    list_known_fields,
+)
 from kagent_render.redaction.credentials import contains_credential
 
 _COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
@@ -41,12 +48,13 @@ _COMMIT = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 def check_types(agent: Document) -> Iterator[Diagnostic]:
     """Yield errors that prevent reading a kagent 0.x agent, such as a field of the wrong type."""
     yield from check_readable(agent)
-    for field, expected in v0.check_shape(agent.value.get("spec"), v0.AGENT_SHAPE, ("spec",)):
-        if expected:
-            message = f"`{v0.format_pattern(agent.source_field(field))}` must be {expected}"
-            hint = "correct the manifest; the Kubernetes API server would also reject it"
-            hint = suggest_prompt_field(agent, field) or hint
-            yield agent.diagnostic(Reason.INVALID_SPEC, field, message, hint=hint, sensitive=True)
+    for field, expected in find_wrong_types(agent.value.get("spec"), AGENT_FIELDS, ("spec",)):
+        name = ".".join(step for step in agent.source_field(field) if isinstance(step, str))
+        hint = "correct the manifest; the Kubernetes API server would also reject it"
+        hint = suggest_prompt_field(agent, field) or hint
+        yield agent.diagnostic(
+            Reason.INVALID_SPEC, field, f"`{name}` must be {expected}", hint=hint, sensitive=True
+        )
 
 
 def check_fields(agent: Document) -> Iterator[Diagnostic]:
@@ -91,9 +99,7 @@ def check_dependencies(agent: Document, uses: Sequence[Use], chart_namespace: st
     for use in uses:
         if not use.definitions and use.kind != "Secret":  # Secrets are never looked up.
             target = ObjectKey.parse(use.kind, use.name, agent.ref.namespace)
-            # A SandboxAgent is reported like an Agent, and an older kind such as ToolServer like a server.
-            reason = v0.NOT_FOUND.get(use.kind.removeprefix("Sandbox"), Reason.MCP_SERVER_NOT_FOUND)
-            missing = report_missing(Reference(target, use.referrer, use.field), reason)
+            missing = report_missing(Reference(target, use.referrer, use.field))
             yield tolerate_missing(missing, target, chart_namespace)
     yield from _as_warnings(check_variables(agent))
     yield from _as_warnings(_check_headers(agent, uses))

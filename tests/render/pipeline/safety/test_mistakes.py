@@ -5,13 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
 
 from kagent_render import Options, Project
-from kagent_render.manifests.v0_fields import AGENT_FIELDS
 from tests.git_repositories import commit_all, git
 from tests.render.agentplugin.platform import OPERATOR_CONFIG, plugin
 from tests.render.repository import Repository, config
@@ -19,7 +17,6 @@ from tests.render.team import MEMBER, edit
 from tests.render.v0_objects import agent, model, remote, to_yaml, uses
 from tests.running import run, tree
 from tests.sample_manifests import format_manifest
-from tests.support import upstream_crd
 
 V1 = "api.kagent.dev/v1alpha3"
 SPEC = "{harnessRef: {name: runtime}, template: {ref: {name: helper}}}"
@@ -178,20 +175,6 @@ def test_mistake_in_a_v0_agent_is_a_warning(tmp_path: Path, old: str, new: str, 
     assert repo.findings("warning") == []
     edit(tmp_path / "all.yaml", old, new)
     assert repo.findings("warning") == [(reason, "all.yaml")]
-
-
-@pytest.mark.oracle
-def test_v0_fields_are_those_of_the_crd() -> None:
-    def compare(known: Any, schema: Any) -> None:
-        properties = schema.get("items", schema)["properties"]
-        assert known.keys() == properties.keys()
-        for name, inner in known.items():
-            if inner is not None:
-                compare(inner, properties[name])
-
-    crd = yaml.load(upstream_crd("kagent.dev_agents.yaml").read_text(), yaml.CSafeLoader)
-    (version,) = (found for found in crd["spec"]["versions"] if found["name"] == "v1alpha2")
-    compare(AGENT_FIELDS, version["schema"]["openAPIV3Schema"]["properties"]["spec"])
 
 
 def _mistype(line: str) -> Iterator[str]:
