@@ -8,7 +8,7 @@ of those values the name under which it is used, and lets `evidence.py` judge it
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, Severity
 from kagent_render.common.diagnostics.reasons import Reason
@@ -30,23 +30,15 @@ _HINTS: Final = {
 }
 
 
-class CredentialLiteral(NamedTuple):
-    """A field of a manifest, and the parts of its text that are credentials."""
-
-    document: Document
-    field: FieldPath
-    credentials: tuple[str, ...]
-
-
-def find_literals(documents: Sequence[Document]) -> Iterator[CredentialLiteral]:
+def find_literals(documents: Sequence[Document]) -> Iterator[tuple[Document, FieldPath]]:
     """Yield the fields with credentials, in kagent's objects and in the ConfigMaps that those refer to."""
     by_name = group_by(documents, lambda found: (found.ref.kind, found.ref.namespace, found.ref.name))
     for document in filter(is_primary, documents):
         annotations = get_field(document.value, "metadata", "annotations")
         copied = {"metadata": {"annotations": annotations}, "spec": document.value.get("spec")}
         for field, text in walk_fields(copied):
-            if credentials := find_evidence(_name_field(copied, field), text):
-                yield CredentialLiteral(document, field, credentials)
+            if find_evidence(_name_field(copied, field), text):
+                yield document, field
             if is_data_reference(field):
                 for config_map in by_name.get(("ConfigMap", document.ref.namespace, text), ()):
                     yield from _search_config_map(config_map, copied, field[:-1])
@@ -73,7 +65,7 @@ def _name_field(manifest: Any, field: FieldPath) -> str:
 
 def _search_config_map(
     config_map: Document, referrer: Any, reference: FieldPath
-) -> Iterator[CredentialLiteral]:
+) -> Iterator[tuple[Document, FieldPath]]:
     selected = get_field(referrer, *reference, "key")
     name = ""
     if "valueFrom" in reference:
@@ -81,17 +73,16 @@ def _search_config_map(
     elif any(str(key).removesuffix("From") in PROSE for key in reference):
         name = PROSE[0]
     for key, text in as_mapping(config_map.value.get("data")).items():
-        if selected in (None, key):
-            credentials = find_evidence(name or key, str(text))
-            if name not in PROSE:
-                credentials += find_evidence(key, str(text))
-            if credentials:
-                yield CredentialLiteral(config_map, ("data", key), credentials)
+        if selected not in (None, key):
+            continue
+        names = [name] if name in PROSE else [name or key, key]
+        if any(find_evidence(used_as, str(text)) for used_as in names):
+            yield config_map, ("data", key)
 
 
 def check_literals(documents: Sequence[Document]) -> Iterator[Diagnostic]:
     """Warn about each of the fields that `find_literals` yields. The documents need not be valid."""
-    for document, field, _ in find_literals(documents):
+    for document, field in find_literals(documents):
         kind = document.ref.kind
         if kind == "Harness" and document.ref.api_version == KAGENT_V1:
             kind = "EgressPolicy"  # A kagent 1.0 Harness cannot refer to Secrets.

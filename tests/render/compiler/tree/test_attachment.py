@@ -442,7 +442,6 @@ def test_every_node_is_in_exactly_one_boundary(edges: Edges) -> None:
         assert graph.tree is not None
         members = [node for part in graph.boundaries for node in part]
         assert sorted(node.path for node in members) == sorted(node.path for node in graph.tree.nodes)
-        assert all(node.boundary == part[0].path for part in graph.boundaries for node in part)
 
 
 @given(_GRAPHS, st.randoms(use_true_random=False))

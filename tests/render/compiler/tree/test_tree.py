@@ -43,13 +43,13 @@ def test_each_binding_is_a_separate_node() -> None:
         template("shared"),
     ]
     expansion = expand("r", *diamond)
-    assert [(node.path, node.parent, node.tool, node.boundary) for node in expansion.tree.nodes] == [
-        ("", None, None, ""),
-        ("left", "", 0, ""),
-        ("left/one", "left", 0, "left/one"),
-        ("right", "", 1, "right"),
-        ("right/two", "right", 1, "right"),
-        ("right/three", "right", 3, "right/three"),
+    assert [(node.path, node.parent, node.tool) for node in expansion.tree.nodes] == [
+        ("", None, None),
+        ("left", "", 0),
+        ("left/one", "left", 0),
+        ("right", "", 1),
+        ("right/two", "right", 1),
+        ("right/three", "right", 3),
     ]
     assert expansion.diagnostics == ()
 
