@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import textwrap
 from typing import TYPE_CHECKING, Any
+from unittest import mock
 
 from kagent_render.common.formats.document import Document
 from kagent_render.common.formats.yaml_reader import read_yaml
@@ -42,7 +43,8 @@ def decode_text(text: str) -> tuple[ObjectIndex, list[Diagnostic]]:
 def decode_value(value: dict[str, Any]) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Decode one manifest. Its errors stay errors although no agent uses it."""
     decoded = decode_document(Document("value.yaml", value, NullLocator()))
-    return decode_documents([decoded.document], lambda _: decoded)[0], decoded.diagnostics
+    with mock.patch("kagent_render.manifests.decoding.decode_document", lambda *_, **__: decoded):
+        return decode_documents([decoded.document])[0], decoded.diagnostics
 
 
 def manifest(version: str, kind: str, spec: Any) -> dict[str, Any]:

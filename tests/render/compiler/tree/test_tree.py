@@ -31,7 +31,7 @@ def paths(expansion: TreeExpansion) -> list[str]:
 
 def test_template_without_sub_agents_has_one_node() -> None:
     (root,) = expand("r", template("r", MCP)).tree.nodes
-    assert (root.path, root.parent, root.binding, root.tool, root.boundary) == ("", None, None, None, "")
+    assert (root.path, root.parent, root.binding, root.tool) == ("", None, None, None)
     assert (root.name, root.description, root.isolation) == ("r", "the r agent", DEDICATED)
 
 
