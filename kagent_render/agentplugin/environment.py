@@ -167,7 +167,7 @@ def _report_reserved(entry: PluginVariable) -> Diagnostic:
         entry,
         Reason.RESERVED_ENV_NAME,
         f"`{entry.name}` is reserved by the operator; a plugin that sets it makes the workload invalid",
-        hint="remove the variable from the plugin",
+        hint="rename the variable, or remove it to use the operator's value",
     )
 
 

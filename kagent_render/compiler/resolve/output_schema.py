@@ -168,4 +168,8 @@ def _check_references(root: Mapping[str, Any]) -> Iterator[_Problem]:
         dependencies.prepare()
     except graphlib.CycleError as error:
         name = error.args[1][0]
-        yield ("$defs", name), f"the definition `{name}` refers to itself", "remove the recursive `$ref`"
+        yield (
+            ("$defs", name),
+            f"the definition `{name}` refers to itself",
+            "write out each level that you need instead of the recursive `$ref`",
+        )
