@@ -137,6 +137,14 @@ def unused(done: Run) -> list[dict[str, Any]]:
     return [found for found in done.json["diagnostics"] if found["reason"] == "CapabilityRecordUnused"]
 
 
+def test_record_of_an_invalid_harness_is_not_called_unused(project: Path) -> None:
+    for path in project.glob("*.yaml"):
+        path.write_text(path.read_text().replace("kind: Harness\n", "kind: Harness\nsurplus: 1\n"))
+    done = check(project)
+    assert {error["reason"] for error in done.errors} == {"UnknownField"}
+    assert unused(done) == []
+
+
 UNUSED = {
     "unused image": (DIGEST, f"sha256:{ONES}"),
     "different adapter": ("adapter: python", "adapter: codex"),
