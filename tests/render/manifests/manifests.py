@@ -43,7 +43,7 @@ def decode_text(text: str) -> tuple[ObjectIndex, list[Diagnostic]]:
 def decode_value(value: dict[str, Any]) -> tuple[ObjectIndex, list[Diagnostic]]:
     """Decode one manifest. Its errors stay errors although no agent uses it."""
     decoded = decode_document(Document("value.yaml", value, NullLocator()))
-    with mock.patch("kagent_render.manifests.decoding.decode_document", lambda *_, **__: decoded):
+    with mock.patch("kagent_render.manifests.decoding.decode_document", return_value=decoded):
         return decode_documents([decoded.document])[0], decoded.diagnostics
 
 
