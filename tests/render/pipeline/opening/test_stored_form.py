@@ -78,7 +78,7 @@ def test_all_checks_agree_in_a_clean_working_tree(
         _replace_prompt(repo, _PROMPT)
     attributes = "".join(f"{pattern} filter={name}\n" for pattern, name in filters.items())
     repo.write({".gitattributes": attributes, ".gitignore": "\n".join(ignored)})
-    repo.write({"private.yaml": _CONFIG_MAP, "rendered/shop/.DS_Store": "BuildGraph"})
+    repo.write({"private.yaml": _CONFIG_MAP, "rendered/shop/.DS_Store": "Finder"})
     git(top, "add", "--all")
     git(top, "add", "--renormalize", ".")
     run("render", cwd=repo.path)
@@ -210,7 +210,7 @@ def test_other_checkouts_and_ignored_output_are_left_alone(tmp_path: Path, comma
     repo = _create(tmp_path)
     git(tmp_path, *command, "others/draft")
     write_fleet_team(tmp_path / "others/draft", "shop", ["porter"])
-    repo.write({".gitignore": ".DS_Store\n", "rendered/.DS_Store": "BuildGraph"})
+    repo.write({".gitignore": ".DS_Store\n", "rendered/.DS_Store": "Finder"})
     assert repo.run("render", "--strict").json["changed"] == []
     for arguments in (["check", "--strict"], ["generate"], ["diff", "--fail-on", "risk"]):
         assert run(*arguments, cwd=tmp_path).status == 0
