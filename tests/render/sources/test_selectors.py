@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from kagent_render.sources.builds.planning.selectors import may_select
-from kagent_render.sources.builds.running.trace import parse_built
+from kagent_render.sources.builds.running.stream import parse_built
 from tests.support import find_program
 
 _MANIFEST = """\

@@ -21,7 +21,7 @@ from typing import Any, Final
 
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
-from kagent_render.common.formats.document import Document, as_mapping
+from kagent_render.common.formats.document import Document, as_list, as_mapping
 from kagent_render.common.formats.yaml_reader import YAMLDocument, YAMLInvalidError, read_first_document
 from kagent_render.common.fs import ReadError
 from kagent_render.sources.builds.problems import build_diagnostic
@@ -155,3 +155,17 @@ def _parse(data: bytes) -> list[YAMLDocument]:
         if first is None or not first.value:
             raise
         return [first]
+
+
+def select_values(value: Any, *keys: str) -> list[Any]:
+    """Return the non-empty values at a path of lower-case keys, ignoring case and flattening lists.
+
+    For example, the key `files` gives `["a", "b"]` for `{"Files": ["a", "b"]}`.
+    """
+    found = [value]
+    for key in keys:
+        children = (
+            mapping[name] for mapping in found for name in as_mapping(mapping) if name.casefold() == key
+        )
+        found = [item for child in children for item in as_list(child) or [child] if item]
+    return found

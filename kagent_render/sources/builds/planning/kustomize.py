@@ -21,7 +21,7 @@ from typing import Any, Final
 from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.formats.document import Document, as_list, as_mapping
+from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.fields import walk_strings
 from kagent_render.common.formats.json import CanonicalFormError
 from kagent_render.common.formats.yaml_reader import read_valid_yaml
@@ -35,7 +35,9 @@ from kagent_render.sources.builds.planning.includes import (
     Kustomization,
     list_includes,
     read_kustomization,
+    select_values,
 )
+from kagent_render.sources.builds.planning.plan import BuildPlan, Problem, Renaming
 from kagent_render.sources.builds.problems import build_diagnostic, report_encrypted_input
 from kagent_render.sources.files.checkout import Checkout, is_kustomization, resolve_path
 
@@ -62,80 +64,6 @@ _BUILTIN_PLUGIN: Final = re.compile(r"\w+Transformer|ConfigMapGenerator|SecretGe
 _MAX_DEPTH: Final = 40
 
 
-@dataclass(frozen=True, slots=True)
-class Problem:
-    """A reason why a kustomization cannot be built.
-
-    Attributes:
-        missing_path: The resource that does not exist, or the kustomization that cannot be read, if that is
-            the reason. Agents may have been there.
-        skipped_part: The included kustomization that has the problem, if it defines no agents. The build
-            then goes on without that part.
-    """
-
-    error: Diagnostic
-    missing_path: str | None = None
-    skipped_part: BuildPlan | None = None
-
-
-@dataclass(eq=False)
-class BuildPlan:
-    """The files that one kustomization needs, directly or indirectly, by repository path.
-
-    Attributes:
-        path: The kustomization file. It does not exist if Flux or Argo CD applies a plain directory.
-        inputs: Every file that the kustomization refers to, including missing and skipped ones.
-        references: Each path that is named, as (kustomization, field, path), even if it is left out.
-        resources: The files that contain complete objects.
-        scanned: What Flux or Argo CD picks up from a directory that has no kustomization.
-        patches: The files that may contain patches, in the order of application.
-        rewritten: The YAML documents that kustomize gets in place of a file's own content.
-        generated: The names in `configMapGenerator` and `secretGenerator`.
-        file_secrets: The names of the generated Secrets that take their data from files.
-        transforms: False if every kustomization in the tree only lists resources.
-        problems: Why the kustomization, or a part of it, cannot be built.
-    """
-
-    path: str
-    inputs: set[str] = field(default_factory=set)
-    references: set[tuple[str, FieldPath, str]] = field(default_factory=set)
-    resources: set[str] = field(default_factory=set)
-    scanned: list[str] = field(default_factory=list)
-    patches: list[str] = field(default_factory=list)
-    rewritten: dict[str, list[Any]] = field(default_factory=dict)
-    generated: set[str] = field(default_factory=set)
-    file_secrets: set[str] = field(default_factory=set)
-    transforms: bool = False
-    problems: list[Problem] = field(default_factory=list)
-
-    @property
-    def errors(self) -> list[Diagnostic]:
-        """The problems that stop the whole build."""
-        return [problem.error for problem in self.problems if not problem.skipped_part]
-
-    @property
-    def skipped_parts(self) -> list[BuildPlan]:
-        """The included kustomizations that the build goes on without."""
-        return list(dict.fromkeys(problem.skipped_part for problem in self.problems if problem.skipped_part))
-
-    def skip(self, part: BuildPlan) -> None:
-        """Record a kustomization that this one includes, but that kustomize will not be given."""
-        problems = [replace(problem, skipped_part=problem.skipped_part or part) for problem in part.problems]
-        self.include(BuildPlan(part.path, inputs=part.inputs, references=part.references, problems=problems))
-
-    def include(self, other: BuildPlan) -> None:
-        """Add the files and errors of a kustomization that this one includes."""
-        self.inputs |= other.inputs
-        self.references |= other.references
-        self.resources |= other.resources
-        self.rewritten |= other.rewritten
-        self.generated |= other.generated
-        self.file_secrets |= other.file_secrets
-        self.transforms |= other.transforms
-        self.patches = list(dict.fromkeys(other.patches + self.patches))
-        self.problems = list(dict.fromkeys(self.problems + other.problems))
-
-
 @dataclass
 class Planner:
     """Creates a `BuildPlan` for the kustomizations of a repository.
@@ -152,38 +80,33 @@ class Planner:
     active: list[str] = field(default_factory=list)
     _plans: dict[str, BuildPlan] = field(default_factory=dict)
 
+    def read(self, path: str) -> Kustomization:
+        """Read a kustomization, or return an empty one if there is no such file."""
+        if self.checkout.exists(path):
+            return read_kustomization(self.checkout, path)
+        return Kustomization(path, posixpath.dirname(path), {})
+
     def plan(self, path: str) -> BuildPlan:
         """Collect and check the files that are needed to build a kustomization."""
         if path not in self._plans:
-            self._plans[path] = self.plan_edited(path, edit=lambda fields: fields)
+            written = self.read(path)
+            self._plans[path] = self.plan_edited(written, written.fields)
         return self._plans[path]
 
     def plan_edited(
-        self, path: str, edit: Callable[[dict[str, Any]], dict[str, Any]], editor: Document | None = None
+        self, written: Kustomization, fields: Mapping[str, Any], editor: Document | None = None
     ) -> BuildPlan:
-        """Collect a kustomization's files after `edit` has changed it, as Flux and Argo CD do.
+        """Plan a kustomization with the `fields` that it has after Flux or Argo CD has edited it.
 
-        `edit` receives the fields with lower-case spellings. `editor` is the Flux or Argo CD object that
-        makes the change.
+        `editor` is the object that asks for the edit. An error in a field that it adds is reported there.
         """
-        plan = BuildPlan(path, inputs={path})
-        written = Kustomization(path, posixpath.dirname(path), {})
-        if self.checkout.exists(path):
-            written = read_kustomization(self.checkout, path)
-
-        def locate(location: FieldPath) -> SourcePosition:
-            """Return where a field is written. One that the file lacks was added by `editor`."""
-            return written.locate(location) or (
-                editor.position(("spec",)) if editor else SourcePosition(self.checkout.to_project(path), 1, 1)
-            )
-
-        self.active.append(path)
+        self.active.append(written.path)
         try:
-            _Scanner(self, plan, locate).scan(edit(dict(written.fields)))
+            plan = _Scanner(self, written, editor).scan(fields)
         finally:
             self.active.pop()
         if written.error:  # Its paths were only guessed, so the problems with them mean nothing.
-            plan.problems = [Problem(written.error, missing_path=path)]
+            plan.problems = [Problem(written.error, missing_path=written.path)]
         return plan
 
 
@@ -193,51 +116,56 @@ class _Scanner:
     In all methods, `at` is the field of the kustomization at which an error is reported.
     """
 
-    def __init__(
-        self, planner: Planner, plan: BuildPlan, locate: Callable[[FieldPath], SourcePosition]
-    ) -> None:
+    def __init__(self, planner: Planner, written: Kustomization, editor: Document | None) -> None:
         self._planner = planner
         self._checkout = planner.checkout
-        self._plan = plan
-        self._locate = locate
-        self._directory = posixpath.dirname(plan.path)
+        self._written = written
+        self._editor = editor
+        self._plan = BuildPlan(written.path, inputs={written.path})
 
-    def scan(self, value: Mapping[str, Any]) -> None:
+    def scan(self, fields: Mapping[str, Any]) -> BuildPlan:
         """Check each field, and record the entries that passed as the copy that kustomize will get."""
-        kept: dict[str, Any] = {}
-        for include in list_includes(self._checkout, Kustomization(self._plan.path, self._directory, value)):
+        plan = self._plan
+        kept: dict[str, Any] = self._scan_includes(fields)
+        for key, content in fields.items():
+            if content and key not in INCLUDE_FIELDS:
+                kept[key] = self._scan_field(key, content)
+                plan.transforms |= key not in INERT_FIELDS and bool(kept[key])
+        kept.setdefault("resources", [])  # kustomize rejects an empty kustomization.
+        plan.rewritten[plan.path] = [kept]
+        plan.patches.append(plan.path)  # It can have inline patches.
+
+        namespace, prefix, suffix = (
+            str(kept.get(key, "")) for key in ("namespace", "nameprefix", "namesuffix")
+        )
+        if namespace or prefix or suffix:
+            plan.renamings.append(Renaming(frozenset(plan.inputs), namespace, prefix, suffix))
+        return plan
+
+    def _scan_includes(self, fields: Mapping[str, Any]) -> dict[str, list[object]]:
+        """Follow `resources`, `bases` and `components`, and return their entries that kustomize may get."""
+        kept: dict[str, list[object]] = {}
+        for include in list_includes(self._checkout, replace(self._written, fields=fields)):
             key = str(include.field[0])
-            if not isinstance(value[key], list):
-                self.fail((key,), f"`{key}` must be a list", "start each entry with `- `")
+            if not isinstance(fields[key], list):
+                self._fail((key,), f"`{key}` must be a list", "start each entry with `- `")
             if self._include(include, self._resolve(include.field, include.name)):
                 kept.setdefault(key, []).append(include.name)
-        for key, content in value.items():
-            if not content or key in INCLUDE_FIELDS:
-                continue
-            if isinstance(content, list):
-                entries = map(_normalize_inline, content) if key in _PLUGIN_FIELDS else content
-                kept[key] = [
-                    entry for index, entry in enumerate(entries) if self._scan_entry(key, (key, index), entry)
-                ]
-            elif self._scan_entry(key, (key,), content):
-                kept[key] = content
-            self._plan.transforms |= key not in INERT_FIELDS and bool(kept.get(key))
-        self._plan.patches.append(self._plan.path)
-        kept.setdefault("resources", [])  # kustomize rejects an empty kustomization.
-        self._plan.rewritten[self._plan.path] = [kept]
+        return kept
 
-    def fail(self, at: FieldPath, message: str, hint: str, reason: Reason = Reason.BUILD_FAILED) -> None:
-        """Record a mistake in the kustomization."""
-        self._plan.problems.append(Problem(build_diagnostic(reason, self._locate(at), message, hint)))
+    def _scan_field(self, key: str, content: object) -> object:
+        """Check any other field, and return its content as kustomize will get it."""
+        if not isinstance(content, list):
+            self._scan_entry(key, (key,), content)
+            return content
+        entries = list(map(_normalize_inline, content)) if key in _PLUGIN_FIELDS else content
+        for index, entry in enumerate(entries):
+            if entry is not None:
+                self._scan_entry(key, (key, index), entry)
+        return [entry for entry in entries if entry is not None]
 
-    def _reject(self, at: FieldPath, message: str, hint: str) -> None:
-        """Record that the kustomization uses a feature which we refuse to build."""
-        self.fail(at, message, hint, Reason.BUILD_UNSUPPORTED)
-
-    def _scan_entry(self, key: str, at: FieldPath, entry: Any) -> bool:
-        """Check one entry of a kustomization field, and return whether to pass it on to kustomize."""
-        if entry is None:
-            return False
+    def _scan_entry(self, key: str, at: FieldPath, entry: Any) -> None:
+        """Add the files that one entry of the field `key` names."""
         if key in _PLUGIN_FIELDS:
             self._scan_plugins(at, entry)
         elif key in _PATH_LIST_FIELDS:
@@ -253,27 +181,28 @@ class _Scanner:
             hint = "move the chart to a kustomization without agents, or list it in `spec.entrypoints`"
             self._reject(at, "kagent-render cannot build a Helm chart inside a kustomization", hint)
         elif key not in (*INERT_FIELDS, *_FIELDS_WITHOUT_PATHS):
-            message = f"unknown kustomization field `{sanitize_text(key)}`"
-            error = build_diagnostic(
-                Reason.BUILD_UNSUPPORTED, self._locate((key,)), message, "correct or remove it"
-            )
-            # Like any other mistake, this must not stop `--strict` if the kustomization has no agents.
-            self._plan.problems.append(Problem(replace(error, advisory=True)))
-            # The field may be a misspelled `resources`. Follow it to decide whether it affects any agent.
-            guess = BuildPlan(self._plan.path)
-            _Scanner(self._planner, guess, self._locate).scan({"resources": list(walk_strings(entry))})
-            self._plan.inputs |= guess.inputs
-            self._plan.resources |= guess.resources
-        return True
+            self._scan_unknown_field(key, entry)
+
+    def _scan_unknown_field(self, key: str, entry: object) -> None:
+        """Refuse a field that we do not know, because it could name a file or a URL."""
+        message = f"unknown kustomization field `{sanitize_text(key)}`"
+        error = self._describe((key,), message, "correct or remove it", Reason.BUILD_UNSUPPORTED)
+        # Like any other mistake, this must not stop `--strict` if the kustomization has no agents.
+        self._plan.problems.append(Problem(replace(error, advisory=True)))
+        # The field may be a misspelled `resources`. Follow it to decide whether it affects any agent.
+        scanner = _Scanner(self._planner, self._written, self._editor)
+        guess = scanner.scan({"resources": list(walk_strings(entry))})
+        self._plan.inputs |= guess.inputs
+        self._plan.resources |= guess.resources
 
     def _resolve(self, at: FieldPath, name: object) -> str | None:
         """Return the repository path that an entry names, or record an error and return None."""
         if not isinstance(name, str):
-            self.fail(at, "this entry must be a path", "use a path relative to the kustomization")
+            self._fail(at, "this entry must be a path", "use a path relative to the kustomization")
         elif REMOTE.match(name):
             hint = "commit a copy (`kustomize localize`), or move the URL to a kustomization without agents"
             self._reject(at, "kagent-render does not download remote bases or files", hint)
-        elif (path := resolve_path(self._directory, name)) is None:
+        elif (path := resolve_path(self._written.directory, name)) is None:
             hint = "use a relative path to a file in the same Git repository"
             self._reject(at, f"`{sanitize_text(name)}` is outside the repository", hint)
         else:
@@ -281,90 +210,79 @@ class _Scanner:
             return path
         return None
 
-    def _report_missing(self, at: FieldPath, path: str) -> None:
-        self._plan.inputs.add(path)
-        problem = "has no kustomization file" if self._checkout.files(path) else "is not a file in Git"
-        message = f"a kustomization lists `{sanitize_text(self._checkout.to_project(path))}`, which {problem}"
-        self.fail(
-            at, message, "correct or remove the entry, or add the file; symbolic links are not followed"
-        )
-
-    def _report_private(self, at: FieldPath, path: str) -> None:
-        message = (
-            f"`{sanitize_text(self._checkout.to_project(path))}` is not in Git, so a build may not read it"
-        )
-        self.fail(at, message, "remove this entry; add the file to Git only if it holds no secrets")
-
     def _include(self, include: Include, path: str | None) -> bool:
         """Add a resource file or another kustomization, and return whether to keep its entry."""
-        at, is_component = include.field, include.is_component
         if path is None or self._planner.is_excluded(path):
             return False
-        if self._checkout.exists(path):
-            self._plan.inputs.add(path)
-            self._plan.resources.add(path)
-            if self._checkout.is_private(path):
-                self._report_private(at, path)
-            # kustomize reads a file as objects, which need names. A Flux Kustomization has one.
-            is_listed = is_kustomization(path) and self._checkout.exists(self._plan.path)
-            if is_listed and not all(found.ref.name for found in self._checkout.documents(path)):
-                self.fail(at, "a kustomization file cannot be a resource", "list its directory instead")
-                self._include(include, posixpath.dirname(path))
-            return True
-        if (included := self._plan_directory(at, path)) is None:
-            self._plan.problems[-1] = replace(self._plan.problems[-1], missing_path=path)
+        if not self._checkout.exists(path):
+            return self._include_directory(include, path)
+        self._plan.inputs.add(path)
+        self._plan.resources.add(path)
+        if self._checkout.is_private(path):
+            self._report_private(include.field, path)
+        # kustomize reads a file as objects, which need names. A Flux Kustomization has one.
+        is_listed = is_kustomization(path) and self._checkout.exists(self._plan.path)
+        if is_listed and not all(found.ref.name for found in self._checkout.documents(path)):
+            self._fail(
+                include.field, "a kustomization file cannot be a resource", "list its directory instead"
+            )
+            self._include(include, posixpath.dirname(path))
+        return True
+
+    def _include_directory(self, include: Include, directory: str) -> bool:
+        """Add the kustomization in a directory, and return whether to keep its entry."""
+        part = self._plan_directory(include.field, directory)
+        if isinstance(part, Diagnostic):
+            self._plan.problems.append(Problem(part, missing_path=directory))
             # The target of a link is never built, but it shows whether the error affects an agent.
-            if path != include.path and self._checkout.find_link(path):
+            if directory != include.path and self._checkout.find_link(directory):
                 self._include(include, include.path)
             return False
         # Another application's remote base should not keep the agents from being built. A Component is never
         # left out, because it can patch the agents without including them.
-        if included.errors and not is_component and not self._planner.has_agents(included.resources):
-            self._plan.skip(included)
+        if part.errors and not include.is_component and not self._planner.has_agents(part.resources):
+            self._plan.skip(part)
             return False
-        self._plan.include(included)
+        self._plan.include(part)
         # Only kustomize can explain why a Component and a kustomization are not interchangeable.
-        self._plan.transforms |= is_component != (
-            included.rewritten[included.path][0].get("kind") == "Component"
-        )
+        is_component = part.rewritten[part.path][0].get("kind") == "Component"
+        self._plan.transforms |= is_component != include.is_component
         return True
 
-    def _plan_directory(self, at: FieldPath, directory: str) -> BuildPlan | None:
-        """Return the plan of the kustomization in a directory, or record an error and return None."""
+    def _plan_directory(self, at: FieldPath, directory: str) -> BuildPlan | Diagnostic:
+        """Return the plan of the kustomization in a directory, or the reason why there is none."""
         path = self._checkout.find_kustomization(directory)
         if path is None:
-            self._report_missing(at, directory)
-        elif path in self._planner.active or len(self._planner.active) > _MAX_DEPTH:
-            self.fail(
-                at, "the kustomizations include each other or are nested too deeply", "remove this entry"
-            )
-        else:
-            return self._planner.plan(path)
-        return None
+            self._plan.inputs.add(directory)
+            return self._describe_missing(at, directory)
+        if path in self._planner.active or len(self._planner.active) > _MAX_DEPTH:
+            message = "the kustomizations include each other or are nested too deeply"
+            return self._describe(at, message, "remove this entry")
+        return self._planner.plan(path)
 
     def _add_file(
         self, at: FieldPath, name: object, *, optional: bool = False, is_parsed: bool = True
-    ) -> list[str]:
-        """Add a data file, such as a patch, and return a list with its path unless that is not allowed.
+    ) -> str | None:
+        """Add a data file, such as a patch. Return its path, or None if that is not in the repository.
 
         If an `optional` file is not in Git or is encrypted, kustomize gets an empty one. A file that is
         copied without being parsed may stay encrypted, because that matters only if an agent uses the copy.
         """
         if (path := self._resolve(at, name)) is None:
-            return []
+            return None
         self._plan.inputs.add(path)
         self._require_plain_name(at, path)
         problem = describe_ciphertext(self._checkout.peek(path)) if is_parsed else None
         if optional and (problem or not self._checkout.exists(path) or self._checkout.is_private(path)):
             self._plan.rewritten[path] = []
         elif not self._checkout.exists(path):
-            self._report_missing(at, path)
+            self._plan.problems.append(Problem(self._describe_missing(at, path)))
         elif self._checkout.is_private(path):
             self._report_private(at, path)
         elif problem:
             error = report_encrypted_input(self._locate(at), self._checkout.to_project(path), problem)
             self._plan.problems.append(Problem(error))
-        return [path]
+        return path
 
     def _require_plain_name(self, at: FieldPath, path: str) -> None:
         """Reject a kustomization used as a data file, because its raw text would replace the checked copy."""
@@ -375,7 +293,8 @@ class _Scanner:
         """Add the files that a patch, a generator or a built-in plugin reads."""
         paths = [path for path in select_values(options, "paths") if not parse_inline(path)]
         for name in (*select_values(options, "path"), *paths):
-            self._plan.patches += self._add_file(at, name)
+            if patch := self._add_file(at, name):
+                self._plan.patches.append(patch)
         # A generator's file may be given with its key, as in `prompt=prompts/medic.md`.
         files = [str(source).split("=", 1)[-1] for source in select_values(options, "files")]
         for name in (*files, *select_values(options, "env"), *select_values(options, "envs")):
@@ -391,8 +310,9 @@ class _Scanner:
 
     def _scan_replacement(self, at: FieldPath, entry: object) -> None:
         """Add the file of an entry such as `- path: replacement.yaml`. An inline entry needs none."""
-        for path in (path for name in select_values(entry, "path") for path in self._add_file(at, name)):
-            self._plan.rewritten[path] = _parse(self._checkout.peek(path))
+        for name in select_values(entry, "path"):
+            if path := self._add_file(at, name):
+                self._plan.rewritten[path] = _parse(self._checkout.peek(path))
 
     def _scan_plugins(self, at: FieldPath, entry: object) -> None:
         """Check an entry of `generators`, `transformers` or `validators`, which could run a program."""
@@ -413,7 +333,9 @@ class _Scanner:
             return []
         files = {path}
         if not self._checkout.exists(path):
-            if (included := self._plan_directory(at, path)) is None:
+            included = self._plan_directory(at, path)
+            if isinstance(included, Diagnostic):
+                self._plan.problems.append(Problem(included))
                 return []
             fields = {
                 key for values in included.rewritten.values() for value in values for key in as_mapping(value)
@@ -429,22 +351,41 @@ class _Scanner:
             self._require_plain_name(at, file)
             self._plan.rewritten[file] = _parse(self._checkout.peek(file))
             if not self._plan.rewritten[file]:
-                self.fail(at, "a plugin configuration is empty or not valid YAML", "correct the file")
+                self._fail(at, "a plugin configuration is empty or not valid YAML", "correct the file")
         return [config for file in sorted(files) for config in self._plan.rewritten[file]]
 
+    def _locate(self, at: FieldPath) -> SourcePosition:
+        """Return where a field is written. One that the file lacks was added by Flux or Argo CD."""
+        if position := self._written.locate(at):
+            return position
+        if self._editor:
+            return self._editor.position(("spec",))
+        return SourcePosition(self._checkout.to_project(self._plan.path), 1, 1)
 
-def select_values(value: Any, *keys: str) -> list[Any]:
-    """Return the non-empty values at a path of lower-case keys, ignoring case and flattening lists.
+    def _describe(
+        self, at: FieldPath, message: str, hint: str, reason: Reason = Reason.BUILD_FAILED
+    ) -> Diagnostic:
+        return build_diagnostic(reason, self._locate(at), message, hint)
 
-    For example, the key `files` gives `["a", "b"]` for `{"Files": ["a", "b"]}`.
-    """
-    found = [value]
-    for key in keys:
-        children = (
-            mapping[name] for mapping in found for name in as_mapping(mapping) if name.casefold() == key
+    def _describe_missing(self, at: FieldPath, path: str) -> Diagnostic:
+        problem = "has no kustomization file" if self._checkout.files(path) else "is not a file in Git"
+        message = f"a kustomization lists `{sanitize_text(self._checkout.to_project(path))}`, which {problem}"
+        hint = "correct or remove the entry, or add the file; symbolic links are not followed"
+        return self._describe(at, message, hint)
+
+    def _fail(self, at: FieldPath, message: str, hint: str, reason: Reason = Reason.BUILD_FAILED) -> None:
+        """Record a mistake in the kustomization."""
+        self._plan.problems.append(Problem(self._describe(at, message, hint, reason)))
+
+    def _reject(self, at: FieldPath, message: str, hint: str) -> None:
+        """Record that the kustomization uses a feature which we refuse to build."""
+        self._fail(at, message, hint, Reason.BUILD_UNSUPPORTED)
+
+    def _report_private(self, at: FieldPath, path: str) -> None:
+        message = (
+            f"`{sanitize_text(self._checkout.to_project(path))}` is not in Git, so a build may not read it"
         )
-        found = [item for child in children for item in as_list(child) or [child] if item]
-    return found
+        self._fail(at, message, "remove this entry; add the file to Git only if it holds no secrets")
 
 
 def _parse(data: bytes) -> list[Any]:

@@ -8,27 +8,25 @@ quotes objects in its errors, which are therefore cut short.
 
 from __future__ import annotations
 
-import posixpath
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cached_property
 from typing import Any, Final
 
-from kagent_render.common.diagnostics.model import Diagnostic, FieldPath, SourcePosition
+from kagent_render.common.diagnostics.model import SourcePosition
 from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.diagnostics.redaction import sanitize_text
-from kagent_render.common.formats.document import Document, as_mapping
-from kagent_render.common.formats.fields import get_field, walk_fields
+from kagent_render.common.formats.document import as_mapping
 from kagent_render.common.formats.json import CanonicalFormError
 from kagent_render.common.formats.yaml_writer import dump_yaml
 from kagent_render.common.fs import ReadError
 from kagent_render.manifests.objects import is_input
-from kagent_render.sources.builds.planning.kustomize import BuildPlan, select_values
-from kagent_render.sources.builds.problems import BuildError, build_warning
+from kagent_render.sources.builds.planning.plan import BuildPlan
+from kagent_render.sources.builds.problems import BuildError
 from kagent_render.sources.builds.running.programs import COPY, cache_build, run_builder
 from kagent_render.sources.builds.running.secrets import blank_sources, find_copies
-from kagent_render.sources.builds.running.trace import parse_built
+from kagent_render.sources.builds.running.stream import parse_built
 from kagent_render.sources.files.checkout import Checkout, resolve_path
 from kagent_render.sources.files.parsing import mentions_compiled_version, mentions_deployer
 
@@ -52,7 +50,7 @@ class KustomizeBuild:
         self._plan = plan
         self._position = position
         # Like Flux, allow files outside the kustomization's directory. All paths have been checked.
-        self._arguments = [f"{COPY}/{posixpath.dirname(plan.path)}", "--load-restrictor=LoadRestrictionsNone"]
+        self._arguments = [f"{COPY}/{plan.directory}", "--load-restrictor=LoadRestrictionsNone"]
         self._files = self._read_files(plan.rewritten)
 
     @cached_property
@@ -74,7 +72,7 @@ class KustomizeBuild:
                 ],
                 "source files",
             )
-            paths = [resolve_path(posixpath.dirname(plan.path), name) or "" for name in names]
+            paths = [resolve_path(plan.directory, name) or "" for name in names]
             if len(paths) == len(self.texts):
                 return [path if path in plan.inputs else "" for path in paths]
         return [""] * len(self.texts)
@@ -146,46 +144,3 @@ def _read_input(checkout: Checkout, plan: BuildPlan, path: str) -> bytes:
         if "kind" in document.value and "name" in as_mapping(document.value.get("metadata")):
             return data
     return b""
-
-
-def check_image_overrides(
-    checkout: Checkout, plan: BuildPlan, built: Sequence[Document], texts: Sequence[str]
-) -> Iterator[Diagnostic]:
-    """Warn if a kustomization's `images` entry names a kagent object's image but has no effect.
-
-    kustomize looks for images only in lists of containers, so it silently skips a Harness's
-    `spec.workload.image`. `built` has the kagent objects, and `texts` the YAML of all built objects.
-    """
-    for path, values in plan.rewritten.items():
-        for entry in (entry for value in values for entry in select_values(value, "images")):
-            unchanged = list(_find_image_fields(built, str(get_field(entry, "name"))))
-            if not unchanged or _has_effect(entry, texts):
-                continue
-            # If the entry comes from a Flux or Argo CD object, there may be no kustomization file.
-            kustomizations = checkout.documents(path)
-            for document, at in unchanged:
-                field_spec = f"{{kind: {document.ref.kind}, path: {'/'.join(map(str, at))}}}"
-                yield build_warning(
-                    Reason.FIELD_IGNORED,
-                    kustomizations[0].position(("images",)) if kustomizations else document.position(at),
-                    f"`images` has no effect on the image of {document.ref.kind} `{document.ref.name}`",
-                    f"put `images: [{field_spec}]` in a file, and list that file in `configurations`",
-                )
-
-
-def _find_image_fields(documents: Sequence[Document], name: str) -> Iterator[tuple[Document, FieldPath]]:
-    """Yield each `image` field whose value is `name`, with any tag or digest."""
-    for document in documents:
-        for at, image in walk_fields(document.value.get("spec"), ("spec",)):
-            if at[-1] == "image" and (image == name or image.startswith((f"{name}:", f"{name}@"))):
-                yield document, at
-
-
-def _has_effect(entry: object, texts: Sequence[str]) -> bool:
-    """Return whether the output has an entry's result, such as `image: a:v2` for `{name: a, newTag: v2}`."""
-    pattern = re.escape(str(get_field(entry, "newName") or get_field(entry, "name")))
-    if digest := get_field(entry, "digest"):
-        pattern += rf"(:\S*)?@{re.escape(str(digest))}"
-    elif tag := get_field(entry, "newTag"):
-        pattern += f":{re.escape(str(tag))}"
-    return any(re.search(f"image: {pattern}", text) for text in texts)

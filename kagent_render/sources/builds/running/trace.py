@@ -4,50 +4,23 @@ Suppose that an Agent is written in `base/agent.yaml`, and that `prod/patch.yaml
 does not exist. The compiler sees only kustomize's output, but its error should point at the line in the
 patch. kustomize does not say which patch set a field, so `SourceTrace` searches for it: if the built value
 differs from the written one, it looks for the last patch that has that value at that path.
-
-This module also has what all builds share: the parsing and merging of their output.
 """
 
 from __future__ import annotations
 
 import posixpath
-import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any, Final
+from typing import Any
 
 from kagent_render.common.diagnostics.model import FieldPath, SourcePosition
 from kagent_render.common.formats.document import BuildLocator, Document
 from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.formats.yaml_reader import YAMLInvalidError
-from kagent_render.manifests.config import EntryPoint
-from kagent_render.manifests.objects import unwrap_lists, with_default_namespace
 from kagent_render.sources.builds.planning.includes import fold_fields
 from kagent_render.sources.builds.planning.selectors import may_patch
-from kagent_render.sources.builds.problems import BuildError
 from kagent_render.sources.files.checkout import Checkout, read_shared, resolve_path
-
-_SEPARATOR: Final = re.compile(r"^---[ \t]*\r?\n", re.MULTILINE)
-"""Matches the `---` line between two YAML documents."""
-
-
-def split_stream(output: str) -> list[str]:
-    """Split the output of kustomize or Helm into its YAML documents."""
-    return _SEPARATOR.split(output)
-
-
-def parse_built(text: str, path: str) -> list[Document]:
-    """Parse one built YAML document that came from the project's file `path`, or raise `BuildError`."""
-    try:
-        parsed = read_shared(text.encode())
-    except YAMLInvalidError as error:
-        raise BuildError.at(
-            SourcePosition(path, 1, 1),
-            f"an object that is built from this file is not valid YAML: {error.message}",
-            "check the values that are substituted into it",
-        ) from None
-    return [item for document in parsed for item in unwrap_lists(path, document.value, document.locator)]
 
 
 @dataclass(frozen=True, eq=False)
@@ -81,7 +54,7 @@ class SourceTrace(BuildLocator):
         written = self.checkout.documents(self.checkout.to_repository(self.built.path))
         # Both `medic` and `medic-eu` could have become `prod-medic-eu`. The longer name is more likely.
         return max(
-            (candidate for candidate in written if may_be_source(candidate, self.built)),
+            (candidate for candidate in written if _may_be_source(candidate, self.built)),
             key=lambda candidate: (
                 len(candidate.ref.name or ""),
                 candidate.ref.namespace == self.built.ref.namespace,
@@ -112,22 +85,23 @@ class SourceTrace(BuildLocator):
     def find_patches(self, field: FieldPath, value: object) -> Iterator[SourcePosition]:
         """Yield the position of each patch that sets a field to `value`, starting with the last applied."""
         for path in reversed(self.patches):
-            name = self.checkout.to_project(path)
-            for patch in _parse_patches(name, self.checkout.peek(path)):
+            for patch in _parse_patches(self.checkout.to_project(path), self.checkout.peek(path)):
                 found = self._find_in_patch(patch.value, field, value)
-                if found is not None and any(
-                    self._may_apply(patch, target) for target in self._find_targets(path)
-                ):
+                if found is not None and self._may_apply(patch, self._find_targets(path)):
                     yield patch.position(found)
-                # A kustomization or a deployer can also have patches inline, as the text of a `patch` field.
-                for location, text in walk_fields(patch.value):
-                    if location[-1:] != ("patch",):
-                        continue
-                    target = fold_fields(get_field(patch.value, *location[:-1])).get("target")
-                    for inline in _parse_patches(name, text.encode()):
-                        found = self._find_in_patch(inline.value, field, value)
-                        if found is not None and self._may_apply(inline, target):
-                            yield patch.text_position(location, *inline.locator.locate(found))
+                yield from self._find_inline_patches(patch, field, value)
+
+    def _find_inline_patches(
+        self, holder: Document, field: FieldPath, value: object
+    ) -> Iterator[SourcePosition]:
+        """Search the patches that a kustomization or a deployer has as the text of a `patch` field."""
+        for location, text in walk_fields(holder.value):
+            if location[-1:] != ("patch",):
+                continue
+            for patch in _parse_patches(holder.path, text.encode()):
+                found = self._find_in_patch(patch.value, field, value)
+                if found is not None and self._may_apply(patch, [_get_target(holder, location)]):
+                    yield holder.text_position(location, *patch.locator.locate(found))
 
     def _find_targets(self, path: str) -> list[object]:
         """Return the `target` (or None) of each kustomization entry that lists the patch file `path`."""
@@ -136,12 +110,14 @@ class SourceTrace(BuildLocator):
             for document in self.checkout.documents(file):
                 for field, text in walk_fields(document.value):
                     if field[-1] == "path" and resolve_path(posixpath.dirname(file), text) == path:
-                        targets.append(fold_fields(get_field(document.value, *field[:-1])).get("target"))
+                        targets.append(_get_target(document, field))
         return targets or [None]
 
-    def _may_apply(self, patch: Document, target: object) -> bool:
-        """Return whether a patch may apply to this object, going by `target` or the patch's metadata."""
-        return self.source is None or may_patch(target, [patch.value], self.source, [self.built])
+    def _may_apply(self, patch: Document, targets: Iterable[object]) -> bool:
+        """Return whether a patch may apply to this object, going by `targets` or the patch's metadata."""
+        if self.source is None:  # A generated object has no written form to test.
+            return True
+        return any(may_patch(target, [patch.value], self.source, [self.built]) for target in targets)
 
     def _find_in_patch(self, patch: Any, field: FieldPath, value: object) -> FieldPath | None:
         """Return where a merge patch or a JSON patch sets `field` to `value`, if it does."""
@@ -159,6 +135,11 @@ class SourceTrace(BuildLocator):
         return None
 
 
+def _get_target(holder: Document, field: FieldPath) -> object:
+    """Return the `target` that is written beside a patch's `path` or `patch` field, or None."""
+    return fold_fields(get_field(holder.value, *field[:-1])).get("target")
+
+
 def _parse_patches(path: str, data: bytes) -> list[Document]:
     try:
         return [Document(path, document.value, document.locator) for document in read_shared(data)]
@@ -166,32 +147,7 @@ def _parse_patches(path: str, data: bytes) -> list[Document]:
         return []
 
 
-def may_be_source(written: Document, built: Document) -> bool:
+def _may_be_source(written: Document, built: Document) -> bool:
     """Return whether `built` could be the object `written`, renamed by a prefix, suffix or variable."""
     name = (written.ref.name or "").partition("${")[0]
     return written.ref.kind == built.ref.kind and name in (built.ref.name or "")
-
-
-def merge_entrypoints(
-    checkout: Checkout, entrypoints: Sequence[EntryPoint], namespace: str | None
-) -> list[Document]:
-    """Combine the objects of all entry points, keeping one copy of those that several define identically.
-
-    Definitions that differ are all kept, so that validation reports them as duplicates.
-    """
-    definitions: dict[object, list[tuple[EntryPoint, Document]]] = {}
-    for entry in entrypoints:
-        for document in (with_default_namespace(document, namespace) for document in entry.documents):
-            others = definitions.setdefault(document.ref, [])
-            if not any(owner is not entry and other.value == document.value for owner, other in others):
-                others.append((entry, document))
-    merged = []
-    for copies in definitions.values():
-        for entry, document in copies:
-            # If entry points disagree, each copy must say where it comes from, for the error about
-            # duplicates.
-            needs_label = not document.entrypoint and any(owner is not entry for owner, _ in copies)
-            merged.append(
-                SourceTrace(checkout, document, entrypoint=entry.label).attach() if needs_label else document
-            )
-    return merged
