@@ -32,7 +32,7 @@ from kagent_render.sources.builds.running.trace import SourceTrace
 from kagent_render.sources.discovery import Sources
 from kagent_render.sources.files.checkout import Checkout
 from kagent_render.upgrade.edits import EditedFiles
-from kagent_render.upgrade.pins import Occurrence, Pin
+from kagent_render.upgrade.pins import CommitPin, ImagePin, Occurrence, Pin, S3Pin
 
 _ARTIFACT: Final = r"(skills|plugins)\[\d+\]\.source\.(oci|git\.commit|bucket\.s3\.versionId)"
 _PIN_FIELDS: Final = {
@@ -43,6 +43,8 @@ _PIN_FIELDS: Final = {
     "Agent": re.compile(rf"spec\.template\.inline\.{_ARTIFACT}"),
 }
 """The fields of each kind that hold a pin, such as `spec.skills[0].source.git.commit`."""
+_PIN_TYPES: Final[Mapping[object, type[Pin]]] = {"commit": CommitPin, "versionId": S3Pin}
+"""The type of a pin, by the name of its field. Any other pin is an image."""
 _BEFORE_VALUE: Final = r"""["']?\s*:\s*(?:&\S+\s+)?(?:[>|]-\s+)?["']?"""
 """Matches the text between a key and its value, such as `: `, `": "`, `: &runtime ` or `: >-`."""
 _AFTER_VALUE: Final = r"""(?=["']?(?:[\s,}\]]|$))"""
@@ -90,7 +92,8 @@ class _PinFinder:
             if (pattern := _PIN_FIELDS.get(document.ref.kind)) and not is_external(document):
                 for field, value in walk_fields(document.value):
                     if value and pattern.fullmatch(format_field(field)):
-                        yield Pin(document, field, value, self._find_occurrences(document, field, value))
+                        pin_type = _PIN_TYPES.get(field[-1], ImagePin)
+                        yield pin_type(document, field, value, self._find_occurrences(document, field, value))
 
     def _find_occurrences(self, document: Document, field: FieldPath, value: str) -> list[Occurrence]:
         # Prefer a patch even if the base has the same value, because editing the base would also upgrade
