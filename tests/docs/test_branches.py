@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from kagent_render.gitops.branch import SOURCE_TRAILER
+from kagent_render.gitops.message import SOURCE_TRAILER
 from tests.docs.markdown import code_blocks, read_page
 from tests.git_repositories import git, stage_files
 from tests.render.gitops.branches import isolate_git

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kagent_render.gitops.branch import format_commit_message
+from kagent_render.gitops.message import format_commit_message
 
 _SOURCE = "0123456789abcdef0123456789abcdef01234567"
 _TRAILER = f"Kagent-Render-Source: {_SOURCE}\n"
