@@ -41,6 +41,17 @@ REDIRECTIONS: dict[str, dict[str, Any]] = {
         OVERLAY: overlay(patches=[patch("declarative/tools/-", yaml.safe_load(TOOL), "Agent")]),
         "tools/kustomization.yaml": {"resources": ["service.yaml"], "patches": REDIRECT},
     },
+    "renamed by its own build": {
+        "tools/service.yaml": SERVICE.replace("name: tools", "name: ool"),
+        "tools/kustomization.yaml": {"resources": ["service.yaml"], "nameSuffix": "s"},
+        OVERLAY: overlay(resources=["../tools"], namePrefix="t", patches=REDIRECT),
+    },
+    "renamed, and named only by a patch": {
+        "base/agents.yaml": OLD_AGENTS,
+        OVERLAY: overlay(patches=[patch("declarative/tools/-", yaml.safe_load(TOOL), "Agent")]),
+        "tools/service.yaml": SERVICE.replace("name: tools", "name: ools"),
+        "tools/kustomization.yaml": {"resources": ["service.yaml"], "namePrefix": "t", "patches": REDIRECT},
+    },
     "variable": {
         "tools/service.yaml": SERVICE.replace("tools.example.com", "'${HOST}'"),
         "sync.yaml": flux("./tools", postBuild={"substitute": {"HOST": "elsewhere.example.net"}}),

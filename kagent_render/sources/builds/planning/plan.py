@@ -97,6 +97,13 @@ class BuildPlan:
             for generator in get_list(documents, 0, f"{kind.lower()}generator"):
                 yield path, generator
 
+    def list_written_names(self, built: str) -> set[str]:
+        """Return the names that may become `built` in this build, such as `tools` for `prod-tools`."""
+        names = {built}
+        for renaming in reversed(self.renamings):
+            names |= {name.removeprefix(renaming.prefix).removesuffix(renaming.suffix) for name in names}
+        return names
+
     def skip(self, part: BuildPlan) -> None:
         """Record a kustomization that this one includes, but that kustomize will not be given."""
         problems = [replace(problem, skipped_part=problem.skipped_part or part) for problem in part.problems]
