@@ -211,7 +211,16 @@ def test_entry_point_may_list_the_default_values_as_flux_does(repo: Repository) 
     assert repo.findings("warning") == []
 
 
-def test_overlay_of_a_release_is_reported_if_it_cannot_be_built(repo: Repository) -> None:
-    overlay = ADD_VALUES | {"resources": ["release.yaml", "https://example.com/base"]}
-    repo.write(flux_release() | {"apps/kustomization.yaml": overlay})
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"resources": ["release.yaml", "https://example.com/base"]},
+        {"patches": [patch("missing/model", "a", "HelmRelease")]},
+    ],
+    ids=["we refuse it", "kustomize fails"],
+)
+def test_overlay_of_a_release_is_reported_if_it_cannot_be_built(
+    repo: Repository, fields: dict[str, Any]
+) -> None:
+    repo.write(flux_release() | {"apps/kustomization.yaml": ADD_VALUES | fields})
     assert repo.findings("warning") == [("SourceSkipped", "apps/kustomization.yaml")]
