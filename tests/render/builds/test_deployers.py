@@ -111,6 +111,13 @@ def test_change_inside_an_artifact_is_reported(
     assert (("BuildUnsupported", "a.yaml") in repo.findings("warning")) is is_reported
 
 
+def test_change_that_a_parent_adds_to_an_artifact_is_reported(repo: Repository) -> None:
+    child = flux("./staging", sourceRef={"kind": "OCIRepository", "name": "apps"})
+    added = patch("patches", [patch("model", "large")], "Kustomization")
+    repo.write({"apps/agents.yaml": child, "root.yaml": flux("./apps", "root", patches=[added])})
+    assert [reason for reason, _ in repo.findings("warning")] == ["BuildUnsupported"]
+
+
 SIZE = {"substitute": {"SIZE": "large"}}
 SETTINGS_DEPLOYERS = {
     "its own variables": {"b.yaml": flux("./settings", "settings", postBuild=SIZE)},
