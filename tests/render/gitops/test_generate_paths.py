@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from tests.render.agentplugin.platform import KEEPER, PLATFORM_AGENT, plugin
+from tests.render.repository import AGENTS, OVERLAY, Repository, config, overlay
 from tests.render.team import HARNESS, INPUTS, MEMBER, edit
 from tests.running import run
 from tests.support import find_program
@@ -70,6 +71,15 @@ def test_overlay_selects_the_agents_of_its_base_too(teams: Path) -> None:
     assert "clerk" in expected
     assert run("generate", "prod", cwd=teams).out == expected
     assert run("generate", "second", cwd=teams).status == 2
+
+
+def test_overlay_selects_an_agent_that_gets_the_default_namespace(tmp_path: Path) -> None:
+    repo = Repository(tmp_path)
+    base = {"base/agents.yaml": AGENTS, "base/kustomization.yaml": {"resources": ["agents.yaml"]}}
+    repo.write({"kagent-render.yaml": config(), OVERLAY: overlay(), **base})
+    repo.render()
+    assert "clerk" in run("generate", "prod", cwd=tmp_path).out
+    assert run("generate", "base", cwd=tmp_path).status == 2
 
 
 def write_project(root: Path, target: str, files: dict[str, str], plugin_target: str = "operator") -> None:
