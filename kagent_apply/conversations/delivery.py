@@ -43,7 +43,7 @@ class Observation(Enum):
 
 
 def initial_delivery(*, dispatched: bool) -> DeliveryState:
-    """Return the state of a stored task. If an earlier reader dispatched it, anything may have happened."""
+    """Return the state of a stored task. If an earlier runner dispatched it, anything may have happened."""
     return DeliveryState.UNKNOWABLE if dispatched else DeliveryState.UNSENT
 
 

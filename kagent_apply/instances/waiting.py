@@ -20,9 +20,8 @@ from kagent_apply.instances.errors import (
     server_stopping_error,
 )
 from kagent_apply.instances.executor import Attempt, OperationExecutor, Trigger
-from kagent_apply.instances.lease import Clock
-from kagent_apply.instances.steps import instance_name
-from kagent_apply.model.instance import Instance, InstanceName, LifecycleStatus, OperationId
+from kagent_apply.instances.lease import OperationClock
+from kagent_apply.model.instance import Instance, InstanceName, LifecycleStatus, OperationId, instance_name
 from kagent_apply.model.lifecycle import finish, is_in_progress
 from kagent_render.common.net import Backoff, Deadline
 
@@ -35,7 +34,7 @@ _MAX_POLL_SECONDS: Final = 1.0
 class Waiter:
     """Lets an API request wait or sleep, and raises DEADLINE_EXCEEDED when the request's deadline passes."""
 
-    clock: Clock
+    clock: OperationClock
     deadline: Deadline
 
     def wait(self, event: Event, max_seconds: float | None = None) -> None:
@@ -59,7 +58,7 @@ class Waiter:
         self.clock.sleep(min(seconds, self.deadline.remaining()))
 
 
-def start_waiter(clock: Clock, timeout: float) -> Waiter:
+def start_waiter(clock: OperationClock, timeout: float) -> Waiter:
     """Return a waiter for a request that times out in `timeout` seconds."""
     return Waiter(clock, Deadline.after(timeout, clock.monotonic))
 

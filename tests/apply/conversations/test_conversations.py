@@ -17,9 +17,9 @@ from grpc.aio import AioRpcError
 from sqlalchemy import select
 
 from kagent_apply.conversations.conversations import LOST_KEY
-from kagent_apply.instances.lease import lease_time
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError, RefusedError
 from kagent_apply.model.instance import Operation, State
+from kagent_apply.sandboxes.lease import lease_time
 from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.schema import TASK
 from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskStore
@@ -254,10 +254,10 @@ async def test_leases_are_released_while_requests_occupy_every_thread(h: Harness
 
 
 @with_harness
-async def test_task_is_loaded_after_the_last_events_of_its_stopped_reader(h: Harness) -> None:
+async def test_task_is_loaded_after_the_last_events_of_its_stopped_runner(h: Harness) -> None:
     task = await h.begin("wait")
     scheduler = h.gateway._scheduler
-    ((key, reader),) = scheduler._readers.items()
+    ((key, runner),) = scheduler._runners.items()
     append, is_writing, may_commit = TaskStore.append, threading.Event(), threading.Event()
     h.stack.callback(may_commit.set)
 
@@ -269,13 +269,13 @@ async def test_task_is_loaded_after_the_last_events_of_its_stopped_reader(h: Har
     with patch.object(TaskStore, "append", slow_append):
         h.engine.turns["wait"].write(" for it")
         await until(is_writing.is_set)
-        # A late renewal stops the reader, and finds that this replica still holds the task.
-        reader.running.cancel()
-        await until(lambda: key not in scheduler._readers)
+        # A late renewal stops the runner, and finds that this replica still holds the task.
+        runner.running.cancel()
+        await until(lambda: key not in scheduler._runners)
         scheduler._unstarted[key] = lease_time()
         await until(lambda: not scheduler._unstarted)
         await asyncio.sleep(0.3)
-        assert key not in scheduler._readers, "a new reader would store the same events again"
+        assert key not in scheduler._runners, "a new runner would store the same events again"
         may_commit.set()
 
     h.engine.gate.set()

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from threading import Event, Semaphore, Thread, current_thread
 
-from kagent_apply.instances.lease import Clock
+from kagent_apply.instances.lease import OperationClock
 
 _BEGINNING = datetime(2026, 1, 1, tzinfo=UTC)
 
@@ -24,8 +24,8 @@ class ManualClock:
             self.now += seconds
         return event.is_set()
 
-    def clock(self) -> Clock:
-        return Clock(
+    def clock(self) -> OperationClock:
+        return OperationClock(
             utc=lambda: _BEGINNING + timedelta(seconds=self.now),
             monotonic=lambda: self.now,
             wait=self.wait,
@@ -81,10 +81,10 @@ class Scheduler:
             self._main.release()
             turn.go.acquire()
 
-    def clock(self) -> Clock:
+    def clock(self) -> OperationClock:
         """Return a clock whose waits let other threads run."""
         clock = self._seconds.clock()
-        return Clock(clock.utc, clock.monotonic, self._wait, clock.jitter)
+        return OperationClock(clock.utc, clock.monotonic, self._wait, clock.jitter)
 
     def _wait(self, event: Event, seconds: float) -> bool:
         turn = self._turns[current_thread()]

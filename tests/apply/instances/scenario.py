@@ -9,7 +9,6 @@ from typing import Any
 from kagent_apply.backends.driver import ActorName, ActorState
 from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.instances.service import Operations
-from kagent_apply.instances.steps import instance_name
 from kagent_apply.model.errors import RefusedError, RpcReason
 from kagent_apply.model.instance import (
     AgentName,
@@ -19,6 +18,7 @@ from kagent_apply.model.instance import (
     PreparedMember,
     PreparedRevision,
     State,
+    instance_name,
 )
 from kagent_apply.model.requests import CreateRequest
 from kagent_apply.revisions.status import PairStatus

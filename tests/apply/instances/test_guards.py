@@ -7,9 +7,8 @@ from unittest.mock import patch
 
 import pytest
 
-from kagent_apply.instances.steps import instance_name
 from kagent_apply.model.errors import DriverUnavailableError, RefusedError
-from kagent_apply.model.instance import Operation, State
+from kagent_apply.model.instance import Operation, State, instance_name
 from tests.apply.instances.scenario import CREATOR, TIMEOUT, Scenario
 
 

@@ -11,11 +11,12 @@ import pytest
 
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
 from kagent_apply.instances.executor import Trigger
-from kagent_apply.instances.lease import LeaseLostError, OperationLimits
+from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.instances.service import Operations
-from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.model.errors import RefusedError, StatusCode, SubstrateUnreachableError
 from kagent_apply.model.instance import Operation, State
+from kagent_apply.sandboxes.lease import LeaseLostError
+from kagent_apply.sandboxes.workers import WorkerAllocator
 from kagent_apply.store.interface import StoreError
 from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.observed_store import no_hook
@@ -356,7 +357,7 @@ def test_replica_that_cannot_reach_substrate_leaves_operations_to_others() -> No
 
 
 def test_checkpoint_that_loses_its_lease_is_watched_for_late_starts() -> None:
-    scenario, workers = Scenario(), Mock(WorkerPool)
+    scenario, workers = Scenario(), Mock(WorkerAllocator)
     process = scenario.process(workers=workers)
     ready = scenario.request(process, Operation.CREATE)
     saving = replace(ready, status=replace(ready.status, operation=Operation.CHECKPOINT))

@@ -128,7 +128,7 @@ def test_first_message_survives_one_slow_start(pool: Pool) -> None:
 
 
 def test_added_workers_are_taken_together(pool: Pool, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_apply.instances.queue.SLOW_START_SECONDS", 3600)
+    monkeypatch.setattr("kagent_apply.sandboxes.queue.SLOW_START_SECONDS", 3600)
     pool.control.workers, caller = 0, pool.replica(metrics_listen=pool.metrics)
     for _ in range(7):
         send(caller, "hold", state="WORKING")

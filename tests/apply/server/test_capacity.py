@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 from kagent_apply import Client, Settings, serve
-from kagent_apply.conversations.reader import TaskLimits
+from kagent_apply.conversations.runner import TaskLimits
 from kagent_apply.errors import RequestError
-from kagent_apply.instances.actors import InstanceActors
-from kagent_apply.instances.idle import IdleSuspender
+from kagent_apply.sandboxes.idle import IdleSuspender
+from kagent_apply.sandboxes.lookup import InstanceActors
 from kagent_apply.server import components
 from kagent_runtime.protocol import NOTICES_KEY
 from tests.apply.agents.harness import binding, commit_agents, template
@@ -61,7 +61,7 @@ def test_longest_idle_is_paused_first_by_any_replica(pool: Pool, postgresql_serv
 
 
 def test_freed_worker_goes_to_the_message_that_waits(pool: Pool, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("kagent_apply.instances.queue.RETRY_SECONDS", 3600)
+    monkeypatch.setattr("kagent_apply.sandboxes.queue.RETRY_SECONDS", 3600)
     pool.control.workers, caller = 1, pool.replica(idle_timeout=0, metrics_listen=pool.metrics)
     send(caller, "hold", state="WORKING")
     wait_for(lambda: bool(pool.assistant.held))

@@ -107,7 +107,7 @@ def test_simultaneous_first_messages_do_not_exceed_the_limit(pool: Pool) -> None
 def test_limit_and_running_turns_count_across_replicas(
     pool: Pool, postgresql_server: PostgreSQL, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kagent_apply.instances.queue.DEFER_SECONDS", 3600)  # However busy the machine is.
+    monkeypatch.setattr("kagent_apply.sandboxes.queue.DEFER_SECONDS", 3600)  # However busy the machine is.
     pool.control.workers, store = 2, postgresql_server.fresh_database()
     batch, _ = start_server(pool, store=store, max_rpcs_per_caller=4, metrics_listen=pool.metrics)
     batch_elsewhere, oncall = start_server(pool, store=store, max_rpcs_per_caller=4)
@@ -143,7 +143,7 @@ def test_message_fails_once_the_queue_timeout_has_passed(pool: Pool) -> None:
 def test_long_wait_behind_running_turns_is_logged(
     pool: Pool, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kagent_apply.instances.workers._LONG_WAIT_SECONDS", 0.5)
+    monkeypatch.setattr("kagent_apply.sandboxes.workers._LONG_WAIT_SECONDS", 0.5)
     pool.control.workers, caller = 1, pool.replica(drain=0)
     send(caller, "hold", state="WORKING")
     wait_for(lambda: bool(pool.assistant.held))

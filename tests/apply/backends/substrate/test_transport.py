@@ -13,8 +13,8 @@ from kagent_apply.backends.channels import StatusError
 from kagent_apply.backends.driver import ActorRoute, ClientTLS
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.common.loop import run_on_loop
-from kagent_apply.conversations.channels import Channels
 from kagent_apply.model.errors import DriverRejectedError
+from kagent_apply.sandboxes.channels import Channels
 
 
 @pytest.mark.parametrize("name", ["authority", "certificate", "key"])

@@ -7,8 +7,8 @@ import re
 import pytest
 
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
-from kagent_apply.instances.workers import WorkerPool
 from kagent_apply.model.instance import InstanceName, Operation, State
+from kagent_apply.sandboxes.workers import WorkerAllocator
 from kagent_apply.server.telemetry.events import EventReporter
 from kagent_apply.server.telemetry.metrics import (
     COUNT_CACHE_SECONDS,
@@ -159,7 +159,7 @@ def test_guide_lists_every_metric() -> None:
         AuditMetrics(lambda: 0),
         InstanceMetrics(dict),
         OutdatedMetrics(dict, Index()),
-        PoolMetrics(WorkerPool().usage),
+        PoolMetrics(WorkerAllocator().usage),
     ):
         metrics.registry.register(collector)
     exposed = {

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from kagent_apply.instances import queue as rules
-from kagent_apply.instances.queue import Purpose, Stage, Ticket, WorkerQueue
+from kagent_apply.sandboxes import queue as rules
+from kagent_apply.sandboxes.queue import Purpose, Stage, Ticket, WorkerQueue
 from kagent_apply.store.tasks import CallerLoad
 
 

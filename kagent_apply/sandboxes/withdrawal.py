@@ -11,8 +11,8 @@ from typing import Final
 
 from kagent_apply.common.background import FailureLog, PeriodicJob
 from kagent_apply.common.isolation import Item, ItemRunner, log_failures
-from kagent_apply.instances.idle import IdleSuspender
 from kagent_apply.revisions.epochs import Epochs
+from kagent_apply.sandboxes.idle import IdleSuspender
 from kagent_apply.store.epochs import EpochStore
 
 _INTERVAL_SECONDS: Final = 1.0

@@ -6,22 +6,18 @@ from dataclasses import replace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
-import grpc
 import pytest
-from a2a.types.a2a_pb2 import TASK_STATE_CANCELED, Task, TaskStatus
-from google.protobuf.message import DecodeError
 
 from kagent_apply.backends.channels import CALL_CHECK, open_async_channel
 from kagent_apply.backends.driver import ActorName, ActorState, ClientTLS, ObservedActor
 from kagent_apply.common.loop import run_on_loop
-from kagent_apply.conversations.actors import Actors, _require_actor
-from kagent_apply.conversations.endings import stop_actor
-from kagent_apply.conversations.replacement import ActorReplacement
-from kagent_apply.instances.actors import delete_spare
-from kagent_apply.instances.idle import IdleLimits, IdleSuspender
-from kagent_apply.instances.lease import HeldLease, LeaseLostError
 from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError
 from kagent_apply.model.instance import SpareActor, State
+from kagent_apply.sandboxes.idle import IdleLimits, IdleSuspender
+from kagent_apply.sandboxes.lease import HeldLease, LeaseLostError
+from kagent_apply.sandboxes.lookup import delete_spare
+from kagent_apply.sandboxes.replacement import ActorReplacement
+from kagent_apply.sandboxes.waking import ActorConnector, _require_actor
 from tests.apply.store.builders import instance, revision, with_state
 
 
@@ -35,7 +31,7 @@ def test_call_to_substrate_ends_with_its_lease() -> None:
         check()
 
     with pytest.raises(LeaseLostError):
-        run_on_loop(Actors(Mock(suspend=suspend), Mock()).suspend(instance(), "", lease))
+        run_on_loop(ActorConnector(Mock(suspend=suspend), Mock()).suspend(instance(), "", lease))
 
 
 def test_actor_is_not_used_if_the_lease_ends_while_it_wakes(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -45,9 +41,9 @@ def test_actor_is_not_used_if_the_lease_ends_while_it_wakes(monkeypatch: pytest.
         lease.end()
         return Mock(), Mock(), Mock()
 
-    monkeypatch.setattr(Actors, "_wake_or_replace", wake)
+    monkeypatch.setattr(ActorConnector, "_wake_or_replace", wake)
     with pytest.raises(LeaseLostError):
-        run_on_loop(Actors(Mock(), Mock()).connect(instance(), "", lease, None).__aenter__())
+        run_on_loop(ActorConnector(Mock(), Mock()).connect(instance(), "", lease, None).__aenter__())
 
 
 @pytest.mark.parametrize("field", ["uid", "template_namespace", "actor_template"])
@@ -64,7 +60,7 @@ def test_actor_with_another_identity_or_template_gets_no_message(field: str) -> 
 def test_sandbox_cannot_ask_for_the_skill_of_another() -> None:
     client = AsyncMock(missing_skills=AsyncMock(return_value={"own", "other"}))
     member = replace(revision().members[0], skills={"own": "triage"})
-    run_on_loop(Actors(Mock(), Mock())._deliver_skills(client, instance(), member))
+    run_on_loop(ActorConnector(Mock(), Mock())._deliver_skills(client, instance(), member))
     assert [call.args[0] for call in client.upload_skill.call_args_list] == ["own"]
 
 
@@ -103,29 +99,3 @@ def test_connection_to_the_router_uses_its_tls_settings(monkeypatch: pytest.Monk
     library = Mock()
     monkeypatch.setattr("kagent_apply.backends.channels.grpc", library)
     assert open_async_channel("router:443", ClientTLS()) is library.aio.secure_channel.return_value
-
-
-def rpc_error(code: str) -> Exception:
-    error: Exception = grpc.aio.AioRpcError(grpc.StatusCode[code], grpc.aio.Metadata(), grpc.aio.Metadata())
-    return error
-
-
-@pytest.mark.parametrize(
-    ("permit", "count", "cancel", "is_certain"),
-    [
-        ("new", 1, Task(status=TaskStatus(state=TASK_STATE_CANCELED)), True),
-        ("new", 0, rpc_error("NOT_FOUND"), True),
-        ("", 0, rpc_error("NOT_FOUND"), False),
-        ("old", rpc_error("UNAVAILABLE"), rpc_error("NOT_FOUND"), False),
-        ("new", 1, rpc_error("UNAVAILABLE"), False),
-        ("new", 1, DecodeError(), False),
-        ("new", 1, Task(), False),
-    ],
-)
-def test_actor_counts_as_stopped_only_with_evidence(
-    permit: str, count: object, cancel: object, is_certain: bool
-) -> None:
-    client = Mock(
-        permit=permit, count_events=AsyncMock(side_effect=[count]), cancel=AsyncMock(side_effect=[cancel])
-    )
-    assert run_on_loop(stop_actor(client, "task")) is is_certain

@@ -17,9 +17,9 @@ from dataclasses import replace
 from typing import Final
 
 from kagent_apply.backends.driver import ActorName, ActorRoute, ActorState, ObservedActor
-from kagent_apply.instances.actors import InstanceActors, delete_spare, find_own_actor
 from kagent_apply.model.errors import DriverError, DriverUnavailableError, StartFailedError
 from kagent_apply.model.instance import Instance, Member, SpareActor, admits_messages
+from kagent_apply.sandboxes.lookup import InstanceActors, delete_spare, find_own_actor
 
 _LOGGER: Final = logging.getLogger(__name__)
 
@@ -35,7 +35,7 @@ class ActorReplacement:
         self._instance = actors.reread(instance)
         self._member = self._instance.member(path)
         self._revision = actors.revision(instance.agent, instance.revision)
-        self._prepared = next(member for member in self._revision.members if member.path == path)
+        self._prepared = self._revision.member(path)
 
     def replace_lost(self) -> ObservedActor:
         """Replace an actor that is gone or has another revision. Return the new one, which is suspended."""

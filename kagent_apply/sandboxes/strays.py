@@ -15,8 +15,8 @@ from typing import Final
 from kagent_apply.backends.driver import STATES_WITH_WORKER
 from kagent_apply.common.background import FailureLog, PeriodicJob
 from kagent_apply.common.isolation import Item, ItemRunner, log_failures
-from kagent_apply.instances.actors import InstanceActors, find_own_actor
 from kagent_apply.model.instance import Instance
+from kagent_apply.sandboxes.lookup import InstanceActors, find_own_actor
 from kagent_apply.store.tasks import TaskStore
 
 _LOGGER: Final = logging.getLogger(__name__)

@@ -21,7 +21,7 @@ from kagent_apply.backends.driver import (
     compare_actor,
 )
 from kagent_apply.model.errors import ActorGoneError
-from kagent_apply.model.instance import AgentName, Instance, InstanceName, Member, PreparedRevision
+from kagent_apply.model.instance import AgentName, Instance, Member, PreparedRevision, instance_name
 from kagent_apply.store.sql import SqlStore
 
 _READ_SECONDS: Final = 60.0
@@ -52,7 +52,7 @@ class InstanceActors:
 
     def reread(self, instance: Instance) -> Instance:
         """Return the stored version of an instance, which may have got a new actor."""
-        return self.store.instance(InstanceName(instance.agent.namespace, instance.id)) or instance
+        return self.store.instance(instance_name(instance)) or instance
 
     def suspend(self, instance: Instance, path: str) -> None:
         """Suspend the actor at a sub-agent path, if it exists. Raises DriverError."""

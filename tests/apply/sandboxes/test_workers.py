@@ -18,16 +18,16 @@ from kagent_apply.backends.driver import ActorName, ActorRoute, ActorState, Obse
 from kagent_apply.backends.substrate.transport import GrpcTransport
 from kagent_apply.backends.substrate.v1 import V1Driver
 from kagent_apply.common.loop import run_on_loop
-from kagent_apply.conversations.actors import Actors
-from kagent_apply.instances.actors import InstanceActors
-from kagent_apply.instances.lease import HeldLease, LeaseLostError, OperationLease, OperationLimits
-from kagent_apply.instances.queue import Purpose
+from kagent_apply.instances.lease import OperationLease, OperationLimits
 from kagent_apply.instances.service import Operations
-from kagent_apply.instances.steps import instance_name
-from kagent_apply.instances.workers import ActorGroup, WorkerPool
 from kagent_apply.model.errors import DriverUnavailableError, PoolFullError, RefusedError, StatusCode
-from kagent_apply.model.instance import Instance, InstanceName, Operation, State
+from kagent_apply.model.instance import Instance, InstanceName, Operation, State, instance_name
 from kagent_apply.model.requests import CreateRequest
+from kagent_apply.sandboxes.lease import HeldLease, LeaseLostError
+from kagent_apply.sandboxes.lookup import InstanceActors
+from kagent_apply.sandboxes.queue import Purpose
+from kagent_apply.sandboxes.waking import ActorConnector
+from kagent_apply.sandboxes.workers import ActorGroup, WorkerAllocator
 from tests.apply.backends.substrate.fake_control import FakeControl
 from tests.apply.backends.substrate.fake_v1 import CRASHED, SUSPENDING, V1Control
 from tests.apply.backends.substrate.harness import DOCUMENT, TEMPLATE, make_harness, member, revision
@@ -96,13 +96,13 @@ def test_timed_out_suspend_names_the_flag_and_is_not_repeated() -> None:
 
 @pytest.mark.parametrize("cause", ["takeover", "shutdown", "deletion"])
 def test_long_call_renews_its_lease_until_it_is_canceled(cause: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    renewing, rpc_timeout = threading.Lock(), OperationLease.rpc_timeout
+    renewing, renew_for = threading.Lock(), OperationLease.renew_for
 
-    def locked_rpc_timeout(lease: OperationLease, requested: float) -> float:
+    def locked_renew_for(lease: OperationLease, requested: float) -> float:
         with renewing:
-            return rpc_timeout(lease, requested)
+            return renew_for(lease, requested)
 
-    monkeypatch.setattr(OperationLease, "rpc_timeout", locked_rpc_timeout)
+    monkeypatch.setattr(OperationLease, "renew_for", locked_renew_for)
     control = V1Control()
     with ThreadPoolExecutor(1) as thread, _over_grpc(control) as scenario:
         operations = scenario.process()
@@ -182,8 +182,8 @@ def test_turn_that_waits_for_a_pool_without_workers_is_logged(caplog: pytest.Log
     control = V1Control()
     control.workers = 0
     with _over_grpc(control) as scenario:
-        instance, workers = _create(scenario.process()), WorkerPool()
-        actors = Actors(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
+        instance, workers = _create(scenario.process()), WorkerAllocator()
+        actors = ActorConnector(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
         ticket = workers.enter(instance, Purpose.NEW_TURN, lambda: None, since=time.time() - 10)
         with pytest.raises(PoolFullError):
             run_on_loop(actors.connect(instance, "", _LEASE, ticket).__aenter__())
@@ -196,7 +196,9 @@ def test_turn_without_its_lease_calls_nothing() -> None:
     with _over_grpc(control) as scenario:
         instance, expired = _create(scenario.process()), HeldLease(15, 0, now=lambda: 14.5)
         expired.extend(14.5)  # Another replica may have acted since.
-        actors = Actors(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), WorkerPool())
+        actors = ActorConnector(
+            InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), WorkerAllocator()
+        )
         control.take_calls()
         with pytest.raises(LeaseLostError):
             run_on_loop(actors.connect(instance, "", expired, None).__aenter__())
@@ -208,8 +210,8 @@ def test_turn_without_its_lease_calls_nothing() -> None:
 def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
     control = V1Control()
     with _over_grpc(control) as scenario, ThreadPoolExecutor(4) as threads:
-        instances, workers = [_create(scenario.process(), number) for number in range(4)], WorkerPool()
-        actors = Actors(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
+        instances, workers = [_create(scenario.process(), number) for number in range(4)], WorkerAllocator()
+        actors = ActorConnector(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
 
         async def suspend(selected: list[Instance]) -> None:
             for instance in selected:
@@ -247,8 +249,8 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
 def test_actor_is_not_replaced_once_an_operation_has_begun() -> None:
     control = V1Control()
     with _over_grpc(control) as scenario:
-        instance, workers = _create(scenario.process()), WorkerPool()
-        actors = Actors(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
+        instance, workers = _create(scenario.process()), WorkerAllocator()
+        actors = ActorConnector(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
         before = set(control.actors)
         # An actor with another template is deleted and replaced at its next message.
         for actor in control.actors.values():
