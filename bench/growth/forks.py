@@ -16,9 +16,10 @@ from bench.growth.results import Result, Size, alternate, ratio_result
 from bench.repository import FIRST_AGENT
 from bench.server import run_server
 from kagent_apply import Client
+from kagent_apply.model.task import Event, NewTask, Status, StoredTask
 from kagent_apply.store.interface import LeaseRequest
 from kagent_apply.store.sql import open_store
-from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskStore
+from kagent_apply.store.tasks import TaskStore
 from kagent_runtime.protocol import text_event
 from tests import postgresql
 from tests.apply.shipped import ShippedSettings

@@ -17,7 +17,7 @@ from kagent_apply.common.background import FailureLog, PeriodicJob
 from kagent_apply.common.isolation import Item, ItemRunner, log_failures
 from kagent_apply.model.instance import Instance
 from kagent_apply.sandboxes.lookup import InstanceActors, find_own_actor
-from kagent_apply.store.tasks import TaskStore
+from kagent_apply.store.idle import IdleStore
 
 _LOGGER: Final = logging.getLogger(__name__)
 
@@ -44,8 +44,8 @@ class StrayActors:
     The idle timeout or an eviction then suspends them, under a lease. Thread-safe.
     """
 
-    def __init__(self, tasks: TaskStore, actors: InstanceActors) -> None:
-        self._tasks, self._actors = tasks, actors
+    def __init__(self, store: IdleStore, actors: InstanceActors) -> None:
+        self._store, self._actors = store, actors
         self._watched: dict[str, _Watch] = {}
         message = "cannot check whether a delayed call to Substrate has started an agent; will retry"
         self._runner = ItemRunner(log_failures(message))
@@ -74,7 +74,7 @@ class StrayActors:
     def _check(self, instance: Instance) -> None:
         for member in instance.members:
             actor = find_own_actor(self._actors.driver, instance, member)
-            if actor and actor.state in STATES_WITH_WORKER and self._tasks.mark_awake(instance.id):
+            if actor and actor.state in STATES_WITH_WORKER and self._store.mark_awake(instance.id):
                 _LOGGER.warning(
                     "a delayed call to Substrate has started an agent that should be paused",
                     extra={"instance": instance.id},

@@ -27,10 +27,10 @@ from kagent_apply.model import instance
 from kagent_apply.model.checkpoint import CheckpointState
 from kagent_apply.model.errors import RpcReason
 from kagent_apply.model.requests import encode_page_token
+from kagent_apply.model.task import Stop
 from kagent_apply.server import a2a_access, errors
 from kagent_apply.server.auth.model import Verb
 from kagent_apply.store import backups, postgresql, schema
-from kagent_apply.store.tasks import Stop
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_runtime import protocol
 from kagent_runtime.config import AgentConfig, parse_config

@@ -114,7 +114,7 @@ def test_message_that_misses_an_update_does_not_run_on_the_old_revision(tmp_path
         service.call(*first)
         service.deploy_second_edition_without_the_reviewer()
         # The update finds an open task, which has ended by the time the message is stored.
-        with patch("kagent_apply.store.queries.switch_revision", side_effect=TaskOpenError):
+        with patch("kagent_apply.store.instances.switch_revision", side_effect=TaskOpenError):
             assert service.call("owner", "send", instance, "second").status == 1
             assert "first" in service.call(*first).out
         assert "second" not in service.call("owner", "tasks", instance).out

@@ -19,10 +19,12 @@ from sqlalchemy import select
 from kagent_apply.conversations.conversations import LOST_KEY
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError, RefusedError
 from kagent_apply.model.instance import Operation, State
+from kagent_apply.model.task import Event, NewTask, Status, StoredTask
 from kagent_apply.sandboxes.lease import lease_time
+from kagent_apply.store.idle import IdleStore
 from kagent_apply.store.interface import LeaseRequest, StoreError
 from kagent_apply.store.schema import TASK
-from kagent_apply.store.tasks import Event, NewTask, Status, StoredTask, TaskStore
+from kagent_apply.store.tasks import TaskStore
 from kagent_runtime.protocol import (
     MAY_RUN_KEY,
     NOTICES_KEY,
@@ -429,7 +431,7 @@ async def test_canceled_approval_is_not_mistaken_for_a_loss(h: Harness) -> None:
 async def test_waiting_approval_keeps_its_actor_awake(h: Harness) -> None:
     task = await h.ask("ask delete")
     h.pause_idle(idle_timeout=0.05, approval_seconds=600)
-    with patch.object(TaskStore, "list_idle", side_effect=h.tasks.list_idle) as checks:
+    with patch.object(IdleStore, "list_idle", side_effect=h.pauses.list_idle) as checks:
         await until(lambda: checks.call_count > 3)
     assert not h.suspended
     await h.gateway.cancel(h.instance, task.id)
@@ -479,33 +481,33 @@ async def test_delivered_events_leave_memory_and_can_still_be_replayed(h: Harnes
 async def test_sub_agents_are_suspended_only_with_their_root(h: Harness) -> None:
     await h.begin("wait")
     h.pause_idle(idle_timeout=0.1)
-    assert not h.tasks.list_idle()
+    assert not h.pauses.list_idle()
     h.engine.gate.set()
     await until(lambda: h.suspended == ["", CHILD] and not h.tasks.is_suspending(h.instance.id))
-    assert not h.tasks.list_idle()
+    assert not h.pauses.list_idle()
     await h.ask("again")
     await until(lambda: h.suspended.count("") == 2)
 
 
 @with_harness
 async def test_instance_that_was_used_after_it_was_listed_is_not_suspended(h: Harness) -> None:
-    (idle,) = h.tasks.list_idle()
+    (idle,) = h.pauses.list_idle()
     task = await h.begin("wait")
-    assert not h.tasks.claim_idle(idle, LeaseRequest("other", 60))
+    assert not h.pauses.claim_idle(idle, LeaseRequest("other", 60))
     h.engine.gate.set()
     await h.wait(task)
-    assert not h.tasks.claim_idle(idle, LeaseRequest("other", 60))
+    assert not h.pauses.claim_idle(idle, LeaseRequest("other", 60))
 
 
 @with_harness
 async def test_replica_whose_idle_lease_expired_cannot_touch_the_next_one(h: Harness) -> None:
     await h.ask("hello")
-    (idle,) = h.tasks.list_idle()
-    assert h.tasks.claim_idle(idle, LeaseRequest("old", -1))
-    assert not h.tasks.renew_idle(idle.id, LeaseRequest("old", 60))
-    assert h.tasks.claim_idle(idle, LeaseRequest("new", 60))
-    assert not h.tasks.renew_idle(idle.id, LeaseRequest("old", 60))
-    h.tasks.release_idle(idle, "old", suspended=True)
+    (idle,) = h.pauses.list_idle()
+    assert h.pauses.claim_idle(idle, LeaseRequest("old", -1))
+    assert not h.pauses.renew_idle(idle.id, LeaseRequest("old", 60))
+    assert h.pauses.claim_idle(idle, LeaseRequest("new", 60))
+    assert not h.pauses.renew_idle(idle.id, LeaseRequest("old", 60))
+    h.pauses.release_idle(idle, "old", suspended=True)
     assert h.tasks.is_suspending(idle.id)
 
 
@@ -553,16 +555,16 @@ async def test_task_is_handed_over_only_once(h: Harness) -> None:
 
 @with_harness
 async def test_message_waits_for_an_idle_suspension(h: Harness) -> None:
-    (idle,) = h.tasks.list_idle()
-    assert h.tasks.claim_idle(idle, LeaseRequest("other", 60))
-    assert not h.tasks.claim_idle(idle, LeaseRequest("other", 60))
+    (idle,) = h.pauses.list_idle()
+    assert h.pauses.claim_idle(idle, LeaseRequest("other", 60))
+    assert not h.pauses.claim_idle(idle, LeaseRequest("other", 60))
     with patch.object(TaskStore, "is_suspending", side_effect=h.tasks.is_suspending) as checks:
         task = await h.gateway.send(h.instance, message("hello"))
         await until(lambda: checks.call_count > 3)
     assert h.engine.started == []
-    h.tasks.release_idle(idle, "other", suspended=True)
+    h.pauses.release_idle(idle, "other", suspended=True)
     assert outcome(await h.wait(task.id)) == "COMPLETED"
-    assert h.tasks.list_idle(), "the woken actors would never be suspended"
+    assert h.pauses.list_idle(), "the woken actors would never be suspended"
 
 
 @with_harness

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from kagent_apply.model.task import CallerLoad
 from kagent_apply.sandboxes import queue as rules
 from kagent_apply.sandboxes.queue import Purpose, Stage, Ticket, WorkerQueue
-from kagent_apply.store.tasks import CallerLoad
 
 
 @dataclass

@@ -5,9 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kagent_apply.model.instance import Instance
-from kagent_apply.store.epochs import EpochStore
-from kagent_apply.store.sql import SqlStore
-from kagent_apply.store.tasks import (
+from kagent_apply.model.task import (
     Conflict,
     Event,
     MessageName,
@@ -16,8 +14,11 @@ from kagent_apply.store.tasks import (
     Stop,
     StoredMessage,
     StoredTask,
-    TaskStore,
 )
+from kagent_apply.store.epochs import EpochStore
+from kagent_apply.store.idle import IdleStore
+from kagent_apply.store.sql import SqlStore
+from kagent_apply.store.tasks import TaskStore
 from tests.apply.store.builders import AGENT, LEASE, SECOND, insert_ready, name, new_id, revision
 
 WORKING, INPUT_REQUIRED = Status(2, 1), Status(6, 1)
@@ -38,7 +39,7 @@ def test_epoch_alone_refuses_every_step_of_a_task(store: SqlStore) -> None:
     idle, busy, asking = (insert_ready(store) for _ in range(3))
     queued, waiting = admit(tasks, message := new_task(busy)), admit(tasks, new_task(asking))
     tasks.pause(LEASE.holder, Event(waiting.key, 2, b"question"), INPUT_REQUIRED)
-    assert not tasks.list_idle_withdrawn()
+    assert not IdleStore(store.database).list_idle_withdrawn()
 
     EpochStore(store.database).record({AGENT: 1})
     assert tasks.admit(new_task(idle), LEASE) is Conflict.WITHDRAWN
@@ -52,7 +53,10 @@ def test_epoch_alone_refuses_every_step_of_a_task(store: SqlStore) -> None:
         is Conflict.WITHDRAWN
     )
     assert tasks.stopping(LEASE.holder) == {queued.key: Stop.WITHDRAWN}
-    assert {instance.id for instance in tasks.list_idle_withdrawn()} == {idle.id, asking.id}
+    assert {instance.id for instance in IdleStore(store.database).list_idle_withdrawn()} == {
+        idle.id,
+        asking.id,
+    }
     # A retry still finds its task.
     assert tasks.admit(replace(message, id=new_id()), LEASE) == StoredMessage(queued.id, 1, b"")
 

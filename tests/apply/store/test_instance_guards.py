@@ -7,8 +7,8 @@ from dataclasses import replace
 from kagent_apply.model.checkpoint import plan_checkpoint
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.store.checkpoints import CheckpointStore
+from kagent_apply.store.idle import IdleStore
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.store.tasks import TaskStore
 from tests.apply.store.builders import (
     AGENT,
     FIRST,
@@ -51,7 +51,7 @@ def test_only_the_current_operation_ends_or_changes_a_checkpoint(store: SqlStore
 
 
 def test_instance_is_not_marked_awake_during_an_operation(store: SqlStore) -> None:
-    assert not TaskStore(store.database).mark_awake(insert_creating(store).id)
+    assert not IdleStore(store.database).mark_awake(insert_creating(store).id)
 
 
 def test_served_revision_outlives_its_last_instance(store: SqlStore) -> None:

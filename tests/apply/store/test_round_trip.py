@@ -18,10 +18,11 @@ from sqlalchemy import select
 
 from kagent_apply.model.checkpoint import Checkpoint, CheckpointState
 from kagent_apply.model.instance import Instance, Lease, Operation, State
+from kagent_apply.model.task import Event, NewTask, Status, Stop, StoredMessage, StoredTask
 from kagent_apply.store.checkpoints import CheckpointStore
 from kagent_apply.store.schema import MUTABLE_COLUMNS, TASK, TASK_EVENT, mutable_values
 from kagent_apply.store.sql import SqlStore
-from kagent_apply.store.tasks import Event, NewTask, Status, Stop, StoredMessage, StoredTask, TaskStore
+from kagent_apply.store.tasks import TaskStore
 from tests.apply.store.builders import (
     AGENT,
     FIRST,

@@ -8,9 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from kagent_apply.model.instance import Instance, Operation, State
-from kagent_apply.store.interface import LeaseRequest, TaskOpenError
-from kagent_apply.store.sql import SqlStore
-from kagent_apply.store.tasks import (
+from kagent_apply.model.task import (
     Conflict,
     Event,
     MessageName,
@@ -19,8 +17,11 @@ from kagent_apply.store.tasks import (
     Stop,
     StoredMessage,
     StoredTask,
-    TaskStore,
 )
+from kagent_apply.store.idle import IdleStore
+from kagent_apply.store.interface import LeaseRequest, TaskOpenError
+from kagent_apply.store.sql import SqlStore
+from kagent_apply.store.tasks import TaskStore
 from tests.apply.store.builders import LEASE, insert_ready, with_state
 
 WORKING, COMPLETED, INPUT_REQUIRED = Status(2, 1), Status(3, 1), Status(6, 1)
@@ -154,14 +155,15 @@ def test_instance_with_a_running_task_never_expires(store: SqlStore) -> None:
 
 
 def test_lease_on_an_idle_instance_has_one_holder(tasks: TaskStore, instance: Instance) -> None:
-    (idle,) = tasks.list_idle()
+    pauses = IdleStore(tasks.database)
+    (idle,) = pauses.list_idle()
     stale = LeaseRequest("stale", 60)
-    assert tasks.claim_idle(idle, LeaseRequest(stale.holder, -1))
-    assert not tasks.renew_idle(instance.id, stale)
-    assert tasks.claim_idle(idle, LEASE)
-    assert not tasks.claim_idle(idle, stale)
-    assert not tasks.renew_idle(instance.id, stale)
-    tasks.release_idle(idle, stale.holder, suspended=True)
+    assert pauses.claim_idle(idle, LeaseRequest(stale.holder, -1))
+    assert not pauses.renew_idle(instance.id, stale)
+    assert pauses.claim_idle(idle, LEASE)
+    assert not pauses.claim_idle(idle, stale)
+    assert not pauses.renew_idle(instance.id, stale)
+    pauses.release_idle(idle, stale.holder, suspended=True)
     assert tasks.is_suspending(instance.id)
 
 
