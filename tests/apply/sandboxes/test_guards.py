@@ -13,11 +13,12 @@ from kagent_apply.backends.driver import ActorName, ActorState, ClientTLS, Obser
 from kagent_apply.common.loop import run_on_loop
 from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError
 from kagent_apply.model.instance import SpareActor, State
+from kagent_apply.sandboxes.connector import ActorConnector
 from kagent_apply.sandboxes.idle import IdleLimits, IdleSuspender
 from kagent_apply.sandboxes.lease import HeldLease, LeaseLostError
 from kagent_apply.sandboxes.lookup import delete_spare
 from kagent_apply.sandboxes.replacement import ActorReplacement
-from kagent_apply.sandboxes.waking import ActorConnector, _require_actor
+from kagent_apply.sandboxes.waking import ActorWaker, _require_actor
 from tests.apply.store.builders import instance, revision, with_state
 
 
@@ -41,7 +42,7 @@ def test_actor_is_not_used_if_the_lease_ends_while_it_wakes(monkeypatch: pytest.
         lease.end()
         return Mock(), Mock(), Mock()
 
-    monkeypatch.setattr(ActorConnector, "_wake_or_replace", wake)
+    monkeypatch.setattr(ActorWaker, "wake", wake)
     with pytest.raises(LeaseLostError):
         run_on_loop(ActorConnector(Mock(), Mock()).connect(instance(), "", lease, None).__aenter__())
 

@@ -7,7 +7,7 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
@@ -23,10 +23,10 @@ from kagent_apply.instances.service import Operations
 from kagent_apply.model.errors import DriverUnavailableError, PoolFullError, RefusedError, StatusCode
 from kagent_apply.model.instance import Instance, InstanceName, Operation, State, instance_name
 from kagent_apply.model.requests import CreateRequest
+from kagent_apply.sandboxes.connector import ActorConnector
 from kagent_apply.sandboxes.lease import HeldLease, LeaseLostError
 from kagent_apply.sandboxes.lookup import InstanceActors
 from kagent_apply.sandboxes.queue import Purpose
-from kagent_apply.sandboxes.waking import ActorConnector
 from kagent_apply.sandboxes.workers import ActorGroup, WorkerAllocator
 from tests.apply.backends.substrate.fake_control import FakeControl
 from tests.apply.backends.substrate.fake_v1 import CRASHED, SUSPENDING, V1Control
@@ -184,10 +184,11 @@ def test_turn_that_waits_for_a_pool_without_workers_is_logged(caplog: pytest.Log
     with _over_grpc(control) as scenario:
         instance, workers = _create(scenario.process()), WorkerAllocator()
         actors = ActorConnector(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
-        ticket = workers.enter(instance, Purpose.NEW_TURN, lambda: None, since=time.time() - 10)
-        with pytest.raises(PoolFullError):
+        with (
+            workers.ticket(instance, Purpose.NEW_TURN, lambda: None, since=time.time() - 10) as ticket,
+            pytest.raises(PoolFullError),
+        ):
             run_on_loop(actors.connect(instance, "", _LEASE, ticket).__aenter__())
-        workers.leave(ticket)
     assert "a task is waiting for a worker" in caplog.messages
 
 
@@ -209,7 +210,7 @@ def test_turn_without_its_lease_calls_nothing() -> None:
 
 def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
     control = V1Control()
-    with _over_grpc(control) as scenario, ThreadPoolExecutor(4) as threads:
+    with _over_grpc(control) as scenario, ThreadPoolExecutor(4) as threads, ExitStack() as turns:
         instances, workers = [_create(scenario.process(), number) for number in range(4)], WorkerAllocator()
         actors = ActorConnector(InstanceActors(scenario.store, scenario.driver, timeout=TIMEOUT), workers)
 
@@ -220,7 +221,8 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
 
         async def call_sub_agent(instance: Instance) -> None:
             woken = threading.Event()
-            ticket = workers.enter(instance, Purpose.NEW_TURN, woken.set)
+            turn = turns.enter_context(ExitStack())
+            ticket = turn.enter_context(workers.ticket(instance, Purpose.NEW_TURN, woken.set, time.time()))
             # A turn can be woken while another is still giving its workers back. It then waits again.
             for _ in range(10):
                 woken.clear()
@@ -234,7 +236,7 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
                 await asyncio.to_thread(wait_for, lambda: woken.is_set() or len(started) == 2)
                 if len(started) == 2:
                     break
-            workers.leave(ticket)
+            turn.close()
 
         started: list[Instance] = []
         run_on_loop(suspend(instances))
