@@ -14,9 +14,9 @@ from kagent_apply.common.loop import run_on_loop
 from kagent_apply.model.errors import ActorGoneError, DriverUnavailableError
 from kagent_apply.model.instance import SpareActor, State
 from kagent_apply.sandboxes.connector import ActorConnector
-from kagent_apply.sandboxes.idle import IdleLimits, IdleSuspender
 from kagent_apply.sandboxes.lease import HeldLease, LeaseLostError
 from kagent_apply.sandboxes.lookup import delete_spare
+from kagent_apply.sandboxes.pausing import InstancePauser
 from kagent_apply.sandboxes.replacement import ActorReplacement
 from kagent_apply.sandboxes.waking import ActorWaker, _require_actor
 from tests.apply.store.builders import instance, revision, with_state
@@ -88,11 +88,11 @@ def test_suspension_of_an_idle_instance_stops_when_its_lease_is_lost() -> None:
         if check := CALL_CHECK.get():
             check()
         suspended.append(path)
-        suspender._renew_leases()
+        pauser._renew_leases()
 
-    tasks = Mock(claim_idle=lambda *_: instance(), renew_idle=lambda *_: False)
-    suspender = IdleSuspender(tasks, Mock(suspend=suspend), IdleLimits(lease_seconds=120))
-    assert not suspender._pause(Mock())
+    store = Mock(claim_idle=lambda *_: instance(), renew_idle=lambda *_: False)
+    pauser = InstancePauser(store, Mock(suspend=suspend), lease_seconds=120)
+    assert not pauser.pause(Mock())
     assert suspended == [""]
 
 

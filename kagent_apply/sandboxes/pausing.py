@@ -1,0 +1,80 @@
+"""Pause one idle instance, without suspending an actor that a new message has just begun to use.
+
+A replica claims the instance with a lease in the database, suspends its actors and releases the lease. A
+message that arrives in between waits for that, on any replica. Uploading a snapshot can take longer than the
+lease lasts, so a background job renews it.
+
+A paused instance stays READY. Only its actors are suspended, and the next message resumes them.
+"""
+
+from __future__ import annotations
+
+import logging
+import secrets
+from contextlib import suppress
+from typing import Final
+
+from kagent_apply.common.background import FailureLog, PeriodicJob
+from kagent_apply.model.errors import DriverError, SubstrateUnreachableError
+from kagent_apply.model.instance import Instance
+from kagent_apply.sandboxes.lease import HeldLease, LeaseLostError, lease_time
+from kagent_apply.sandboxes.lookup import InstanceActors
+from kagent_apply.store.idle import IdleInstance, IdleStore
+from kagent_apply.store.interface import LeaseRequest
+
+_LOGGER: Final = logging.getLogger(__name__)
+PAUSE_FAILURES: Final = FailureLog("cannot suspend an idle instance; will retry")
+_PING_SECONDS: Final = 10.0
+
+
+class InstancePauser:
+    """Suspends the actors of idle instances. Thread-safe. The job `renewals` must run while it is in use."""
+
+    def __init__(self, store: IdleStore, actors: InstanceActors, lease_seconds: float) -> None:
+        self._store, self._actors, self._lease_seconds = store, actors, lease_seconds
+        self._leases: dict[HeldLease, tuple[str, LeaseRequest]] = {}
+        """The instance's ID and the stored lease of each pause in progress."""
+        self.renewals = PeriodicJob(self._renew_leases, lease_seconds / 3, PAUSE_FAILURES)
+
+    def pause(self, idle: IdleInstance) -> bool:
+        """Suspend an instance's actors, and return whether all of them were suspended. Errors are logged."""
+        suspended = False
+        # After an error, the lease expires, and the instance is claimed again.
+        with PAUSE_FAILURES, suppress(LeaseLostError):
+            # The claim makes messages wait on every replica, so one that is cut off must not get that far.
+            self._actors.driver.ping(_PING_SECONDS)
+            request = LeaseRequest(secrets.token_hex(16), self._lease_seconds)
+            lease = HeldLease(request.seconds, lease_time())
+            instance = self._store.claim_idle(idle, request)
+            if instance is None:
+                return False
+            self._leases[lease] = idle.id, request
+            try:
+                with lease.guard():
+                    suspended = self._suspend_actors(instance)
+            finally:
+                del self._leases[lease]
+            self._store.release_idle(idle, request.holder, suspended=suspended)
+        return suspended
+
+    def _suspend_actors(self, instance: Instance) -> bool:
+        succeeded = True
+        for member in instance.members:
+            try:
+                self._actors.suspend(instance, member.path)
+            except DriverError as error:
+                succeeded = False
+                _LOGGER.warning(
+                    "cannot suspend an idle agent", extra={"instance": instance.id, "error": error.message}
+                )
+                if isinstance(error, SubstrateUnreachableError):
+                    break
+        return succeeded
+
+    def _renew_leases(self) -> None:
+        for lease, (instance_id, request) in self._leases.copy().items():
+            started = lease_time()
+            if self._store.renew_idle(instance_id, request):
+                lease.extend(started)
+            else:
+                lease.end()
