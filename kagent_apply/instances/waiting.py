@@ -13,14 +13,16 @@ from dataclasses import dataclass
 from threading import Event
 from typing import Final
 
+from kagent_apply.instances.attempts import Attempt, Trigger
 from kagent_apply.instances.errors import (
     abandoned_error,
     deadline_exceeded_error,
-    from_failure,
+    failed_instance_error,
     server_stopping_error,
 )
-from kagent_apply.instances.executor import Attempt, OperationExecutor, Trigger
+from kagent_apply.instances.executor import OperationExecutor
 from kagent_apply.instances.lease import OperationClock
+from kagent_apply.model.errors import RefusedError
 from kagent_apply.model.instance import Instance, InstanceName, LifecycleStatus, OperationId, instance_name
 from kagent_apply.model.lifecycle import finish, is_in_progress
 from kagent_render.common.net import Backoff, Deadline
@@ -115,9 +117,10 @@ def _await_result(attempt: Attempt, awaited: OperationId, waiter: Waiter) -> Ins
     waiter.wait(attempt.done)
     if attempt.lease is None or attempt.lease.operation != awaited:
         return None
-    if attempt.error is not None:
-        raise copy.copy(attempt.error)  # Waiting threads must not share one traceback.
-    return _result_or_raise(attempt.result, awaited) if attempt.result else None
+    reply = attempt.ending.reply
+    if isinstance(reply, RefusedError):
+        raise copy.copy(reply)  # Waiting threads must not share one traceback.
+    return _result_or_raise(reply, awaited) if reply else None
 
 
 def _result_or_raise(current: Instance, awaited: OperationId) -> Instance:
@@ -127,4 +130,8 @@ def _result_or_raise(current: Instance, awaited: OperationId) -> Instance:
         return current
     if current.status.operation_number != awaited.number:
         raise ended
-    raise from_failure(current.status.failure, current.id) if current.status.failure else abandoned_error()
+    raise (
+        failed_instance_error(current.status.failure, current.id)
+        if current.status.failure
+        else abandoned_error()
+    )

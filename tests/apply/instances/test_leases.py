@@ -9,8 +9,8 @@ from unittest.mock import Mock, patch
 
 import pytest
 
+from kagent_apply.instances.attempts import Trigger
 from kagent_apply.instances.events import OperationEvent, Phase, PhaseResult
-from kagent_apply.instances.executor import Trigger
 from kagent_apply.instances.lease import OperationLimits
 from kagent_apply.instances.service import Operations
 from kagent_apply.model.errors import RefusedError, StatusCode, SubstrateUnreachableError
