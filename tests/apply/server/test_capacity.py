@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from kagent_apply import Client, Settings, serve
-from kagent_apply.conversations.runner import TaskLimits
+from kagent_apply.conversations.limits import TaskLimits
 from kagent_apply.errors import RequestError
 from kagent_apply.sandboxes.idle import IdleSuspender
 from kagent_apply.sandboxes.lookup import InstanceActors
