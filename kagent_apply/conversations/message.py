@@ -12,7 +12,8 @@ from collections.abc import Sequence
 
 from a2a.types.a2a_pb2 import Message, Part, Task
 
-from kagent_apply.conversations.log import MAX_KEPT_BYTES, build_task
+from kagent_apply.conversations.feeds import MAX_KEPT_BYTES
+from kagent_apply.conversations.log import build_task
 from kagent_apply.store.tasks import TaskStore
 from kagent_runtime.protocol import approvals
 from kagent_runtime.protocol.attachments import attach_files, has_detached_files, list_omissions

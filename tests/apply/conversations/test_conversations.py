@@ -470,7 +470,7 @@ async def test_delivered_events_leave_memory_and_can_still_be_replayed(h: Harnes
     assert [event_number(await anext(first)) for _ in range(2)] == [1, 2]
     h.engine.turns["wait"].write("more")
     assert event_number(await anext(first)) == 3
-    assert [len(feed.recent) for feed in h.gateway._log._feeds.values()] == [0]
+    assert [len(feed.recent) for feed in h.gateway._log.feeds._feeds.values()] == [0]
     late = h.gateway.follow(h.instance, task, after=0)
     assert [event_number(await anext(late)) for _ in range(3)] == [1, 2, 3]
     h.engine.gate.set()
