@@ -18,11 +18,12 @@ from a2a.types import a2a_pb2
 from google.protobuf import descriptor_pb2, json_format
 
 from kagent_apply import Settings
+from kagent_apply.api import answers
 from kagent_apply.api.gitops.v1alpha1 import revisions_pb2
 from kagent_apply.api.v1alpha1 import agent_instances_pb2, checkpoints_pb2, common_pb2
 from kagent_apply.common.loop import run_on_loop
 from kagent_apply.controller.client import FIELD_MANAGER
-from kagent_apply.conversations import conversations, tools
+from kagent_apply.conversations import history, tools
 from kagent_apply.model import instance
 from kagent_apply.model.checkpoint import CheckpointState
 from kagent_apply.model.errors import RpcReason
@@ -50,7 +51,7 @@ def list_names() -> set[str]:
 
 
 def _list_protocol() -> Iterator[str]:
-    for module in (protocol, approvals, attachments, usage, a2a_access, errors, conversations):
+    for module in (protocol, approvals, attachments, usage, a2a_access, errors, answers, history):
         for name, value in vars(module).items():
             if name.endswith(("_HEADER", "_KEY", "_SERVICE", "EXTENSION", "_ARTIFACT", "_DOMAIN")):
                 yield f"protocol {name.lstrip('_')} = {value}"

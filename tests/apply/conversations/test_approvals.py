@@ -141,7 +141,7 @@ async def test_denial_of_a_call_that_the_actor_already_ran_has_an_unknown_outcom
     await (await h.actors[""].start(approval(task), "")).result()  # A restore has erased this answer.
     await h.gateway.send(h.instance, message("deny", task_id=task.id))
     assert outcome(await h.wait(task.id)) == "FAILED OUTCOME_UNKNOWN"
-    described = await h.gateway.get_with_transcript(h.instance, task.id)
+    described = await h.gateway.history.get_with_transcript(h.instance, task.id)
     transcript = json.loads(described.metadata.fields[TRANSCRIPT_EXTENSION].string_value)
     assert transcript["calls"][0]["status"] == "unknown"
 

@@ -16,7 +16,7 @@ from a2a.types.a2a_pb2 import ListTasksRequest, StreamResponse
 from grpc.aio import AioRpcError
 from sqlalchemy import select
 
-from kagent_apply.conversations.conversations import LOST_KEY
+from kagent_apply.conversations.history import LOST_KEY
 from kagent_apply.model.errors import DriverRejectedError, DriverUnavailableError, RefusedError
 from kagent_apply.model.instance import Operation, State
 from kagent_apply.model.task import Event, NewTask, Status, StoredTask
@@ -98,9 +98,9 @@ async def test_invalid_requests_are_rejected(h: Harness) -> None:
     ]:
         assert await rejection(h.gateway.send(h.instance, sent)) == reason
     for request in ListTasksRequest(page_size=101), ListTasksRequest(page_token="\0"):
-        assert await rejection(h.gateway.list_tasks(h.instance, request)) == "INVALID_REQUEST"
+        assert await rejection(h.gateway.history.list_tasks(h.instance, request)) == "INVALID_REQUEST"
     assert await rejection(h.gateway.cancel(h.instance, done.id)) == "TASK_FINISHED"
-    assert await rejection(h.gateway.get(insert_ready(h.store), done.id)) == "TASK_NOT_FOUND"
+    assert await rejection(h.gateway.history.get(insert_ready(h.store), done.id)) == "TASK_NOT_FOUND"
 
 
 @with_harness
@@ -110,7 +110,7 @@ async def test_list_pages_and_filters_only_the_roots_tasks(h: Harness) -> None:
     child = await h.begin("private", path=CHILD, parent=third)
 
     async def listed(**fields: Any) -> tuple[list[str], int, str]:
-        page = await h.gateway.list_tasks(h.instance, ListTasksRequest(**fields))
+        page = await h.gateway.history.list_tasks(h.instance, ListTasksRequest(**fields))
         return [task.id for task in page.tasks], page.total_size, page.next_page_token
 
     ids, total, token = await listed(page_size=2)
@@ -119,7 +119,7 @@ async def test_list_pages_and_filters_only_the_roots_tasks(h: Harness) -> None:
     assert await listed(status=a2a_pb2.TASK_STATE_WORKING) == ([third], 1, "")
     assert await listed(status_timestamp_after=second.status.timestamp) == ([third, second.id], 2, "")
     assert await listed(context_id="other") == ([], 0, "")
-    assert await rejection(h.gateway.get(h.instance, child)) == "TASK_NOT_FOUND"
+    assert await rejection(h.gateway.history.get(h.instance, child)) == "TASK_NOT_FOUND"
 
 
 @with_harness
@@ -141,7 +141,7 @@ async def test_call_to_a_busy_child_waits_for_the_earlier_calls_deadline(h: Harn
     root = await h.begin("wait")
     slow = await h.gateway.send(h.instance, message("wait child"), path=CHILD, parent=root, timeout=0.2)
     queued = await h.begin("next", path=CHILD, parent=root)
-    assert outcome(await h.gateway.get(h.instance, slow.id, path=CHILD)) == "FAILED DEADLINE_EXCEEDED"
+    assert outcome(await h.gateway.history.get(h.instance, slow.id, path=CHILD)) == "FAILED DEADLINE_EXCEEDED"
     assert reply_text(await h.wait(queued, CHILD)) == "next"
 
 
@@ -342,7 +342,7 @@ async def test_runtime_that_cannot_catch_up_has_its_lost_turns_reported(h: Harne
     await h.restart()
     assert outcome(await h.wait(task)) == "FAILED TASK_LOST"
     assert NOTICES_KEY in (await h.ask("next")).metadata
-    page = await h.gateway.list_tasks(h.instance, ListTasksRequest())
+    page = await h.gateway.history.list_tasks(h.instance, ListTasksRequest())
     assert [task.history[0].parts[0].text for task in page.tasks if LOST_KEY in task.metadata] == [
         "wait",
         "lost",

@@ -57,7 +57,9 @@ async def test_files_and_long_text_reach_the_actor_after_a_takeover(h: Harness) 
     stored = h.tasks.find(h.instance.id, "", task.id)
     assert stored
     assert not any(image in event for event in h.tasks.events(stored.key))
-    [listed] = (await h.gateway.list_tasks(h.instance, ListTasksRequest(include_artifacts=True))).tasks
+    [listed] = (
+        await h.gateway.history.list_tasks(h.instance, ListTasksRequest(include_artifacts=True))
+    ).tasks
     assert (outcome(listed), reply_text(listed)) == ("COMPLETED", turn.text)
 
 
@@ -74,7 +76,7 @@ async def test_output_with_too_many_values_fails_only_its_task(h: Harness) -> No
     ]:
         await reply_with(h, events)
         assert outcome(await h.ask("hello")) == expected
-    assert MessageToDict(await h.gateway.list_tasks(h.instance, ListTasksRequest()))
+    assert MessageToDict(await h.gateway.history.list_tasks(h.instance, ListTasksRequest()))
 
 
 @with_harness
@@ -82,7 +84,7 @@ async def test_page_of_tasks_is_bounded_in_values(h: Harness) -> None:
     for _ in range(3):
         sent = message("hello", extensions=[""] * (MAX_REQUEST_VALUES - 100))
         await h.wait((await h.gateway.send(h.instance, sent)).id)
-    page = await h.gateway.list_tasks(h.instance, ListTasksRequest())
+    page = await h.gateway.history.list_tasks(h.instance, ListTasksRequest())
     assert (len(page.tasks), bool(page.next_page_token)) == (2, True)
 
 
