@@ -13,6 +13,7 @@ from kagent_apply.controller.applied import AppliedRevision, AppliedState
 from kagent_apply.controller.gc import GarbageCollector
 from kagent_apply.revisions.status import PairStatus
 from kagent_apply.store.sql import SqlStore
+from kagent_apply.store.templates import TemplateRecords
 from tests.apply.checkpoints.harness import connect, delete_everything, history, start
 from tests.apply.controller.cluster import TemplateSubstrate, age_templates
 from tests.apply.e2e import agents, composition
@@ -54,6 +55,7 @@ def test_instance_and_checkpoint_outlive_their_revision_in_git(tmp_path: Path) -
         collector = GarbageCollector(
             templates,
             store,
+            TemplateRecords(store.database),
             settings.model_copy(update={"cluster_grace": 0}),
             lambda _: None,
             lambda *_: True,
@@ -96,7 +98,12 @@ class Timeline:
 
     def restart(self, settings: Settings) -> None:
         self.collector = GarbageCollector(
-            self.templates, self._store, settings, lambda _: None, lambda *_: True
+            self.templates,
+            self._store,
+            TemplateRecords(self._store.database),
+            settings,
+            lambda _: None,
+            lambda *_: True,
         )
 
     def collect(self, hour: float, applied: int = 0, serving: int = 0) -> set[str]:
@@ -118,7 +125,7 @@ def test_agent_that_is_removed_during_a_restart_loses_its_templates(store: SqlSt
     timeline.templates.names[NAMESPACE] += own  # No listing has seen these yet.
     assert timeline.collect(1) == timeline.collect(24.9) == own | foreign
     assert timeline.collect(25) == timeline.collect(26) == foreign
-    assert not store.owned_templates()
+    assert not TemplateRecords(store.database).owned_templates()
 
 
 def test_replica_that_starts_during_an_outage_waits_before_it_deletes(store: SqlStore) -> None:
@@ -178,7 +185,10 @@ def test_invalid_lock_keeps_the_templates_of_its_namespace(store: SqlStore, was_
     timeline.collector.collect(AppliedState("", [invalid]), [], 100 * 3600)
     assert set(timeline.templates.names[NAMESPACE]) == own
     # No grace period begins while usage is unknown.
-    assert {record.unused_seconds is not None for record in store.owned_templates().values()} == {was_unused}
+    assert {
+        record.unused_seconds is not None
+        for record in TemplateRecords(store.database).owned_templates().values()
+    } == {was_unused}
 
 
 def test_namesake_in_another_namespace_is_not_ours(store: SqlStore) -> None:
@@ -186,6 +196,8 @@ def test_namesake_in_another_namespace_is_not_ours(store: SqlStore) -> None:
     templates = TemplateSubstrate(names={NAMESPACE: list(own), "other": list(own)})
     served = [agent("reviewer"), replace(agent("researcher"), namespace="other")]
     settings = Settings().model_copy(update={"cluster_grace": 0})
-    collector = GarbageCollector(templates, store, settings, lambda _: None, lambda *_: True)
+    collector = GarbageCollector(
+        templates, store, TemplateRecords(store.database), settings, lambda _: None, lambda *_: True
+    )
     collector.collect(AppliedState(), [PairStatus(name, "2", "2", "") for name in served], 0)
     assert templates.names == {NAMESPACE: [], "other": own}
