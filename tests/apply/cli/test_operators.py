@@ -147,7 +147,7 @@ def test_message_that_arrives_after_the_idle_scan_saves_the_instance(tmp_path: P
                 statuses.append(service.call("owner", "send", instance, "hello").status)
             return found
 
-        with patch.object(type(store), "find_idle", staticmethod(find_then_send)):
+        with patch.object(store, "find_idle", find_then_send):
             deleter = IdleDeleter(service.components.dependencies.operations, 3600)
             deleter.delete_idle(datetime.now(UTC) + timedelta(hours=1))
         assert statuses == [0]

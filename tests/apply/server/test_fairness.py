@@ -215,7 +215,7 @@ def test_slow_task_lists_hold_up_no_turn_and_no_other_caller(
         return page(store, scope, *arguments, **options)
 
     tasks = batch.server._components.dependencies.conversations._tasks
-    monkeypatch.setattr(type(tasks), "page", staticmethod(partial(count_slowly, TaskStore(tasks.database))))
+    monkeypatch.setattr(tasks, "page", partial(count_slowly, TaskStore(tasks.database)))
     with ThreadPoolExecutor(40) as threads, ExitStack() as stack:
         stack.callback(released.set)
         for _ in range(40):  # More than the server has threads or database connections.
