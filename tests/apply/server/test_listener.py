@@ -409,8 +409,8 @@ def test_bad_http_request_logs_no_error(method: bytes, rest: bytes, caplog: pyte
 
 @pytest.mark.parametrize("sent", [b"", b"POST /", b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"])
 def test_idle_http_connection_is_closed(sent: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
-    for timeout in "_REQUEST_TIMEOUT_SECONDS", "_IDLE_SECONDS":
-        monkeypatch.setattr(f"kagent_apply.server.http_listener.{timeout}", 0.05)
+    for timeout in "http_protocol._REQUEST_TIMEOUT_SECONDS", "http_listener._IDLE_SECONDS":
+        monkeypatch.setattr(f"kagent_apply.server.{timeout}", 0.05)
     with (
         serve_http(Response(), "127.0.0.1:0", "--tools-listen") as url,
         socket.create_connection(("127.0.0.1", int(url.rpartition(":")[2])), 60) as connection,
