@@ -307,7 +307,7 @@ def test_operator_of_one_namespace_sees_its_own_instances_in_the_others(fakes: F
 def test_transcript_does_not_hide_a_refusal_behind_a_local_conversation(fakes: Fakes, tmp_path: Path) -> None:
     fakes.policy.forbidden = {"get", "list"}
     (tmp_path / "token").write_text("valid")
-    with patch("kagent_apply.cli.transcript.find_local", return_value=None) as find_local:
+    with patch("kagent_local.cli.stored.find_local", return_value=None) as find_local:
         assert "NOT_FOUND" in call("transcript", "triage", f"--token-file={tmp_path}/token").err
         assert "PERMISSION_DENIED" in call("transcript", "-n", "payments", "triage").err
     assert not find_local.called
