@@ -16,6 +16,7 @@ import pytest
 from a2a.types.a2a_pb2 import TASK_STATE_CANCELED
 
 from kagent_apply import Client, Decision, RequestError, Settings, serve
+from kagent_apply.cli.chat import ChatLoop
 from kagent_apply.cli.output import Screen
 from kagent_apply.cli.terminal import Terminal
 from kagent_runtime.engine import ApprovalRequiredError, EchoEngine, Turn
@@ -146,10 +147,10 @@ def test_interrupting_a_pending_approval_keeps_the_chat_open(
     monkeypatch.setattr("sys.stderr.isatty", lambda: True)
     with (
         patch("kagent_apply.cli.approvals.ask", side_effect=KeyboardInterrupt),
-        patch("kagent_apply.cli.terminal._prompt", return_value=[]) as prompt,
+        patch("kagent_apply.cli.chat._prompt", return_value=[]) as prompt,
         suppress(KeyboardInterrupt),  # If it escapes, fail the assertion below instead of stopping pytest.
     ):
-        Terminal(client, NAMESPACE, instance, Screen(width=None, color=False)).chat()
+        ChatLoop(Terminal(client, NAMESPACE, instance, Screen(width=None, color=False))).run()
     prompt.assert_called_once()
     assert client.list_tasks(NAMESPACE, instance).tasks[0].status.state == TASK_STATE_CANCELED
 
