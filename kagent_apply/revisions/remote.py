@@ -8,19 +8,22 @@ requests the files that it needs. The local clone is only a cache, so it is repl
 from __future__ import annotations
 
 import itertools
+import os
+import re
 import shutil
 import weakref
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
+from urllib.parse import unquote
 
 from filelock import FileLock, Timeout
 
-from kagent_apply.revisions.repository import LocalRepository
+from kagent_apply.revisions.repository import LocalRepository, Repository
 from kagent_render.common.diagnostics.redaction import is_ssh_address, redact_url
 from kagent_render.common.net import MIB, FetchContext, SizeLimits
-from kagent_render.sources.git.access import GitConnection, read_user_settings
+from kagent_render.sources.git.access import GitConnection, is_http_url, read_user_settings
 from kagent_render.sources.git.errors import GitFetchError, RefError
 from kagent_render.sources.git.fetch import Clone, list_refs
 from kagent_render.sources.git.objects import Commit, expand_ref
@@ -29,6 +32,13 @@ _DEFAULT_CONTEXT: Final = FetchContext(SizeLimits(content=128 * MIB, archive=256
 _FETCHED_REF: Final = "refs/fetched/tip"
 _MAX_UPDATES: Final = 50
 """The number of fetched commits after which the clone is recreated. Each fetch makes reading slower."""
+
+
+_URL_OR_ADDRESS: Final = re.compile(r"[^/:]+:")
+"""Matches the start of a URL or SSH address, such as `https:` or `git@example.com:`."""
+
+_FILE_URL: Final = re.compile(r"file://(?:localhost)?(/.*)")
+"""Matches a local URL, such as `file:///srv/agents.git`, and captures its path."""
 
 
 class RemoteRepository(LocalRepository):
@@ -116,3 +126,26 @@ def _reading(description: str) -> Iterator[None]:
         raise RefError(f"{description} cannot be read: {error}") from None
     except OSError as error:
         raise RefError(f"{description} cannot be saved in the state directory: {error.strerror}") from None
+
+
+def open_repository(location: str, ref: str, clones: Path) -> Repository:
+    """Open a repository from a path, URL or SSH address. A remote one is fetched into `clones`.
+
+    Raises:
+        ValueError: The location or ref is invalid.
+    """
+    if path := local_path(location):
+        return LocalRepository(path, ref)
+    if not is_http_url(location) and not is_ssh_address(location):
+        raise ValueError(  # The location is not quoted, because it may contain a password.
+            "the repository must be a directory, an HTTP or HTTPS URL without credentials, or an SSH address"
+        )
+    return RemoteRepository(location, ref, clones)
+
+
+def local_path(location: str) -> Path | None:
+    """Return the directory for a path or local `file:` URL, or None for any other URL or address."""
+    if match := _FILE_URL.fullmatch(location):
+        return Path(unquote(match[1]))
+    is_path = not _URL_OR_ADDRESS.match(location) or os.path.isdir(location)  # noqa: PTH112  (never raises)
+    return Path(location) if is_path else None

@@ -20,8 +20,10 @@ import pytest
 from kagent_apply.model.errors import DriverUnavailableError, RefusedError
 from kagent_apply.model.instance import AgentAddress, AgentName
 from kagent_apply.revisions.epochs import Epochs
-from kagent_apply.revisions.index import RevisionIndex, open_repository
-from kagent_apply.revisions.reader import CommitReader, PairEntry, SourceSnapshot
+from kagent_apply.revisions.index import RevisionIndex
+from kagent_apply.revisions.reader import CommitReader
+from kagent_apply.revisions.remote import open_repository
+from kagent_apply.revisions.source import PairEntry, SourceSnapshot
 from kagent_apply.revisions.verified import VerifiedRevision
 from kagent_apply.server.a2a import _find_agent
 from kagent_apply.store.backups import discard_stale_state

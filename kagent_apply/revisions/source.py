@@ -1,0 +1,80 @@
+"""What the revision index needs from a source of revisions, which is a Git ref or a cluster.
+
+`reader.py` implements `RevisionSource` for Git, and `controller/applied.py` does for a cluster. A snapshot
+tells an agent that was removed from one that is merely invalid or unreadable, because only a removal may stop
+the agent's previous revision from being served.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Protocol
+
+from kagent_apply.model.instance import AgentName
+from kagent_apply.revisions.verified import VerifiedRevision
+
+
+@dataclass(frozen=True, slots=True)
+class PairEntry:
+    """The result of reading one agent from a source.
+
+    Attributes:
+        root: The root directory of the agent's project.
+        candidate: The verified revision, if the agent's files are valid.
+        problem: Why the agent's files are invalid.
+        is_final: False if the rest of a sync may end the problem.
+    """
+
+    agent: AgentName
+    root: str
+    candidate: VerifiedRevision | None
+    problem: str = ""
+    is_final: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class SourceSnapshot:
+    """All agents in a commit, or in the cluster at one moment.
+
+    Attributes:
+        complete: False if a Git object was unreadable, so that a retry may help.
+        explain_absence: Given an agent that `pairs` lacks and its project's directory, says what could not
+            be read. It returns None if the agent is really gone.
+    """
+
+    commit: str
+    pairs: Mapping[AgentName, PairEntry]
+    complete: bool = True
+    listing_problems: tuple[str, ...] = ()
+    explain_absence: Callable[[AgentName, str], str | None] = lambda _agent, _root: None
+
+    def is_removed(self, agent: AgentName, root: str) -> bool:
+        """Return whether an agent of the project `root` is gone, and not merely unreadable."""
+        return bool(self.commit) and agent not in self.pairs and not self.explain_absence(agent, root)
+
+
+class RevisionSource(Protocol):
+    """Where the server finds revisions: in a Git ref or in a cluster. `name` is used in messages."""
+
+    name: str
+    key: str
+    """Identifies the source's served revisions in the database."""
+    pause_seconds: float
+    """How long a requested poll waits, so that a burst of changes or finished boots causes only one."""
+
+    def may_serve(self, agent: AgentName) -> bool:
+        """Return whether this server may create instances of an agent that the database lists."""
+        ...
+
+    def confirm(self, agents: Iterable[AgentName]) -> Iterable[AgentName]:
+        """Return those `agents` whose state in the last poll is no older than the start of that poll."""
+        ...
+
+    def poll(self, before: SourceSnapshot) -> SourceSnapshot:
+        """Return the current agents, or the previous result `before` if nothing changed. Raises RefError."""
+        ...
+
+    def log_loaded(self, snapshot: SourceSnapshot, before: SourceSnapshot, /) -> None:
+        """Log that the server has switched from `before` to a new result of `poll`."""
+        ...
