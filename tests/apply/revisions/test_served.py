@@ -152,7 +152,7 @@ def _snapshot(number: int, agents: Sequence[AgentName]) -> SourceSnapshot:
     pairs = {}
     for name in agents:
         verified = VerifiedRevision(revision(str(number), agent=name), b"", {})
-        pairs[name] = PairEntry(name, "", verified.digest, verified)
+        pairs[name] = PairEntry(name, "", verified)
     return SourceSnapshot(str(number), pairs)
 
 
