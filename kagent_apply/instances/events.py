@@ -12,6 +12,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum
 
+from kagent_apply.model.errors import (
+    ActorGoneError,
+    DriverDeniedError,
+    DriverError,
+    DriverRejectedError,
+    SnapshotUnusableError,
+)
 from kagent_apply.model.instance import InstanceName, Operation
 
 
@@ -50,6 +57,19 @@ class PhaseResult(StrEnum):
     STOPPED = "stopped"
     """Shutdown interrupted the operation, which will be resumed later."""
     INTERNAL = "internal"
+
+
+def classify_failure(error: DriverError) -> PhaseResult:
+    """Return the outcome to report in logs and metrics for a failed Substrate call."""
+    match error:
+        case DriverDeniedError():
+            return PhaseResult.DENIED
+        case DriverRejectedError() | SnapshotUnusableError():
+            return PhaseResult.REFUSED
+        case ActorGoneError():
+            return PhaseResult.GONE
+        case _:
+            return PhaseResult.UNAVAILABLE
 
 
 @dataclass(frozen=True, slots=True)
