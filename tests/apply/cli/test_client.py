@@ -311,3 +311,10 @@ def test_transcript_does_not_hide_a_refusal_behind_a_local_conversation(fakes: F
         assert "NOT_FOUND" in call("transcript", "triage", f"--token-file={tmp_path}/token").err
         assert "PERMISSION_DENIED" in call("transcript", "-n", "payments", "triage").err
     assert not find_local.called
+
+
+def test_dry_run_refuses_to_update_a_failed_instance(fakes: Fakes) -> None:
+    store_instances(fakes, instance(1, State.FAILED))
+    with patch.object(fakes.operations, "plan_update", return_value=Mock(revision="new"), create=True):
+        result = call("update", *IN, uuid(1), "--dry-run")
+    assert (result.status, result.out, "ABORTED" in result.err) == (1, "", True)
