@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -14,6 +15,8 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from kagent_apply.client import Client
+from kagent_apply.errors import RequestError
 from kagent_apply.model.errors import RefusedError, RpcReason, StatusCode
 from kagent_apply.model.instance import AgentName, State
 from kagent_apply.model.requests import CreateRequest
@@ -318,3 +321,15 @@ def test_dry_run_refuses_to_update_a_failed_instance(fakes: Fakes) -> None:
     with patch.object(fakes.operations, "plan_update", return_value=Mock(revision="new"), create=True):
         result = call("update", *IN, uuid(1), "--dry-run")
     assert (result.status, result.out, "ABORTED" in result.err) == (1, "", True)
+
+
+@pytest.mark.parametrize("retry_after", [0, 1], ids=["size", "rate"])
+def test_limit_is_retryable_only_if_the_server_says_so(fakes: Fakes, retry_after: int) -> None:
+    refusal = RefusedError(RpcReason.LIMIT_EXCEEDED, "too much", "send less", retry_after=retry_after)
+    with (
+        patch.object(fakes.store, "instance", side_effect=refusal),
+        Client(os.environ["KAGENT_APPLY_SERVER"]) as client,
+        pytest.raises(RequestError) as caught,
+    ):
+        client.get("payments", uuid(1))
+    assert (caught.value.reason, caught.value.retryable) == ("LIMIT_EXCEEDED", bool(retry_after))
