@@ -115,9 +115,7 @@ class ChatLoop:
         return self.terminal.exchange("\n".join(part.text for part in task.history[0].parts))
 
     def _show_recent_turns(self) -> None:
-        tasks = self.terminal.client.list_tasks(
-            self.terminal.namespace, self.terminal.instance_id, limit=_RECENT_TURNS
-        ).tasks
+        tasks = self.terminal.list_recent_tasks(_RECENT_TURNS)
         click.echo("Ctrl-C cancels a task, Alt-Enter adds a line, Ctrl-D exits.", err=True)
         click.echo("/help lists the commands.", err=True)
         if self.terminal.output == "text":

@@ -15,6 +15,9 @@ import pytest
 import yaml
 from syrupy.assertion import SnapshotAssertion
 
+from kagent_apply.cli.chat import ChatLoop
+from kagent_apply.cli.output import Screen
+from kagent_apply.cli.terminal import Terminal
 from kagent_apply.client import Client
 from kagent_apply.errors import RequestError
 from kagent_apply.model.errors import RefusedError, RpcReason, StatusCode
@@ -333,3 +336,13 @@ def test_limit_is_retryable_only_if_the_server_says_so(fakes: Fakes, retry_after
     ):
         client.get("payments", uuid(1))
     assert (caught.value.reason, caught.value.retryable) == ("LIMIT_EXCEEDED", bool(retry_after))
+
+
+def test_chat_opens_for_a_caller_who_may_send_but_not_read(fakes: Fakes) -> None:
+    fakes.policy.forbidden = {"get", "list"}
+    with (
+        Client(os.environ["KAGENT_APPLY_SERVER"]) as client,
+        patch("sys.stdin", Mock(isatty=lambda: True)),
+        patch("kagent_apply.cli.chat._prompt", return_value=[]),
+    ):
+        assert ChatLoop(Terminal(client, "payments", uuid(1), Screen(width=None, color=False))).run()
