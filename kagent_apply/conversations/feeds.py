@@ -17,8 +17,7 @@ from typing import Final, NamedTuple
 from a2a.types.a2a_pb2 import StreamResponse
 
 from kagent_apply.common.replies import ReplyBudget
-from kagent_apply.conversations import errors
-from kagent_apply.model.errors import instance_not_found
+from kagent_apply.model.errors import instance_not_found, server_stopping
 from kagent_apply.store.tasks import MAX_BATCH_TASKS, TaskStore
 from kagent_runtime.protocol import is_final
 
@@ -80,7 +79,7 @@ class Feeds:
         If this replica runs the task, pass its current position as `running`, which saves reading it.
         """
         if self.closed:
-            raise errors.server_stopping()
+            raise server_stopping()
         # Subscribe before reading the position, so that every later commit reaches the feed.
         feed = self._feeds.setdefault(key, _Feed())
         feed.subscribers += 1
@@ -146,7 +145,7 @@ class Feeds:
         """End every client's stream of task events with the error SERVER_STOPPING."""
         self.closed = True
         for feed in self._feeds.values():
-            feed.fail(errors.server_stopping)
+            feed.fail(server_stopping)
 
     async def _refresh(self, feeds: dict[int, _Feed]) -> None:
         def read() -> dict[int, tuple[int, list[StreamResponse], bool]]:

@@ -12,10 +12,9 @@ from enum import Enum, auto
 from threading import Event, Lock
 from typing import Final
 
-from kagent_apply.instances.errors import server_stopping_error
 from kagent_apply.instances.events import PhaseResult
 from kagent_apply.instances.lease import OperationLease
-from kagent_apply.model.errors import RefusedError, RpcReason
+from kagent_apply.model.errors import RefusedError, RpcReason, server_stopping
 from kagent_apply.model.instance import Instance, InstanceName
 
 
@@ -96,7 +95,7 @@ class AttemptRegistry:
         """
         with self._lock:
             if self.draining:
-                raise server_stopping_error()
+                raise server_stopping()
             if name in self._attempts:
                 return None
             if sum(other.namespace == name.namespace for other in self._attempts) >= self._max_per_namespace:

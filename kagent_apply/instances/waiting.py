@@ -14,15 +14,10 @@ from threading import Event
 from typing import Final
 
 from kagent_apply.instances.attempts import Attempt, Trigger
-from kagent_apply.instances.errors import (
-    abandoned_error,
-    deadline_exceeded_error,
-    failed_instance_error,
-    server_stopping_error,
-)
+from kagent_apply.instances.errors import abandoned_error, deadline_exceeded_error, failed_instance_error
 from kagent_apply.instances.executor import OperationExecutor
 from kagent_apply.instances.lease import OperationClock
-from kagent_apply.model.errors import RefusedError
+from kagent_apply.model.errors import RefusedError, server_stopping
 from kagent_apply.model.instance import Instance, InstanceName, LifecycleStatus, OperationId, instance_name
 from kagent_apply.model.lifecycle import finish, is_in_progress
 from kagent_render.common.net import Backoff, Deadline
@@ -101,7 +96,7 @@ def await_operation(
             if (result := _await_result(attempt, awaited, waiter)) is not None:
                 return result
         elif executor.stop.is_set():
-            raise server_stopping_error()
+            raise server_stopping()
         else:
             waiter.sleep(backoff.next_delay())
         instance = executor.store.instance(name) or instance

@@ -134,7 +134,7 @@ def test_drain_rejects_new_operations_and_finishes_running_ones() -> None:
             process.create("bob", CREATION, WAIT_SECONDS)
         assert (caught.value.status, caught.value.message) == (
             StatusCode.UNAVAILABLE,
-            "the server is stopping",
+            "the server is shutting down",
         )
         gate.open.set()
         assert result.result().status.state is State.READY
@@ -154,7 +154,7 @@ def test_drain_stops_slow_operation_between_calls() -> None:
         gate.open.set()
         error = result.exception()
         assert isinstance(error, RefusedError)
-        assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is stopping")
+        assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is shutting down")
         drained.result()
     assert scenario.instance().status.operation is Operation.CREATE
     _check_takeover(scenario, released=drained.result())
@@ -180,7 +180,7 @@ def test_drain_ends_wait_for_other_replica() -> None:
         assert ours.drain(WAIT_SECONDS)
         error = second.exception()
         assert isinstance(error, RefusedError)
-        assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is stopping")
+        assert (error.status, error.message) == (StatusCode.UNAVAILABLE, "the server is shutting down")
         gate.open.set()
         assert first.result().status.state is State.READY
         assert theirs.drain(WAIT_SECONDS)
