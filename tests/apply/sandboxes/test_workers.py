@@ -153,7 +153,7 @@ def _collide(control: V1Control) -> None:
 
 @pytest.mark.parametrize("state", [ActorState.RESUMING, ActorState.SUSPENDING])
 def test_actor_whose_transition_was_interrupted_is_released(state: ActorState) -> None:
-    def start(_path: str) -> ObservedActor:
+    def start(_path: str, _actor: ObservedActor) -> ObservedActor:
         raise PoolFullError("no free workers", "")
 
     root = ObservedActor(
@@ -170,7 +170,7 @@ def test_members_of_a_tree_start_together() -> None:
     both_started = threading.Barrier(2)
     actor = ObservedActor(ActorName("team", "a"), "1", "team", "t", ActorState.SUSPENDED)
 
-    def start(_path: str) -> ObservedActor:
+    def start(_path: str, _actor: ObservedActor) -> ObservedActor:
         both_started.wait(TIMEOUT)
         return actor
 
