@@ -364,3 +364,14 @@ def test_checkpoint_that_loses_its_lease_is_watched_for_late_starts() -> None:
     process.executor.steps[Operation.CHECKPOINT] = Mock(side_effect=LeaseLostError)
     process.executor.claim(scenario.instance_name(), partial(scenario.store.replace, ready, saving))
     assert [call.args[0].id for call in workers.watch.call_args_list] == [ready.id]
+
+
+def test_late_renewal_does_not_lease_a_finished_operation() -> None:
+    scenario = Scenario()
+    operations = scenario.process()
+    attempts = operations.executor.attempts
+    with patch.object(attempts, "end", wraps=attempts.end) as end:
+        scenario.request(operations, Operation.CREATE)
+    attempt = end.call_args.args[0]
+    attempt.lease.renew_if_due()
+    assert scenario.instance().lease is None
