@@ -100,9 +100,8 @@ class ChatLoop:
         task = self.terminal.latest_task()
         if not task.history:
             raise RequestError("there is no message to send again", "type a message first")
-        task = self.terminal.client.get_task(
-            self.terminal.namespace, self.terminal.instance_id, task.id
-        )  # A list omits text files.
+        # A list omits the text files of a message.
+        task = self.terminal.client.get_task(self.terminal.namespace, self.terminal.instance_id, task.id)
         if any(LABEL.fullmatch(part.text) for part in task.history[0].parts):
             raise RequestError("the last message had an image or PDF", "send it again with `--file`")
         if task.status.state in WAITING_STATES:
