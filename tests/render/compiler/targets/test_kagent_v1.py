@@ -106,6 +106,19 @@ def test_models_on_different_hosts_keep_their_own_keys(tmp_path: Path) -> None:
     assert run("show", PAIR, cwd=tmp_path).status == 0
 
 
+def test_endpoint_that_only_the_cluster_knows_conflicts_with_no_other(tmp_path: Path) -> None:
+    endpoints: Overrides = {
+        "model": {"endpoint": "https://a.example"},
+        "second": {"endpointFrom": {"name": "installed", "key": "url"}},
+    }
+    models: Overrides = {
+        name: {"provider": "Foundry", "openAI": None, "foundry": {"deployment": "d", **endpoint}}
+        for name, endpoint in endpoints.items()
+    }
+    done = run("render", cwd=write_shop(tmp_path, CHILD, models))
+    assert done.status == 0, done.err
+
+
 _FOUNDRY = {"endpoint": "https://a.example", "deployment": "d", "apiFormat": "Anthropic"}
 
 
