@@ -5,3 +5,4 @@ spec:
   artifacts:
     oci:
       insecure: ["localhost:5001"] # The trial's registry has no TLS.
+      # platform: linux/arm64 # Uncomment this on an Arm machine. The default is linux/amd64.
