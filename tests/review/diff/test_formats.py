@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from dataclasses import replace
 from html.parser import HTMLParser
 
 import pytest
@@ -110,6 +111,13 @@ def test_risky_agents_are_omitted_last() -> None:
     # A block without a risk is shorter, so one may fit into the space that is left.
     others = [number for number in numbers if int(number) % 3]
     assert len(others) <= 1 < len(numbers)
+
+
+def test_verbose_text_names_every_affected_agent() -> None:
+    agents = [f"team/agent-{number}" for number in range(400)]
+    block = replace(edited({}, {"model": "large"}), agents=agents)
+    text = "\n".join(format_text(replace(review(block), is_verbose=True), Style()))
+    assert re.findall(r"team/agent-\d+", text) == agents
 
 
 def test_emoji_counts_as_two_characters() -> None:
