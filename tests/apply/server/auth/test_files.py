@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import threading
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -79,6 +81,17 @@ def test_deleted_file_keeps_previous_value(tmp_path: Path) -> None:
     assert watched.current() == 2
 
 
+def test_change_is_not_missed_after_a_failed_read(tmp_path: Path) -> None:
+    clock, path = FakeClock(), replace_file(tmp_path / "n", "1")
+    watched = _watched(path, clock, WarningLog())
+    replace_file(path, "2")
+    clock.now += 1
+    with patch.object(Path, "read_bytes", side_effect=OSError(errno.EMFILE, "Too many open files")):
+        assert watched.current() == 1
+    clock.now += 1
+    assert watched.current() == 2
+
+
 def test_unchanged_file_is_read_again_only_by_reload(tmp_path: Path) -> None:
     read: list[bytes] = []
     clock, path = FakeClock(), replace_file(tmp_path / "n", "1")
@@ -87,6 +100,8 @@ def test_unchanged_file_is_read_again_only_by_reload(tmp_path: Path) -> None:
     watched.current()
     assert read == [b"1"]
     watched.reload()
+    clock.now += 1
+    watched.current()
     assert read == [b"1", b"1"]
 
 
