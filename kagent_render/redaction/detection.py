@@ -14,12 +14,7 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final
 
-from kagent_render.redaction.names import (
-    PROSE,
-    TextKind,
-    is_credential_name,
-    is_identifier_name,
-)
+from kagent_render.redaction.names import PROSE, TextKind, is_credential_name, is_identifier_name
 from kagent_render.redaction.randomness import find_random_words
 from kagent_render.redaction.secret_data import defines_secret, find_secret_literals, is_secret_data
 from kagent_render.redaction.spans import Span, shift
@@ -34,15 +29,8 @@ from kagent_render.redaction.syntax import (
     read_item,
     split_sections,
 )
-from kagent_render.redaction.tokens import (
-    find_known_tokens,
-)
-from kagent_render.redaction.values import (
-    find_passwords,
-    is_credential,
-    is_literal,
-    is_placeholder,
-)
+from kagent_render.redaction.tokens import find_known_tokens
+from kagent_render.redaction.values import find_passwords, is_credential, is_literal, is_placeholder
 
 _URL_PATH: Final = re.compile(r"\w://[^\s/]{1,300}(/[^\s\"'?]*)")
 _UUID: Final = re.compile(r"(?i)[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}")

@@ -12,17 +12,9 @@ from itertools import pairwise
 from typing import Final
 
 from kagent_render.common.diagnostics.text import printable
-from kagent_render.redaction.credentials import (
-    NOT_SHOWN,
-    may_be_credential,
-    public_url,
-)
-from kagent_render.redaction.tokens import (
-    redact_credentials,
-)
-from kagent_render.redaction.values import (
-    find_origins,
-)
+from kagent_render.redaction.credentials import NOT_SHOWN, may_be_credential, public_url
+from kagent_render.redaction.tokens import redact_credentials
+from kagent_render.redaction.values import find_origins
 
 _URL: Final = re.compile(r"(\b\w{1,16}://\S+)")
 _HOST: Final = re.compile(r"(?:[a-z\d_-]{1,63}\.){1,20}(?:[a-z]{2,12}|\d{1,3})(?P<port>:\d{1,5})?")

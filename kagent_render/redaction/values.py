@@ -10,10 +10,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from kagent_render.redaction.names import (
-    is_credential_name,
-    is_identifier_name,
-)
+from kagent_render.redaction.names import is_credential_name, is_identifier_name
 from kagent_render.redaction.spans import Span
 
 SCHEME: Final = r"(?i:(?:bearer|basic|token) +)?"
