@@ -33,7 +33,9 @@ class Deployment:
         self.server.arm(step)
         try:
             request()
-        except RequestError:
+        except RequestError as error:
+            if error.reason:
+                raise  # A server that refuses a request is alive, so waiting for its death would hang.
             self.server.died()
             self.client.close()
             self.start()

@@ -105,7 +105,7 @@ class KillableServer:
         self.settings |= {"substrate": address, "substrate_plaintext": True}
 
     def until_serving(self, client: Client) -> None:
-        """Wait until all agents are served, so that only requests cause further steps."""
+        """Wait until all agents are served."""
         until(lambda: self._problems(client) == [""] * len(BOUNDARIES))
 
     def arm(self, at: int) -> None:
