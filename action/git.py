@@ -34,6 +34,9 @@ class Remote:
 
     def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run a Git command that may fetch from the job's server."""
+        if not self._token:
+            # An empty password would be refused, and would replace the checkout's own credentials.
+            return run_program(["git", *arguments], GIT_TERMINAL_PROMPT="0")
         # Git sends this header only to the job's own server. The empty value drops that of actions/checkout.
         header = f"http.{os.environ['GITHUB_SERVER_URL']}/.extraheader"
         settings = ["-c", f"{header}=", f"--config-env={header}=AUTHORIZATION"]

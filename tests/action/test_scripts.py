@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -13,7 +14,7 @@ from tests.action.github import Job
 from tests.git_repositories import commit_all, git
 from tests.render.team import add_warning, append, edit, write_team
 from tests.running import run
-from tests.support import BUILD_ENVIRONMENT
+from tests.support import BUILD_ENVIRONMENT, REPOSITORY
 
 pytestmark = pytest.mark.server  # `install` needs a package index
 
@@ -83,6 +84,16 @@ def test_verify_input_asks_the_registry(job: Job) -> None:
     assert run("render", "--offline", cwd=job.checkout).status == 0
     commit_all(job.checkout)
     assert (verify("pull_request"), verify("schedule")) == ((0, False), (1, True))
+
+
+def test_local_base_needs_neither_token_nor_server(job: Job) -> None:
+    git(job.checkout, "branch", "reviewed")
+    edit(job.checkout / "lead.yaml", "You lead.", "You decide.")
+    commit_all(job.checkout)
+    command = [sys.executable, "-IS", str(REPOSITORY / "action/review.py"), "--print-base"]
+    environment = job.environment | {"INPUT_BASE": "reviewed", "INPUT_TOKEN": ""}
+    printed = subprocess.check_output(command, cwd=job.checkout, env=environment, text=True)
+    assert printed.strip() == git(job.checkout, "rev-parse", "reviewed").strip()
 
 
 def test_strict_input_fails_on_warnings(job: Job) -> None:
