@@ -23,6 +23,7 @@ from bench.speed.wake import first_token
 from bench.speed.workload import CannotMeasureError, Timer, Workload
 
 MAX_CPU_RATIO = 1.2
+_BASE = "the base commit"
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,19 +96,26 @@ def _run_row(row: Row, base: Installation | None, rounds: int) -> bool:
             return stack.enter_context(contextmanager(row.prepare)(installation, directory, row.size))
 
         try:
-            base_peer = {"the base commit": prepare(base).ours} if base else {}
             workload = prepare(CURRENT)
         except CannotMeasureError as error:
             print(f"{row.title.format(size=row.size):40}skipped: {error}")
             return True
-        peers = {**workload.peers, **base_peer}
+        peers, base_problem = dict(workload.peers), ""
+        if base:
+            try:
+                peers[_BASE] = prepare(base).ours
+            except (CannotMeasureError, RuntimeError) as error:
+                # The workload may use a field or an option that the base commit does not have yet.
+                base_problem = str(error).partition("\n")[0]
         ours, *others = alternate([workload.ours, *peers.values()], rounds)
 
     print(f"{row.title.format(size=row.size):40}{_format_median(ours)}")
     for name, costs in zip(peers, others, strict=True):
         ratio = compare(ours, costs)
         print(f"  {name:38}{_format_median(costs)}{ratio.seconds:14.2f}{ratio.cpu_seconds:8.2f}", flush=True)
-    if base and compare(ours, others[-1]).cpu_seconds > MAX_CPU_RATIO:
+    if base_problem:
+        print(f"  {_BASE:38}not compared: {base_problem}", flush=True)
+    if _BASE in peers and compare(ours, others[-1]).cpu_seconds > MAX_CPU_RATIO:
         print(f"  FAILED: over {MAX_CPU_RATIO - 1:.0%} more CPU time than the base commit")
         return False
     return True

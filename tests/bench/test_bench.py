@@ -67,3 +67,19 @@ def test_only_more_cpu_time_than_the_base_commit_fails(
     monkeypatch.setattr(speed, "install_revision", lambda _, directory: Installation(directory, directory))
     assert speed.main(["work"]) == 0
     assert speed.main(["work", "--base=main"]) == status
+
+
+def test_row_that_the_base_commit_cannot_run_is_still_measured(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def prepare(installation: Installation, _directory: Path, _size: int) -> Iterator[Workload]:
+        if installation is not CURRENT:
+            raise RuntimeError("unknown field")
+        yield Workload(lambda: Cost(765, 765), {"peer": lambda: Cost(1, 1)})
+
+    monkeypatch.setattr(speed, "ROWS", [speed.Row("work", "work", prepare, 1)])
+    monkeypatch.setattr(speed, "install_revision", lambda _, directory: Installation(directory, directory))
+    assert speed.main(["work", "--base=main"]) == 0
+    output = capsys.readouterr().out
+    assert "765" in output
+    assert "not compared: unknown field" in output
