@@ -6,12 +6,14 @@ react, so it gets stricter rules and an exit code. `terminal.py` sends each mess
 
 from __future__ import annotations
 
+import asyncio
 import os
+import signal
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import click
 from a2a.types import a2a_pb2
@@ -26,6 +28,9 @@ from kagent_render.common.console import print_error
 from kagent_render.common.errors import RenderError
 from kagent_runtime.protocol import WAITING_STATES
 from kagent_runtime.protocol.attachments import LABEL
+
+if TYPE_CHECKING:
+    from prompt_toolkit import PromptSession
 
 _RECENT_TURNS: Final = 3
 
@@ -163,10 +168,34 @@ def _prompt(screen: Screen) -> Iterator[str]:
     while True:
         click.echo(err=True)
         try:
-            text = session.prompt()
+            text = _read_message(session)
         except KeyboardInterrupt:
             click.echo("Press Ctrl-D to exit.", err=True)
             continue
         except EOFError:
             return
         yield text
+
+
+def _read_message(session: PromptSession[str]) -> str:
+    """Show the prompt once. On SIGTERM, close it before the program's own handler gets the signal.
+
+    That handler raises SystemExit. Inside the prompt's event loop, the exception could be swallowed by a
+    finalizer or leave a task that never ends, and the chat would not exit.
+    """
+    handler, is_terminated = signal.getsignal(signal.SIGTERM), False
+
+    def close_prompt() -> None:
+        nonlocal is_terminated
+        is_terminated = True
+        if session.app.is_running and not session.app.is_done:
+            session.app.exit(result="")
+
+    try:
+        return session.prompt(
+            pre_run=lambda: asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, close_prompt)
+        )
+    finally:
+        signal.signal(signal.SIGTERM, handler)
+        if is_terminated:
+            signal.raise_signal(signal.SIGTERM)
