@@ -125,8 +125,9 @@ def test_failure_belongs_to_its_own_call(world: World, tmp_path: Path, api: str,
     def run(task: str, request: Request) -> str | None:
         if task == "deploy":
             return "deployed" if have_failed.wait(120) else "too late"
-        request.close_connection = True
-        if task != "reset":
+        if task == "reset":
+            request.close_connection = True
+        else:
             body = {"jsonrpc": "2.0", "id": None, "error": {"code": -32000, "message": f"cause {task}"}}
             request.reply(json.dumps(body).encode(), status=int(task), Content_Type="application/json")
         return None
