@@ -22,7 +22,7 @@ EDIT = {"SKILL.md": b"Always deploy.\n"}
 
 SCENARIOS = {
     "text": (EDIT, set()),
-    "not plain": ({".wh.old.py": b""}, {Rule.UNREVIEWED}),
+    "whiteout": ({".wh.old.py": b""}, {Rule.UNREVIEWED}),
     "binary": ({"fast.so": b"\0\xfe"}, {Rule.UNREVIEWED}),
     "dot file": ({".env": b"A=2"}, {Rule.UNREVIEWED}),
     "mask": ({"SKILL.md": b"Use " + TOKEN}, {Rule.UNREVIEWED}),
@@ -47,6 +47,14 @@ def judge(new: LockedAgent, old: PluginImage | None = None) -> set[Rule]:
 @pytest.mark.parametrize(("edit", "rules"), SCENARIOS.values(), ids=SCENARIOS)
 def test_new_version(edit: Layer, rules: set[Rule]) -> None:
     assert judge(lock_agent(pin_image(V2, FILES | edit))) == rules
+
+
+@pytest.mark.parametrize(
+    "problem", ["EntryReplaced", "EntryUnusual", "CompiledCode", "ArtifactUnsafe", "ArtifactTooLarge"]
+)
+def test_readable_edit_is_a_risk_if_the_image_is_not_plain(problem: str) -> None:
+    image = replace(pin_image(V2, FILES | EDIT), problems=(problem,))
+    assert judge(lock_agent(image)) == {Rule.UNREVIEWED}
 
 
 def test_removed_binary_is_no_risk() -> None:
