@@ -87,6 +87,13 @@ def test_unread_source_keeps_its_agent_until_excluded(project: Path, how: str) -
     assert "removed team/extra" in run("render", cwd=project).err
 
 
+def test_unread_source_keeps_its_agent_beside_another_warning(team: Path) -> None:
+    link(team / "lead.yaml")
+    (team / "notes.yaml").write_text("apiVersion: v1\nkind: ConfigMap\ndata: [")
+    expected = {("error", "SourceUnreadable", "lead.yaml"), ("warning", "SourceSkipped", "notes.yaml")}
+    assert expected <= findings(team, "render")
+
+
 def test_unrelated_links_do_not_stop_rendering(project: Path) -> None:
     before = findings(project, "check")
     (project / "README").touch()
@@ -146,6 +153,12 @@ def test_removing_every_agent_needs_a_flag(project: Path, mode: tuple[str, ...])
     commit_all(project)
     assert run(*CHECKS[mode], cwd=project).status == 0
     git(project, "cat-file", "-e", f"{'deploy' if mode == COMMIT else 'HEAD'}:rendered/kustomization.yaml")
+
+
+def test_project_that_never_had_an_agent_needs_no_flag(team: Path) -> None:
+    shutil.rmtree(team / "rendered")
+    exclude(team, "**/*.yaml")
+    assert run("render", cwd=team).status == 0
 
 
 def list_removals(directory: Path) -> list[str]:
@@ -217,6 +230,30 @@ def test_path_that_was_missing_before_does_not_stop_a_removal(
     (mixed / "web/kustomization.yaml").write_text(f"# The path is on another line now.\n{MISSING_PATH}")
     (mixed / file).unlink()
     assert run("render", "--offline", cwd=mixed).status == 0
+
+
+def test_search_of_earlier_commits_downloads_nothing(committed: Path, tmp_path: Path) -> None:
+    (committed / "web").mkdir()
+    (committed / "web/kustomization.yaml").write_text(MISSING_PATH)
+    (committed / "lead.yaml").unlink()
+    commit_all(committed)
+    git(committed, "config", "uploadpack.allowFilter", "true")
+    clone = tmp_path / "clone"
+    git(tmp_path, "clone", "--quiet", "--filter=blob:none", committed.as_uri(), str(clone))
+    packs = sorted(clone.glob(".git/objects/pack/*"))
+    assert ("error", "BuildFailed", "web/kustomization.yaml") in findings(clone, "render", "--offline")
+    assert sorted(clone.glob(".git/objects/pack/*")) == packs
+
+
+def test_invalid_namesake_does_not_stand_for_a_missing_platform_agent(platform: Path) -> None:
+    (platform / "lab.yaml").write_text(KEEPER)
+    assert run("render", "--offline", cwd=platform).status == 0
+    (platform / "web").mkdir()
+    (platform / "web/kustomization.yaml").write_text(MISSING_PATH)
+    edit(platform / "lab.yaml", "kind: PlatformAgent", "kind: AgentPlugin")
+    commit_all(platform)
+    (platform / "lab.yaml").unlink()
+    assert ("error", "BuildFailed", "web/kustomization.yaml") in findings(platform, "render", "--offline")
 
 
 def test_placeholder_is_reported_beside_a_failed_agent(team: Path) -> None:
