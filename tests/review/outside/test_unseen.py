@@ -250,3 +250,28 @@ def test_unlisted_agent_may_still_be_deployed_by_an_application_set(tmp_path: Pa
     project.write({LIST: {"resources": ["clerk.yaml"]}})
     project.render()
     assert project.places() == [("unreviewed", SECOND)]
+
+
+@pytest.mark.oracle
+def test_unlisted_agent_is_removed_if_it_only_lies_near_what_is_deployed(tmp_path: Path) -> None:
+    sources = [{"path": "agents/team"}, {"path": "agents/plain"}]
+    spec = {"template": {"spec": {"sources": sources}}}
+    files = {
+        CONFIG: config(target="kagent/v0", sources=["none"], entrypoints=[{"kustomize": "."}]),
+        LIST: {"resources": ["clerk.yaml", "team/cashier.yaml", "plain/old/porter.yaml"]},
+        SECOND: CASHIER,
+        "agents/plain/old/porter.yaml": CLERK.replace("clerk", "porter"),
+        "agents/team/kustomization.yaml": {"resources": []},
+        "unused/kustomization.yaml": {"resources": [f"../{SECOND}"]},
+        "images.yaml": manifest(
+            "ImageUpdateAutomation",
+            "old",
+            "image.toolkit.fluxcd.io/v1",
+            spec={"update": {"path": "agents/plain/old"}},
+        ),
+        "set.yaml": manifest("ApplicationSet", "teams", "argoproj.io/v1alpha1", spec=spec),
+    }
+    project = Project.create(tmp_path, "kagent/v0", files)
+    project.write({LIST: {"resources": ["clerk.yaml"]}})
+    project.render()
+    assert project.places() == []

@@ -11,7 +11,7 @@ import yaml
 
 from kagent_render import Options, Project
 from tests.git_repositories import commit_all, git
-from tests.render.agentplugin.platform import OPERATOR_CONFIG, plugin
+from tests.render.agentplugin.platform import OPERATOR_CONFIG, PLATFORM_AGENT, plugin
 from tests.render.repository import Repository, config
 from tests.render.team import MEMBER, edit
 from tests.render.v0_objects import agent, model, remote, to_yaml, uses
@@ -57,6 +57,30 @@ def test_damaged_manifest_keeps_its_agent(project: Path, old: str, new: str, lin
     edit(project / "extra.yaml", old, new)
     assert [error[1:] for error in list_errors(project, "render", "--keep-going")] == [("extra.yaml", line)]
     assert tree(project / "rendered") == before
+
+
+def test_damaged_harness_of_a_departing_agent_is_named(team: Path) -> None:
+    (team / "lead.yaml").unlink()
+    edit(team / "harness.yaml", "kagent.dev", "kagnet.dev")
+    messages = [error["message"] for error in Repository(team).run("render").errors]
+    assert any(message.startswith("the agents of Harness `team/runtime`") for message in messages)
+
+
+def test_damaged_copy_of_an_agent_that_stays_is_no_error(team: Path) -> None:
+    (team / "copy.yaml").write_text(MEMBER.format("helper").replace("kagent.dev", "kagnet.dev"))
+    assert list_errors(team, "render") == []
+
+
+def test_damaged_platform_agent_is_an_error_only_if_it_was_rendered(tmp_path: Path) -> None:
+    repo, damaged = Repository(tmp_path), PLATFORM_AGENT.replace("kubeagents.x-k8s.io", "example.com")
+    repo.write({"kagent-render.yaml": OPERATOR_CONFIG, "a.yaml": plugin("kept")})
+    repo.render()  # The PlatformAgent counts as installed elsewhere.
+    for text in (damaged, PLATFORM_AGENT):
+        repo.write({"agent.yaml": text})
+        repo.render()
+    repo.write({"agent.yaml": damaged})
+    (error,) = repo.run("render").errors
+    assert error["message"].startswith("`ops/platform-agent` would be removed")
 
 
 def test_template_that_is_called_an_agent_is_reported_at_its_kind(tmp_path: Path) -> None:
