@@ -219,7 +219,9 @@ def test_invalid_manifest_reports_one_error(hooks: Hooks, render_repo: Path) -> 
 
 def test_commit_all_includes_the_rendered_files(hooks: Hooks, render_repo: Path) -> None:
     edit(render_repo / "lead.yaml", "You lead.", "You decide.")
-    assert not hooks.commit(render_repo, "--all")[0]
+    passed, output = hooks.commit(render_repo, "--all")
+    assert not passed
+    assert "repeat the same `git commit` command" in output
     assert hooks.commit(render_repo, "--all")[0]
     assert is_current(hooks, render_repo)
 
@@ -230,7 +232,7 @@ def test_partial_commit_must_include_output(hooks: Hooks, render_repo: Path) -> 
     git(render_repo, "add", "rendered")
     passed, output = hooks.commit(render_repo, "lead.yaml")
     assert not passed
-    assert "commit without paths" in output
+    assert "with `rendered` added to its paths" in output
     assert hooks.commit(render_repo, "lead.yaml", "rendered")[0]
     assert is_current(hooks, render_repo)
 
