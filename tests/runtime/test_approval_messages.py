@@ -154,3 +154,8 @@ def test_arguments_that_protobuf_cannot_carry_are_sent_as_text(value: Any, is_st
     message = request_message([ToolCall("1", "delete", arguments)])
     (tool,) = MessageToDict(message.metadata)[EXTENSION]["tools"]
     assert tool["args"] == (arguments if is_structured else {"json": json.dumps(arguments)})
+
+
+@pytest.mark.parametrize(("server", "text"), [("production", "scale {} on production"), ("", "scale {}")])
+def test_call_is_described_with_its_server(server: str, text: str) -> None:
+    assert str(ToolCall("model-1", "scale", {}, server=server)) == text

@@ -9,6 +9,8 @@ from syrupy.assertion import SnapshotAssertion
 
 from kagent_render.agentplugin.checks import check_images
 from kagent_render.agentplugin.model import (
+    IMAGE_PROBLEMS,
+    NOT_PLAIN,
     CompiledAgent,
     HermesManifest,
     ImageVolumes,
@@ -161,6 +163,27 @@ def test_missing_name_without_note_is_accepted(
     known: PluginImage,
 ) -> None:
     assert check([known], plugin()) == []
+
+
+@pytest.mark.parametrize(("name", "problem"), [("other", "NameInvalid"), ("triage", "FilesUnreadable")])
+def test_problem_that_prevents_loading_is_an_error(name: str, problem: str) -> None:
+    found = check([PluginImage(EXACT, NEW, HermesManifest(name), (problem,))], plugin())
+    assert summarize(found) == [("PluginNotLoadable", "error")]
+    assert IMAGE_PROBLEMS[problem] in found[0].message
+
+
+@pytest.mark.parametrize(("name", "is_built_in"), [("other", False), ("agent_roster", True)])
+def test_error_about_another_name_says_if_a_built_in_plugin_has_it(name: str, is_built_in: bool) -> None:
+    (found,) = check([image(name=name)], plugin())
+    assert f"`{name}`" in found.message
+    assert ("built-in" in found.message) is is_built_in
+
+
+@pytest.mark.parametrize("problem", NOT_PLAIN)
+def test_image_that_is_not_plain_gets_an_advisory_warning(problem: str) -> None:
+    found = check([PluginImage(EXACT, NEW, HermesManifest("triage"), (problem,))], plugin())
+    assert summarize(found) == [("PluginNotChecked", "warning")]
+    assert found[0].advisory
 
 
 def requires(*plugins: str, env: tuple[str, ...] = ()) -> PluginImage:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -171,3 +172,118 @@ def test_failed_build_stops_the_search() -> None:
         sources.find("ConfigMap", "settings")
     assert [error.reason for error in raised.value.diagnostics] == ["BuildFailed"]
     assert "other/settings.yaml" in sources.inputs
+
+
+def taking_variables(path: str, name: str, *config_maps: str) -> dict[str, Any]:
+    """Return a Flux Kustomization that takes its variables from the named ConfigMaps."""
+    references = [{"kind": "ConfigMap", "name": each} for each in config_maps]
+    return flux(path, name, postBuild={"substituteFrom": references})
+
+
+def test_build_without_post_build_has_no_variables() -> None:
+    sources = open_sources(COPIES["undeployed"], "undeployed/kustomization.yaml")
+    assert sources.load() is None
+    assert replace(sources, candidate=sources.peers[0]).load() is None
+
+
+@pytest.mark.oracle
+def test_copy_gets_the_variables_of_the_build_that_deploys_it() -> None:
+    find_program("kustomize")
+    files = {
+        OWN: taking_variables("./agents", "agents", "region", "settings"),
+        "saved/region.yaml": build_manifest("v1", "ConfigMap", "region", None, data={"REGION": "eu"}),
+        "saved/sizes.yaml": build_manifest("v1", "ConfigMap", "sizes", None, data={"SIZE": "large"}),
+        # It also reads the ConfigMap that it deploys, which must not make the search endless.
+        "clusters/other.yaml": taking_variables("./other", "other", "settings", "sizes"),
+        "other/page.yaml": settings(name="page"),
+        "other/settings.yaml": settings("model-${SIZE}"),
+    }
+    sources = open_sources(files)
+    variables = sources.load()
+    assert variables is not None
+    assert variables.values == {"REGION": "eu", "MODEL": "model-large"}
+    assert sources.inputs >= files.keys() - {OWN}
+
+
+NESTED = {
+    "root.yaml": flux("./top", "root"),
+    "top/middle.yaml": flux("./middle", "middle"),
+    "middle/other.yaml": flux("./other", "other"),
+    "other/settings.yaml": settings("other"),
+    **COPIES["clusters/prod"],
+}
+"""Three levels of deployers above a copy, and a closer copy that nothing deploys."""
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {},
+        {"top/self.yaml": flux("./top", "self"), "top/again.yaml": flux("./top", "again")},
+        {
+            "top/kustomization.yaml": {
+                "resources": ["middle.yaml", "missing.yaml"],
+                "patches": [{"patch": "["}],
+            }
+        },
+    ],
+    ids=["plain", "deployers that deploy each other", "a parent that cannot be built"],
+)
+def test_copy_is_found_below_other_deployers(files: dict[str, Any]) -> None:
+    assert find_path(open_sources(NESTED | files)) == "other/settings.yaml"
+
+
+@pytest.mark.oracle
+def test_deployer_is_followed_as_its_parent_patches_it() -> None:
+    find_program("kustomize")
+    moved = {"target": {"name": "other"}, "patch": "- {op: replace, path: /spec/path, value: ./moved}"}
+    files = {
+        "top/middle.yaml": flux("./middle", "middle", patches=[moved]),
+        "moved/settings.yaml": settings("moved"),
+    }
+    assert find_path(open_sources(NESTED | files)) == "moved/settings.yaml"
+
+
+LABELS = {"commonLabels": {"team": "a"}}
+BROKEN = {"resources": ["settings.yaml", "missing.yaml"]}
+WITH_VARIABLE = settings() | {"data": {"MODEL": "${SIZE}", "REGION": "eu"}}
+AS_PART = {
+    "clusters/other.yaml": flux("./all", "other"),
+    "all/kustomization.yaml": {"resources": ["../other"]},
+}
+PATCHED = {"other/kustomization.yaml": BROKEN | LABELS}
+UNBUILT: dict[str, tuple[dict[str, Any], bool]] = {
+    "nothing would change it": ({}, False),
+    "it has a variable": ({"other/settings.yaml": WITH_VARIABLE}, True),
+    "its build transforms it": (PATCHED, True),
+    "its skipped part transforms it": (AS_PART | PATCHED, True),
+    "the rest of the build transforms it": (
+        AS_PART | {"all/kustomization.yaml": {"resources": ["../other"], **LABELS}},
+        True,
+    ),
+    "nothing deploys the build": (PATCHED | {"clusters/other.yaml": flux("./agents", "other")}, False),
+    "another copy is closer": (PATCHED | COPIES["clusters/prod"], False),
+    "a working build deploys it too": (
+        PATCHED | {"agents/kustomization.yaml": {"resources": ["../other/settings.yaml"]}},
+        False,
+    ),
+    "it is a Secret": (PATCHED | {"other/settings.yaml": settings(kind="Secret")}, False),
+}
+
+
+@pytest.mark.parametrize(("changes", "is_reported"), UNBUILT.values(), ids=UNBUILT)
+def test_copy_that_a_broken_build_may_change_gets_a_warning(
+    changes: dict[str, Any], is_reported: bool
+) -> None:
+    files: dict[str, Any] = {
+        **COPIES["other"],
+        "other/kustomization.yaml": BROKEN,
+        "clusters/first.yaml": flux("./agents", "first"),
+        "saved/page.yaml": settings(name="page"),
+        **changes,
+    }
+    sources = open_sources(files)
+    assert sources.find(files["other/settings.yaml"]["kind"], "settings")
+    assert sources.find("ConfigMap", "page")  # A later search keeps the warning.
+    found = [(warning.reason, warning.source and warning.source.path) for warning in sources.warnings]
+    assert found == ([("VariableUnresolved", "other/settings.yaml")] if is_reported else [])
