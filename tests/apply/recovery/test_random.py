@@ -18,6 +18,7 @@ from pathlib import Path
 
 import pytest
 
+from kagent_runtime.protocol import read_failure
 from tests import postgresql
 from tests.apply.backends.substrate.fake_control import Fault as FailedCall
 from tests.apply.conversations.harness import outcome
@@ -221,6 +222,9 @@ def _run(installation: Installation, seed: str) -> list[str]:
     print(
         f"{seed}: {len(history.calls)} calls, {len(history.turns)} turns, of which completed: {dict(kinds)}"
     )
+    for turn in history.turns:
+        if outcome(turn.task).startswith("FAILED"):
+            print(f"{seed}: {turn.name}: {read_failure(turn.task.status)}")
     assert kinds.keys() == {"say", "write", "pay", "delegate"}
     return check(history, RECOVERY_SECONDS)
 
