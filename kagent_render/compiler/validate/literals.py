@@ -15,7 +15,7 @@ from kagent_render.common.diagnostics.reasons import Reason
 from kagent_render.common.formats.document import Document, as_mapping
 from kagent_render.common.formats.fields import get_field, walk_fields
 from kagent_render.common.values import group_by
-from kagent_render.manifests.hub import KAGENT_V1
+from kagent_render.manifests.hub import KAGENT_V1_GROUP
 from kagent_render.manifests.objects import is_data_reference, is_primary
 from kagent_render.redaction.evidence import find_evidence
 from kagent_render.redaction.names import PROSE
@@ -84,7 +84,7 @@ def check_literals(documents: Sequence[Document]) -> Iterator[Diagnostic]:
     """Warn about each of the fields that `find_literals` yields. The documents need not be valid."""
     for document, field in find_literals(documents):
         kind = document.ref.kind
-        if kind == "Harness" and document.ref.api_version == KAGENT_V1:
+        if kind == "Harness" and document.ref.group == KAGENT_V1_GROUP:
             kind = "EgressPolicy"  # A kagent 1.0 Harness cannot refer to Secrets.
         hint = _HINTS.get(kind, "move the value to a Secret and refer to it by name")
         if kind == "RemoteMCPServer" and field == ("spec", "url"):  # A URL cannot come from a Secret.

@@ -27,6 +27,7 @@ from tests.postgresql import PostgreSQL
 from tests.support import REPOSITORY
 
 MAX_PACKAGES = 75
+MAX_RENDERER_MODULES = 60
 UNWANTED = {"anthropic", "boto3", "google-genai", "openai", "oras", "pydantic-ai-slim"}
 
 
@@ -120,3 +121,5 @@ def test_whole_life_of_a_tree_with_a_skill(
     imported = (tmp_path / "image/modules.txt").read_text().split()
     assert _forbidden_modules().isdisjoint(imported)
     assert {name.split(".")[1] for name in imported if name.startswith("kagent_runtime.")} == {"protocol"}
+    # Whoever audits the service has to read these as well.
+    assert sum(name.partition(".")[0] == "kagent_render" for name in imported) <= MAX_RENDERER_MODULES

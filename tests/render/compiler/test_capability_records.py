@@ -113,24 +113,22 @@ def test_renamed_record_makes_locks_stale(project: Path, snapshot: SnapshotAsser
 
 
 DERIVED_RECORD = (
-    "apiVersion: render.kagent.dev/v1alpha1\nkind: CapabilityRecord\nmetadata: {{name: our-adk}}\n"
-    f"spec:\n  sameAs: kagent-adk-0.10.4\n  images: ['{DIGEST}']\n{{}}"
+    "apiVersion: render.kagent.dev/v1alpha1\nkind: CapabilityRecord\nmetadata: {{name: derived}}\n"
+    f"spec:\n  sameAs: kagent-runtime\n  images: ['{DIGEST}']\n{{}}"
 )
 
 
 def test_same_as_allows_overrides_with_transcript(project: Path) -> None:
-    overrides = "  capabilities: {nativeAgentTools: {value: true, evidence: our run}}\n"
+    overrides = "  capabilities: {mcpTransports: {value: [sse], evidence: our run}}\n"
     record = project / ".kagent/capabilities/ours.yaml"
     record.write_text(DERIVED_RECORD.format(overrides))
     (diagnostic,) = check(project).errors
     assert diagnostic["field"] == "spec.transcript"
     record.write_text(DERIVED_RECORD.format(f"{overrides}  transcript: '{TRANSCRIPT}'\n"))
-    fields = {
-        diagnostic["field"] for diagnostic in check(project).errors if "`our-adk`" in diagnostic["message"]
-    }
-    assert "spec.tools[2].subAgent" in fields
-    messages = [diagnostic["message"] for diagnostic in check(project).errors]
-    assert not any("`nativeAgentTools`" in message for message in messages)
+    done = check(project)
+    assert incompatible(done) == {LEAD: "CapabilityUnsupported"}
+    refusals = [error["message"] for error in done.errors if error["reason"] == "CapabilityUnsupported"]
+    assert all("`mcpTransports" in message and "`derived`" in message for message in refusals)
 
 
 def unused(done: Run) -> list[dict[str, Any]]:
@@ -168,16 +166,9 @@ def test_warns_about_unlisted_record_file(team: Path) -> None:
 
 
 def test_same_as_inherits_capabilities(project: Path) -> None:
-    (project / ".kagent/capabilities/ours.yaml").write_text(
-        "apiVersion: render.kagent.dev/v1alpha1\nkind: CapabilityRecord\nmetadata: {name: our-adk}\n"
-        f"spec: {{sameAs: kagent-adk-0.10.4, images: ['{DIGEST}']}}\n"
-    )
-    done = check(project)
-    assert incompatible(done) == {LEAD: "CapabilityUnsupported"}
-    assert any(
-        "`our-adk`" in diagnostic["message"] and "kagent-adk 0.10.4" in diagnostic["message"]
-        for diagnostic in done.errors
-    )
+    (project / ".kagent/capabilities/ours.yaml").write_text(DERIVED_RECORD.format(""))
+    assert run("render", cwd=project).status == 0
+    assert lock_spec(project)["runtime"] == "derived"
 
 
 def test_mcp_only_template_needs_no_agent_support(project: Path) -> None:
@@ -291,7 +282,7 @@ def test_invalid_record_blocks_every_pair(project: Path, old: str, new: str, fie
 
 def test_unknown_same_as_lists_built_in_records(project: Path) -> None:
     (project / ".kagent/capabilities/ours.yaml").write_text(
-        "apiVersion: render.kagent.dev/v1alpha1\nkind: CapabilityRecord\nmetadata: {name: our-adk}\n"
+        "apiVersion: render.kagent.dev/v1alpha1\nkind: CapabilityRecord\nmetadata: {name: derived}\n"
         f"spec: {{sameAs: python-9, images: ['{DIGEST}']}}\n"
     )
     (diagnostic,) = check(project).errors

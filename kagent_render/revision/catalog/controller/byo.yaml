@@ -13,7 +13,6 @@ spec:
   capabilities:
     nativeAgentTools: {value: true, evidence: &read read in kagent's documentation and source; not run}
     maxNativeAgentDepth: {value: 1, evidence: *read}
-    dedicatedAgentTools: {value: false, evidence: *read}
     mcpInjection: {value: true, evidence: *read}
     streaming: {value: unproven}
     interruption: {value: unproven}
@@ -26,14 +25,10 @@ spec:
     skills: {value: true, evidence: *read}
     childSkills: {value: true, evidence: *read}
     childTools: {value: [own, fewer], evidence: *read}
-    privateDedicatedTools: {value: false, evidence: *read}
     childModels: {value: true, evidence: *read}
     mcpTransports: {value: [streamable-http, sse], evidence: *read}
     mcpCredentials: {value: true, evidence: *read}
     modelProviders: {value: [OpenAI, Anthropic, Bedrock, AzureOpenAI, Gemini, Mistral, Ollama, Foundry], evidence: *read}
     modelOptions: {value: true, evidence: *read}
-    outputSchema: {value: false, evidence: *read}
-    memory: {value: false, evidence: *read}
-    compaction: {value: false, evidence: *read}
     tokenPassthrough: {value: true, evidence: *read}
     actorJwt: {value: true, evidence: *read}

@@ -13,7 +13,6 @@ spec:
   capabilities:
     nativeAgentTools: {value: true, evidence: &read read in kagent's documentation and source; not run}
     maxNativeAgentDepth: {value: 1, evidence: *read}
-    dedicatedAgentTools: {value: false, evidence: *read}
     mcpInjection: {value: true, evidence: a binding is accepted but exposes the whole server; not run}
     streaming: {value: true, evidence: *read}
     interruption: {value: unproven}
@@ -24,16 +23,9 @@ spec:
     resume: {value: true, evidence: *read}
     checkpoint: {value: true, evidence: *read}
     skills: {value: true, evidence: *read}
-    childSkills: {value: false, evidence: *read}
     childTools: {value: [fewer], evidence: a sub-agent lists no tools but may inherit its parent's; not run}
-    privateDedicatedTools: {value: false, evidence: *read}
     childModels: {value: true, evidence: *read}
     mcpTransports: {value: [streamable-http, sse], evidence: *read}
     mcpCredentials: {value: true, evidence: *read}
     modelProviders: {value: [Anthropic, Bedrock], evidence: *read}
-    modelOptions: {value: false, evidence: *read}
-    outputSchema: {value: false, evidence: *read}
-    memory: {value: false, evidence: *read}
-    compaction: {value: false, evidence: *read}
-    tokenPassthrough: {value: false, evidence: *read}
     actorJwt: {value: true, evidence: *read}
