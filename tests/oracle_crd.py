@@ -1,7 +1,7 @@
 """Validate custom resources against upstream CRDs, using the Kubernetes validation libraries.
 
     with CrdOracle() as oracle:
-        verdict = oracle.validate("kagent.dev_harnesses.yaml", "v1alpha3", manifest)
+        verdict = oracle.validate("kagent.dev_modelconfigs.yaml", "v1alpha2", manifest)
     assert not verdict.refused, verdict
     verdict.defaulted["spec"]                  # nulls dropped, defaults filled in, unknown fields pruned
 

@@ -19,6 +19,19 @@ SECRET_HEADER = {
     "prefix": "Bearer ",
     "secretKeyRef": {"name": "parcels", "key": "k"},
 }
+OTHER_RUNTIME = {
+    "version": "1",
+    "adapter": "python",
+    "runtime": {"name": "other", "version": "1"},
+    "transcript": f"sha256:{'1' * 64}",
+    "capabilities": {
+        "inputModalities": {"value": ["text"], "evidence": "a fixture"},
+        "outputModalities": {"value": ["text"], "evidence": "a fixture"},
+        "modelProviders": {"value": "unproven"},
+        "modelOptions": {"value": "unproven"},
+    },
+}
+"""The spec of a CapabilityRecord for a runtime other than kagent-runtime, without its `images`."""
 
 
 class Shop:

@@ -25,7 +25,6 @@ def test_a_kind_is_printed_with_all_its_versions(tmp_path: Path) -> None:
     assert set(schema["definitions"]) == {
         "AgentTemplate.api.kagent.dev.v1alpha3",
         "AgentTemplate.kagent.dev.v1alpha2",
-        "AgentTemplate.kagent.dev.v1alpha3",
     }
 
 

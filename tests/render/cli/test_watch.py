@@ -153,7 +153,7 @@ def test_config_edit_updates_watched_files(directory: Path, start: Start) -> Non
     watch.wait_for("← kagent-render.yaml")
     assert (directory / "out/kustomization.yaml").is_file()
     assert watch.drain() == []
-    save_atomically(directory / "late.yaml", "apiVersion: kagent.dev/v1alpha3\nkind: [")
+    save_atomically(directory / "late.yaml", "apiVersion: kagent.dev/v1alpha2\nkind: [")
     assert not any("YAMLInvalid" in line for line in watch.wait_for("← late.yaml"))
     watch.edit(directory / "kagent-render.yaml", ', "!late.yaml"', "")
     assert "YAMLInvalid" in watch.wait_for("← kagent-render.yaml")[0]

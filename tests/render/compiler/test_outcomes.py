@@ -189,9 +189,9 @@ def test_two_agents_cannot_share_a_lock(tmp_path: Path) -> None:
     assert shop.errors() == [("NameInvalid", "metadata.name")] * 2
 
 
-def test_template_that_no_harness_selects_is_unused(tmp_path: Path) -> None:
+def test_template_that_no_agent_names_is_unused(tmp_path: Path) -> None:
     shop = Shop(tmp_path)
-    shop.add_template("stray", "kagent.dev/v1alpha3")
+    shop.add_template("stray")
     assert [error["reason"] for error in shop.run("render", "--strict", "-o", "json").errors] == [
         "TemplateUnused"
     ]

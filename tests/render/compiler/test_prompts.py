@@ -41,7 +41,7 @@ class FixedLocator:
 
 
 def document(kind: str, name: str) -> Document:
-    return Document("agent.yaml", build_manifest("kagent.dev/v1alpha3", kind, name), FixedLocator())
+    return Document("agent.yaml", build_manifest("kagent.dev/v1alpha2", kind, name), FixedLocator())
 
 
 def agent(

@@ -47,7 +47,7 @@ def test_tools_may_share_a_name_because_the_runtime_renames_them(tmp_path: Path)
     assert errors(tmp_path, "", *servers, lead, template("helper")) == set()
 
 
-def test_only_other_runtimes_reach_the_controller_and_skill_sources() -> None:
+def test_only_other_runtimes_reach_skill_sources() -> None:
     source = GitSource("https://git.test/skills", "a" * 40)
     lead = boundaries.template(
         "lead", f"skills: [{{name: one, source: {{git: {{url: '{source.url}', commit: {source.commit}}}}}}}]"
@@ -55,11 +55,7 @@ def test_only_other_runtimes_reach_the_controller_and_skill_sources() -> None:
     packages = {ArtifactSource(source): boundaries.skill("one")}
     ours, other = (
         set(boundaries.bundle(lead, packages=packages, runtime=name).egress)
-        for name in ("kagent-runtime", "kagent-adk")
+        for name in ("kagent-runtime", "other")
     )
     assert ours == {"http://ollama.example.com:11434"}
-    assert other - ours == {
-        "https://git.test:443",
-        "http://kagent-controller.kagent.svc.cluster.local:8083",
-        "http://kagent-controller.kagent.svc.cluster.local:8084",
-    }
+    assert other - ours == {"https://git.test:443"}

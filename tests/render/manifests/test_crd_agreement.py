@@ -1,4 +1,8 @@
-"""Compare validation and defaulting with Kubernetes' own validator, using the upstream CRDs."""
+"""Compare validation and defaulting with Kubernetes' own validator, using the upstream CRDs.
+
+Upstream has no CRDs for the proposal's Harness and AgentTemplate. Those of `kagent.dev/v1alpha3` have nearly
+the same fields, so we compare our `v1alpha2` with them, and list the differences.
+"""
 
 from __future__ import annotations
 
@@ -35,9 +39,7 @@ KINDS: Final = {
     "Harness v1alpha3": ("kagent.dev_harnesses.yaml", "v1alpha3", "Harness"),
     "AgentTemplate v1alpha3": ("kagent.dev_agenttemplates.yaml", "v1alpha3", "AgentTemplate"),
     "ModelConfig v1alpha2": ("kagent.dev_modelconfigs.yaml", "v1alpha2", "ModelConfig"),
-    "ModelConfig v1alpha3": ("kagent.dev_modelconfigs.yaml", "v1alpha3", "ModelConfig"),
     "RemoteMCPServer v1alpha2": ("kagent.dev_remotemcpservers.yaml", "v1alpha2", "RemoteMCPServer"),
-    "RemoteMCPServer v1alpha3": ("kagent.dev_remotemcpservers.yaml", "v1alpha3", "RemoteMCPServer"),
     "AgentPlugin v1alpha1": ("kubeagents.x-k8s.io_agentplugins.yaml", "v1alpha1", "AgentPlugin"),
 }
 
@@ -54,6 +56,11 @@ STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
     "a selector that the controller cannot evaluate": lambda diagnostic: str(diagnostic.field).startswith(
         "spec.allowedAgentTemplates.selector"
     ),
+    "a plugin without a list of skills, which the proposal requires": lambda diagnostic: (
+        str(diagnostic.field).startswith("spec.plugins[")
+        and "`skills`" in diagnostic.message
+        and "required" in diagnostic.message
+    ),
     "a malformed duration": lambda diagnostic: diagnostic.field in ("spec.timeout", "spec.sseReadTimeout"),
     "a variable whose source a pod cannot have": lambda diagnostic: (
         re.fullmatch(r"spec\.env\[\d+\]\.valueFrom", str(diagnostic.field)) is not None
@@ -64,6 +71,17 @@ STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
     ),
 }
 """Cases in which the renderer is deliberately stricter than the upstream schema."""
+
+OPTIONAL_IN_PROPOSAL: Final = re.compile(
+    r"spec\.(workload|workload\.image|substrate|substrate\.snapshotPolicy|\S+\.s3\.endpoint)"
+    r": FieldValueRequired"
+)
+"""Matches the API server's error for a missing field whose default we take from `kagent-render.yaml`."""
+
+
+def rename_runtime(spec: dict[str, Any]) -> dict[str, Any]:
+    """Give a Harness's `kagent` field the name that it has in the proposal."""
+    return {"python" if key == "kagent" else key: value for key, value in spec.items()}
 
 
 @pytest.fixture(scope="module")
@@ -83,6 +101,7 @@ def spec_schema(crd: str, version: str) -> dict[str, Any]:
 def test_decoding_agrees_with_the_api_server(oracle: CrdOracle, crd: str, version: str, kind: str) -> None:
     schema = spec_schema(crd, version)
     rng = random.Random(f"{kind} {version}")
+    our_version = "v1alpha2" if version == "v1alpha3" else version
     stored = rejected = 0
     for number in range(CASES):
         spec = valid_value(schema, rng)
@@ -90,10 +109,13 @@ def test_decoding_agrees_with_the_api_server(oracle: CrdOracle, crd: str, versio
             if spec:
                 mutate(spec, schema, rng)
         subject = manifest(version, kind, spec)
-        index, diagnostics = decode_value(copy.deepcopy(subject))
+        index, diagnostics = decode_value(manifest(our_version, kind, rename_runtime(copy.deepcopy(spec))))
         errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
         verdict = oracle.validate(crd, version, subject)
         context = f"{json.dumps(subject)}\n{verdict}\n{errors}"
+        # The API server skips its CEL rules once a required field is missing, so this verdict is incomplete.
+        if verdict.errors and all(map(OPTIONAL_IN_PROPOSAL.match, verdict.errors)):
+            continue
         if verdict.refused:
             assert errors, context
             rejected += 1
@@ -102,7 +124,7 @@ def test_decoding_agrees_with_the_api_server(oracle: CrdOracle, crd: str, versio
                 context
             )
         else:
-            assert hub_spec(index) == verdict.defaulted["spec"], context
+            assert hub_spec(index) == rename_runtime(verdict.defaulted["spec"]), context
             stored += 1
     assert stored > CASES // 8, "too few of the generated objects are valid"
     assert rejected > CASES // 8, "too few of the generated objects are invalid"

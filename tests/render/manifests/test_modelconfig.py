@@ -112,10 +112,9 @@ CROSS_NAMESPACE = {
 }
 
 
-@pytest.mark.parametrize("version", ["v1alpha2", "v1alpha3"])
 @pytest.mark.parametrize("provider", PROVIDERS)
-def test_decodes_minimal_config_for_each_provider(version: str, provider: str) -> None:
-    index, diagnostics = decode_text(yaml_manifest(version, "ModelConfig", PROVIDERS[provider]))
+def test_decodes_minimal_config_for_each_provider(provider: str) -> None:
+    index, diagnostics = decode_text(yaml_manifest("v1alpha2", "ModelConfig", PROVIDERS[provider]))
     assert diagnostics == []
     config = index.model_configs["team", "subject"]
     assert (config.provider, config.model) == (provider, "m")
@@ -126,7 +125,7 @@ def test_decodes_minimal_config_for_each_provider(version: str, provider: str) -
 
 @pytest.mark.parametrize(("spec", "field", "line"), BROKEN.values(), ids=BROKEN)
 def test_invalid_spec_reports_one_error(spec: str, field: str, line: int) -> None:
-    _, diagnostics = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
+    _, diagnostics = decode_text(yaml_manifest("v1alpha2", "ModelConfig", spec))
     positions = [
         (item.reason.value, item.field, item.source.line if item.source else 0) for item in diagnostics
     ]
@@ -135,24 +134,22 @@ def test_invalid_spec_reports_one_error(spec: str, field: str, line: int) -> Non
 
 @pytest.mark.parametrize(("spec", "field", "line"), CROSS_NAMESPACE.values(), ids=CROSS_NAMESPACE)
 def test_rejects_cross_namespace_reference(spec: str, field: str, line: int) -> None:
-    _, diagnostics = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
+    _, diagnostics = decode_text(yaml_manifest("v1alpha2", "ModelConfig", spec))
     positions = [
         (item.reason.value, item.field, item.source.line if item.source else 0) for item in diagnostics
     ]
     assert positions == [("CrossNamespaceReference", field, line)]
 
 
-def test_only_v1alpha2_allows_max_reasoning_effort() -> None:
+def test_allows_max_reasoning_effort() -> None:
     spec = "model: m\nopenAI: {reasoningEffort: max}"
     assert decode_text(yaml_manifest("v1alpha2", "ModelConfig", spec))[1] == []
-    _, (error,) = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
-    assert error.field == "spec.openAI.reasoningEffort"
 
 
 def test_free_form_nulls_are_kept() -> None:
     settings = "{region: r, additionalModelRequestFields: {a: null}, guardrail: null}"
     spec = f"model: m\nprovider: Bedrock\nbedrock: {settings}"
-    index, _ = decode_text(yaml_manifest("v1alpha3", "ModelConfig", spec))
+    index, _ = decode_text(yaml_manifest("v1alpha2", "ModelConfig", spec))
     bedrock = index.model_configs["team", "subject"].spec["bedrock"]
     assert bedrock["additionalModelRequestFields"] == {"a": None}
     assert "guardrail" not in bedrock

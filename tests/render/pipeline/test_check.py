@@ -206,7 +206,7 @@ def test_changed_model_reference_points_at_template(team: Path) -> None:
 
 def test_version_conversion_points_at_api_version(team: Path) -> None:
     template = "kagent.dev/v1alpha3\nkind: AgentTemplate"
-    edit(team / "helper.yaml", f"api.{template}", template)
+    edit(team / "helper.yaml", f"api.{template}", template.replace("v1alpha3", "v1alpha2"))
     assert ("LockStale", "AgentTemplate/helper", "apiVersion") in summarize_errors(check(team))
 
 

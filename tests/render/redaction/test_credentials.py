@@ -142,13 +142,13 @@ KAGENT_CASES = {
         "credentialRef",
     ),
     "RemoteMCPServer": (
-        "v1alpha3",
+        "v1alpha2",
         f"description: d\nurl: https://h\nheadersFrom:\n- name: Authorization\n  value: Bearer {PASSWORD}",
         "spec.headersFrom[0].value",
         "valueFrom",
     ),
     "ModelConfig": (
-        "v1alpha3",
+        "v1alpha2",
         f"model: m\ndefaultHeaders:\n  X-Api-Key: {PASSWORD}",
         "spec.defaultHeaders.X-Api-Key",
         "apiKeySecret",
@@ -268,12 +268,12 @@ SPECS: dict[str, tuple[str, str, dict[str, Any]]] = {
         {"python": {}, "env": [{"name": "A", "value": CANARY}, {"name": "A", "value": CANARY}]},
     ),
     "header literal": (
-        "v1alpha3",
+        "v1alpha2",
         "RemoteMCPServer",
         {"description": "d", "url": "https://h", "headersFrom": [{"name": "A", "value": {"x": CANARY}}]},
     ),
-    "default header": ("v1alpha3", "ModelConfig", {"model": "m", "defaultHeaders": {"A": [CANARY]}}),
-    "address": ("v1alpha3", "RemoteMCPServer", {"description": "d", "url": f"https://u:{CANARY}@h"}),
+    "default header": ("v1alpha2", "ModelConfig", {"model": "m", "defaultHeaders": {"A": [CANARY]}}),
+    "address": ("v1alpha2", "RemoteMCPServer", {"description": "d", "url": f"https://u:{CANARY}@h"}),
     "variable of a plugin": (
         "v1alpha1",
         "AgentPlugin",
@@ -295,7 +295,7 @@ SPECS: dict[str, tuple[str, str, dict[str, Any]]] = {
         "PlatformAgent",
         {"deployment": {"sidecars": [{"env": [{"name": "A", "value": CANARY}]}]}},
     ),
-    "enum": ("v1alpha3", "ModelConfig", {"model": "m", "provider": CANARY}),
+    "enum": ("v1alpha2", "ModelConfig", {"model": "m", "provider": CANARY}),
     "Git URL": (
         "v1alpha2",
         "AgentTemplate",
@@ -340,7 +340,7 @@ def test_only_errors_on_the_same_line_as_a_literal_are_sensitive() -> None:
 def test_unknown_field_with_credential_is_sensitive() -> None:
     token = "ghp_" + "a1" * 18
     _, diagnostics = decode_text(
-        yaml_manifest("v1alpha3", "ModelConfig", f"model: m\napiKey: {token}\nmodle: x")
+        yaml_manifest("v1alpha2", "ModelConfig", f"model: m\napiKey: {token}\nmodle: x")
     )
     assert {diagnostic.field: diagnostic.sensitive for diagnostic in diagnostics} == {
         "spec.apiKey": True,
@@ -366,7 +366,7 @@ values = st.recursive(
 @given(
     subject=st.one_of(
         st.tuples(
-            st.sampled_from(["v1alpha2", "v1alpha3"]),
+            st.just("v1alpha2"),
             st.sampled_from(["Harness", "AgentTemplate", "ModelConfig", "RemoteMCPServer"]),
         ),
         st.tuples(st.just("v1alpha1"), st.sampled_from(["AgentPlugin", "PlatformAgent"])),

@@ -91,7 +91,7 @@ def test_ignores_invalid_kustomization() -> None:
 
 def test_finds_supported_kinds_in_file_order() -> None:
     kinds = {
-        "kagent.dev/v1alpha3": ["Harness", "AgentTemplate", "ModelConfig", "RemoteMCPServer", "MCPServer"],
+        "kagent.dev/v1alpha2": ["Harness", "AgentTemplate", "ModelConfig", "RemoteMCPServer", "MCPServer"],
         "v1": ["ConfigMap", "Secret"],
         "external-secrets.io/v1": ["ExternalSecret"],
         "bitnami.com/v1alpha1": ["SealedSecret"],
@@ -102,7 +102,7 @@ def test_finds_supported_kinds_in_file_order() -> None:
     assert sources.diagnostics == ()
     assert [document.ref.kind for document in sources.documents] == [
         *(kind for names in list(kinds.values())[1:] for kind in names),
-        *kinds["kagent.dev/v1alpha3"],
+        *kinds["kagent.dev/v1alpha2"],
     ]
 
 
@@ -170,7 +170,7 @@ def test_strips_secret_values() -> None:
 @pytest.mark.parametrize(
     ("text", "reason", "severity"),
     [
-        ("apiVersion: kagent.dev/v1alpha3\nspec: {{ .Values.x }}\n", Reason.YAML_INVALID, Severity.ERROR),
+        ("apiVersion: kagent.dev/v1alpha2\nspec: {{ .Values.x }}\n", Reason.YAML_INVALID, Severity.ERROR),
         (
             "apiVersion: kubeagents.x-k8s.io/v1alpha1\nspec: {{ .Values.x }}\n",
             Reason.YAML_INVALID,

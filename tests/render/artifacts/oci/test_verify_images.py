@@ -19,6 +19,7 @@ from tests.offline import network_guard
 from tests.releases.formats import next_format
 from tests.render.artifacts.oci.documents import CONFIG, EMPTY, RUNTIME_LABELS, Json, Library
 from tests.render.artifacts.oci.registry import RegistryServer
+from tests.render.shop import OTHER_RUNTIME
 from tests.render.team import edit
 from tests.running import run, tree
 
@@ -182,15 +183,16 @@ def test_labels_must_name_the_credited_runtime(
 
 
 def test_image_with_a_record_of_another_runtime_needs_no_labels(project: Path, publisher: Publisher) -> None:
-    publisher.push("adk", publisher.build("amd64", labels=None))
-    digest = publisher.digests["adk"]
+    publisher.push("other", publisher.build("amd64", labels=None))
+    digest = publisher.digests["other"]
     use_image(project, f"{publisher.server.host}/runtime@{digest}")
     with (project / "kagent-render.yaml").open("a") as config:
         config.write("  capabilities: [record.yaml]\n")
-    for same_as, status in ("kagent-adk-0.10.4", 0), ("kagent-runtime", 1):
+    for runtime, status in (OTHER_RUNTIME, 0), ({"sameAs": "kagent-runtime"}, 1):
+        spec = json.dumps({**runtime, "images": [digest]})
         (project / "record.yaml").write_text(
             "apiVersion: render.kagent.dev/v1alpha1\nkind: CapabilityRecord\nmetadata: {name: own}\n"
-            f"spec: {{sameAs: {same_as}, images: ['{digest}']}}\n"
+            f"spec: {spec}\n"
         )
         rendered = run("render", cwd=project)
         assert rendered.status == 0, rendered.err

@@ -91,5 +91,4 @@ def test_configuration_differs_from_python_only_in_its_engine(engine: str) -> No
     expected = documents_of(compile_lead(*texts)[0])
     expected["KAGENT_CONFIG_JSON"]["engine"] = engine
     expected["KAGENT_CONFIG_JSON"]["http_tools"][0]["name"] = "server"  # Other runtimes do not get it.
-    del expected["KAGENT_CONFIG_JSON"]["session_db_url"]  # Only other runtimes get it.
     assert documents_of(compile_for_engine(*texts)[0]) == expected

@@ -11,7 +11,6 @@ from syrupy.assertion import SnapshotAssertion
 from kagent_render.common.diagnostics.reasons import Condition
 from kagent_render.compiler.tree.attachment import (
     MAX_PAIR_DIAGNOSTICS,
-    BrokenHarness,
     BrokenTemplate,
     PairGraph,
     find_candidates,
@@ -34,14 +33,6 @@ from tests.render.compiler.tree.build import (
     rule,
     summarize,
     template,
-)
-
-_LABELS = st.dictionaries(st.sampled_from("abc"), st.sampled_from("xyz"), max_size=3)
-_RULES = st.builds(
-    LabelRequirement,
-    st.sampled_from("abc"),
-    st.sampled_from(["In", "NotIn", "Exists", "DoesNotExist"]),
-    st.lists(st.sampled_from("xyz"), max_size=3).map(tuple),
 )
 
 INCLUDE = "spec.harnesses.include"
@@ -80,21 +71,7 @@ Edges = dict[str, list[tuple[str, Isolation]]]
         pytest.param(
             [template("t", include=("h", "h"))], ["ns/h/t"], id="an include given twice counts once"
         ),
-        pytest.param(
-            [harness("a"), harness("b"), template("t", include=None)],
-            ["ns/a/t", "ns/b/t"],
-            id="without an include list every admitting Harness",
-        ),
-        pytest.param(
-            [harness(admission=None), template("t", include=None)],
-            [],
-            id="without an include list an omitted selector admits nothing",
-        ),
-        pytest.param(
-            [harness(namespace="other"), template("t", include=None)],
-            [],
-            id="a Harness in another namespace admits nothing",
-        ),
+        pytest.param([harness(), template("t", include=None)], [], id="a selector alone yields nothing"),
         pytest.param(
             [
                 template("z", include=("h",), namespace="b"),
@@ -128,31 +105,11 @@ def test_finds_candidate_pairs(objects: list, expected: list[str]) -> None:  # t
         pytest.param(rule("k", "DoesNotExist"), {"k": "v"}, False, id="DoesNotExist, a label"),
     ],
 )
-def test_selector_alone_decides_without_an_include_list(
+def test_selector_decides_whether_a_template_is_admitted(
     selector: LabelSelector, labels: Mapping[str, str], admitted: bool
 ) -> None:
-    objects = object_index(harness(admission=selector), template("t", include=None, labels=labels))
-    assert pairs_of(find_candidates(objects)) == ["ns/h/t"] * admitted
-
-
-_SELECTORS = st.none() | st.lists(_RULES, max_size=3).map(lambda rules: LabelSelector(tuple(rules)))
-
-
-@given(st.lists(_SELECTORS, max_size=6), st.lists(_LABELS, max_size=6), st.randoms(use_true_random=False))
-def test_selector_index_agrees_with_exhaustive_search(
-    selectors: list[LabelSelector | None], labels: list[dict[str, str]], rng: random.Random
-) -> None:
-    harnesses = [harness(f"h{i}", selector) for i, selector in enumerate(selectors)]
-    templates = [template(f"t{i}", include=None, labels=each) for i, each in enumerate(labels)]
-    objects = [*harnesses, *templates]
-    rng.shuffle(objects)
-    expected = [
-        f"ns/{h.name}/{t.name}"
-        for h in harnesses
-        for t in templates
-        if h.admission is not None and h.admission.matches(t.labels)
-    ]
-    assert pairs_of(find_candidates(object_index(*objects))) == expected
+    graph = graph_of("t", harness(admission=selector), template("t", labels=labels))
+    assert graph.is_valid is admitted
 
 
 def test_candidate_records_include_index() -> None:
@@ -171,33 +128,12 @@ def test_included_harness_that_is_broken_blocks_the_candidate() -> None:
 @pytest.mark.parametrize(
     ("broken", "expected"),
     [
-        pytest.param([], [], id="of which nothing could be read"),
-        pytest.param([BrokenHarness("ns", "h", None)], [], id="with no selector that could be read"),
-        pytest.param([BrokenHarness("ns", "h", match(k="v"))], ["ns/h/t"], id="that admits the template"),
-        pytest.param([BrokenHarness("ns", "h", match(k="w"))], [], id="that does not admit the template"),
-        pytest.param([BrokenHarness("other", "h", EVERYTHING)], [], id="in another namespace"),
-    ],
-)
-def test_invalid_harness_still_selects_v1alpha3_templates(
-    broken: list[BrokenHarness], expected: list[str]
-) -> None:
-    objects = object_index(template("t", include=None, labels={"k": "v"}), broken=[("Harness", "h")])
-    found = find_candidates(objects, broken_harnesses=broken)
-    assert pairs_of(found) == expected
-    assert all(candidate.errors == INVALID and candidate.harness is None for candidate in found)
-
-
-@pytest.mark.parametrize(
-    ("broken", "expected"),
-    [
         pytest.param(
-            BrokenTemplate("ns", "t", ("h", "g"), {}, INVALID), ["ns/g/t", "ns/h/t"], id="by its includes"
+            BrokenTemplate("ns", "t", ("h", "g"), INVALID), ["ns/g/t", "ns/h/t"], id="by its includes"
         ),
-        pytest.param(BrokenTemplate("ns", "t", (), {}, INVALID), [], id="by its empty includes"),
-        pytest.param(BrokenTemplate("ns", "t", None, {"k": "v"}, INVALID), ["ns/h/t"], id="by its labels"),
-        pytest.param(BrokenTemplate("ns", "t", None, {}, INVALID), [], id="by labels that no Harness admits"),
+        pytest.param(BrokenTemplate("ns", "t", (), INVALID), [], id="by its empty includes"),
         pytest.param(
-            BrokenTemplate("other", "t", ("h",), {}, INVALID), ["other/h/t"], id="alone in its namespace"
+            BrokenTemplate("other", "t", ("h",), INVALID), ["other/h/t"], id="alone in its namespace"
         ),
     ],
 )
@@ -205,14 +141,6 @@ def test_broken_template_lists_its_pairs_as_blocked(broken: BrokenTemplate, expe
     found = find_candidates(object_index(harness(admission=match(k="v"))), [broken])
     assert pairs_of(found) == expected
     assert all(candidate.errors == INVALID and candidate.template is None for candidate in found)
-
-
-def test_matching_scales_to_thousands_of_objects() -> None:
-    count = 3_000  # an exhaustive search would need nine million comparisons
-    harnesses = [harness(f"h{i:04}", match(team=str(i))) for i in range(count)]
-    templates = [template(f"t{i:04}", include=None, labels={"team": str(i)}) for i in range(count)]
-    found = find_candidates(object_index(*harnesses, *templates))
-    assert pairs_of(found) == [f"ns/h{i:04}/t{i:04}" for i in range(count)]
 
 
 @pytest.mark.parametrize(
@@ -236,15 +164,13 @@ def test_matching_scales_to_thousands_of_objects() -> None:
         ),
     ],
 )
-@pytest.mark.parametrize("root_include", [("h",), None], ids=["include", "selector"])
 @pytest.mark.parametrize("isolation", list(Isolation))
 def test_every_template_and_the_harness_must_accept_each_other(
     child: AgentTemplate,
     expected: list[tuple[str, str, str]],
-    root_include: tuple[str, ...] | None,
     isolation: Isolation,
 ) -> None:
-    root = template("r", bind("c", isolation=isolation), include=root_include)
+    root = template("r", bind("c", isolation=isolation))
     graph = graph_of("r", harness(admission=rule("off", "DoesNotExist")), root, child)
     assert summarize(graph.diagnostics) == expected
     assert graph.is_valid is not bool(expected)
@@ -364,7 +290,7 @@ def test_collects_all_errors_in_source_order() -> None:
 
 
 def test_pair_of_a_broken_root_is_blocked_without_a_tree() -> None:
-    broken = BrokenTemplate("ns", "r", ("h",), {}, INVALID)
+    broken = BrokenTemplate("ns", "r", ("h",), INVALID)
     (graph,) = resolve_pairs(object_index(harness(), broken=[("AgentTemplate", "r")]), [broken])
     assert (graph.tree, graph.boundaries) == (None, ())
     assert summarize(graph.diagnostics) == summarize(INVALID)
@@ -451,7 +377,7 @@ def test_order_of_the_inventory_changes_nothing(edges: Edges, rng: random.Random
         harness(),
         harness("g", EVERYTHING),
         *from_edges(edges),
-        template("v3", bind("t0"), include=None),
+        template("both", bind("t0"), include=("g", "h")),
     ]
     shuffled = rng.sample(objects, len(objects))
     assert resolve_pairs(object_index(*shuffled)) == resolve_pairs(object_index(*objects))

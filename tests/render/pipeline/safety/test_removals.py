@@ -287,7 +287,7 @@ def test_sops_is_accepted_only_in_secrets(team: Path, file: str, text: str, refu
 def test_other_kagent_agents_get_a_warning(team: Path, group: str, kind: str) -> None:
     before = findings(team, "check")
     metadata = "metadata: {namespace: team, name: lead}"
-    (team / "other.yaml").write_text(f"apiVersion: {group}/v1alpha3\nkind: {kind}\n{metadata}\n")
+    (team / "other.yaml").write_text(f"apiVersion: {group}/v1alpha2\nkind: {kind}\n{metadata}\n")
     for _ in ("cold cache", "warm cache"):
         assert findings(team, "check") - before == {("warning", "AgentNotCompiled", "other.yaml")}
 
