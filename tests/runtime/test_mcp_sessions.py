@@ -101,8 +101,9 @@ def test_names_for_one_server_share_a_session_until_an_edit(world: World, tmp_pa
         writer = bind("writer", world.server.url + query) | {"tools": ["delete"]}
         with world.run(tmp_path, **with_servers(world, "chat", reader, writer)) as actor:
             actor.reply(text)
-    first, second, _, _ = (session for session, _, _ in world.server.calls)
+    first, second, separated, joined = (session for session, _, _ in world.server.calls)
     assert first == second
+    assert joined not in (first, separated)
     assert was_told(world, "delete:separated")
     assert was_told(world, "delete:joined")
 
