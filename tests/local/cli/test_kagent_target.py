@@ -12,7 +12,7 @@ from kagent_local.conformance.model import scripted_model
 from tests.git_repositories import commit_all, git
 from tests.render.compiler.targets.shop import write_shop
 from tests.running import run, tree
-from tests.v0_manifests import MODEL, SERVER, agent, tool, write
+from tests.v0_manifests import CONFIG, MODEL, agent, write
 
 pytestmark = pytest.mark.process
 
@@ -73,19 +73,13 @@ def test_serve_explains_why_it_has_no_agents(project: Path) -> None:
     assert explained
 
 
-def test_run_answers_as_a_kagent_0x_agent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The chart's model is replaced, and what cannot run here is left out with a warning."""
-    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    tools = [tool("kagent-tool-server"), {"agent": {"name": "helper"}}, {"agent": {"name": "eraser"}}]
-    helper = agent("helper") + agent(
-        "eraser", tools=[tool(toolNames=["read", "erase"], requireApproval=["erase"])]
-    )
-    root = write(tmp_path / "old", {"a.yaml": agent(modelConfig=None, tools=tools) + helper + MODEL + SERVER})
-    assert run("init", cwd=root).status == 0
-    with scripted_model() as model:
-        command = [*_PROGRAM, "run", "clerk", "--base-url", model.url, "-m", "Hello"]
-        clerk = subprocess.run(command, cwd=root, capture_output=True, text=True, timeout=180)
-    assert (clerk.returncode, clerk.stdout) == (0, "You said: Hello\n"), clerk.stderr
-    assert [
-        name for name in ("kagent-tool-server", "helper", "eraser") if f"`{name}`" not in clerk.stderr
-    ] == ["helper"]
+@pytest.mark.parametrize(
+    ("target", "names"), [("kagent/v0", []), ("kagent/v1", ["shop/clerk"]), ("ateapi/v1", ["clerk"])]
+)
+def test_run_refuses_a_kagent_0x_agent(tmp_path: Path, target: str, names: list[str]) -> None:
+    write(tmp_path, {"kagent-render.yaml": CONFIG.replace("kagent/v1", target), "a.yaml": agent() + MODEL})
+    command = [*_PROGRAM, "run", *names, "-m", "Hello"]
+    refused = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=180)
+    assert (refused.returncode, refused.stdout) == (1, ""), refused.stderr
+    for expected in ("UnsupportedVersion", "a.yaml:2", "only its locks and its review"):
+        assert expected in " ".join(refused.stderr.split())
