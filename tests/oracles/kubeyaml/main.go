@@ -1,6 +1,5 @@
 // Command kubeyaml converts YAML to JSON with sigs.k8s.io/yaml. Each request on stdin has a base64 `yaml`
-// field. If `config` is set, the text is unmarshalled into a map instead, as a controller would do, and the
-// response's `text` is that map marshalled again.
+// field. If `config` is set, the text is unmarshalled into a map instead, as a controller would do.
 package main
 
 import (
@@ -19,7 +18,6 @@ type question struct {
 
 type answer struct {
 	JSON  json.RawMessage `json:"json,omitempty"`
-	Text  []byte          `json:"text,omitempty"`
 	Error string          `json:"error,omitempty"`
 }
 
@@ -35,7 +33,7 @@ func main() {
 		}
 		reply := read
 		if q.Config {
-			reply = roundTrip
+			reply = readConfig
 		}
 		if err := answers.Encode(reply(q)); err != nil {
 			panic(err)
@@ -55,8 +53,8 @@ func read(q question) answer {
 	return answer{JSON: text}
 }
 
-// roundTrip unmarshals and marshals a config. If only marshalling fails, it still returns the values.
-func roundTrip(q question) answer {
+// readConfig unmarshals a config into a map, and returns its values.
+func readConfig(q question) answer {
 	var values map[string]any
 	if err := yaml.Unmarshal(q.YAML, &values); err != nil {
 		return answer{Error: err.Error()}
@@ -65,9 +63,5 @@ func roundTrip(q question) answer {
 	if err != nil {
 		return answer{Error: err.Error()}
 	}
-	written, err := yaml.Marshal(values)
-	if err != nil {
-		return answer{JSON: text, Error: err.Error()}
-	}
-	return answer{JSON: text, Text: written}
+	return answer{JSON: text}
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from pathlib import Path
 from typing import Any
@@ -12,9 +13,11 @@ from tests.render.agentplugin.platform import (
     AGENT,
     DIRECTORY,
     LOCK,
+    OPERATOR_CONFIG,
     OTHER,
     OTHER_DIRECTORY,
     check,
+    config_data,
     plugin,
     prepared,
     render,
@@ -52,6 +55,25 @@ def refuse(directory: Path, *flags: str) -> Run:
     assert tree(directory) == before
     assert check(directory, *flags).errors == result.errors
     return result
+
+
+@pytest.mark.parametrize("number", [2**53 + 1, -(2**53) - 1, 2**64, "1e300"])
+def test_only_the_component_refuses_a_number_beyond_2_to_the_53(platform: Path, number: object) -> None:
+    config = f"  config: |\n    platforms:\n      ids:\n      - 1\n      - {number}\n"
+    manifest = plugin("chat") + config
+    (platform / "more.yaml").write_text(manifest)
+    result = refuse(platform)
+    assert summarize_errors(result) == [("PluginConfigInvalid", "AgentPlugin/chat", "spec.config")]
+    assert result.errors[0]["source"]["line"] == manifest.count("\n")
+    (platform / "kagent-render.yaml").write_text(OPERATOR_CONFIG)
+    assert render(platform).status == 0
+
+
+def test_pod_reads_awkward_values_from_the_component_unchanged(platform: Path) -> None:
+    values = {"<<": [2**53, -(2**53), str(2**64), 1e-7, "=", "<<", "off", "12:30", "2024-01-01", "é \n\n"]}
+    (platform / "more.yaml").write_text(plugin("chat", config=json.dumps({"platforms": {"chat": values}})))
+    assert "PluginConfigUnmergeable" not in render(platform).out
+    assert config_data(platform)["managed-config.yaml"]["platforms"]["chat"] == values
 
 
 OLD_CLUSTERS = {
