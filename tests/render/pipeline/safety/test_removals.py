@@ -212,48 +212,16 @@ def test_missing_path_stops_a_removal_outside_git(team: Path) -> None:
     assert ("error", "BuildFailed", "web/kustomization.yaml") in findings(team, "render")
 
 
-@pytest.mark.parametrize(
-    ("file", "old", "new"),
-    [
-        ("lead.yaml", "description: Leads.", "unknown: 1"),
-        ("lab.yaml", "  harness:", "  harness: 1\n  unknown:"),
-    ],
-    ids=["agent", "PlatformAgent"],
-)
-def test_path_that_was_missing_before_does_not_stop_a_removal(
-    mixed: Path, file: str, old: str, new: str
-) -> None:
+@pytest.mark.parametrize("file", ["lead.yaml", "lab.yaml", "stockout.yaml"])
+def test_missing_path_stops_a_removal_until_it_is_excluded(mixed: Path, file: str) -> None:
     (mixed / "web").mkdir()
     (mixed / "web/kustomization.yaml").write_text(MISSING_PATH)
-    edit(mixed / file, old, new)  # The commit still defines the agent, although with an error.
     commit_all(mixed)
-    (mixed / "web/kustomization.yaml").write_text(f"# The path is on another line now.\n{MISSING_PATH}")
     (mixed / file).unlink()
-    assert run("render", "--offline", cwd=mixed).status == 0
-
-
-def test_search_of_earlier_commits_downloads_nothing(committed: Path, tmp_path: Path) -> None:
-    (committed / "web").mkdir()
-    (committed / "web/kustomization.yaml").write_text(MISSING_PATH)
-    (committed / "lead.yaml").unlink()
-    commit_all(committed)
-    git(committed, "config", "uploadpack.allowFilter", "true")
-    clone = tmp_path / "clone"
-    git(tmp_path, "clone", "--quiet", "--filter=blob:none", committed.as_uri(), str(clone))
-    packs = sorted(clone.glob(".git/objects/pack/*"))
-    assert ("error", "BuildFailed", "web/kustomization.yaml") in findings(clone, "render", "--offline")
-    assert sorted(clone.glob(".git/objects/pack/*")) == packs
-
-
-def test_invalid_namesake_does_not_stand_for_a_missing_platform_agent(platform: Path) -> None:
-    (platform / "lab.yaml").write_text(KEEPER)
-    assert run("render", "--offline", cwd=platform).status == 0
-    (platform / "web").mkdir()
-    (platform / "web/kustomization.yaml").write_text(MISSING_PATH)
-    edit(platform / "lab.yaml", "kind: PlatformAgent", "kind: AgentPlugin")
-    commit_all(platform)
-    (platform / "lab.yaml").unlink()
-    assert ("error", "BuildFailed", "web/kustomization.yaml") in findings(platform, "render", "--offline")
+    assert ("error", "BuildFailed", "web/kustomization.yaml") in findings(mixed, "render", "--offline")
+    assert list_removals(mixed) == []
+    exclude(mixed, "web/**")
+    assert list_removals(mixed) != []
 
 
 def test_placeholder_is_reported_beside_a_failed_agent(team: Path) -> None:
