@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.faults.repository import COORDINATOR, EXTRA, V1ALPHA3, Edit, Fault, bindings, template
+from tests.faults.repository import COORDINATOR, EXTRA, KAGENT_V1, Edit, Fault, bindings, template
 
 _NAME = "AgentTemplate/incident-coordinator"
 _MODEL = "  modelConfig:\n    name: default-model\n"
@@ -300,30 +300,31 @@ HARNESSES = {
     ),
 }  # fmt: skip
 
-IN_V1ALPHA3 = {
-    "v1alpha3: a list of Harnesses": _fault(
+IN_KAGENT_V1 = {
+    "kagent 1.0: a list of Harnesses": _fault(
         "spec.harnesses", "harnesses:", _MODEL, f"{_MODEL}  harnesses: {{include: [{{name: a}}]}}\n",
-        "UnknownField", base=V1ALPHA3,
+        "UnknownField", base=KAGENT_V1,
     ),
-    "v1alpha3: S3 without an endpoint": _fault(
+    "kagent 1.0: S3 without an endpoint": _fault(
         "spec.plugins[0].source.bucket.s3.endpoint", "s3:",
-        "          endpoint: https://s3.example.com\n", "", base=V1ALPHA3,
+        "          endpoint: https://s3.example.com\n", "", base=KAGENT_V1,
     ),
-    "v1alpha3: no S3 version": _fault(
-        "spec.plugins[0].source.bucket.s3.versionId", "s3:", _VERSION, "", "SourceNotImmutable", base=V1ALPHA3
+    "kagent 1.0: no S3 version": _fault(
+        "spec.plugins[0].source.bucket.s3.versionId", "s3:", _VERSION, "", "SourceNotImmutable",
+        base=KAGENT_V1,
     ),
-    "v1alpha3: an MCPServer": _mcp(
+    "kagent 1.0: an MCPServer": _mcp(
         ".mcp.server.kind", "kind: MCPServer", "      server: {kind: MCPServer, name: search}\n"
-        "      tools: [find]\n", base=V1ALPHA3,
+        "      tools: [find]\n", base=KAGENT_V1,
     ),
-    "v1alpha3: a model in another namespace": _fault(
+    "kagent 1.0: a model in another namespace": _fault(
         "spec.modelConfig.namespace", "namespace: other", _MODEL, f"{_MODEL}    namespace: other\n",
-        "CrossNamespaceReference", base=V1ALPHA3,
+        "CrossNamespaceReference", base=KAGENT_V1,
     ),
-    "v1alpha3: an agent without a description": _fault(
-        "spec.tools[1].agent.description", "agent:\n      name: reviewer",
-        "      description: Review a proposed conclusion for unsupported claims.\n", "", base=V1ALPHA3,
+    "kagent 1.0: an agent without a description": _fault(
+        "spec.tools[1].subAgent.description", "subAgent:\n      name: reviewer",
+        "      description: Review a proposed conclusion for unsupported claims.\n", "", base=KAGENT_V1,
     ),
 }  # fmt: skip
 
-CASES = IDENTITY | MODEL | TOOLS | SOURCES | HARNESSES | IN_V1ALPHA3
+CASES = IDENTITY | MODEL | TOOLS | SOURCES | HARNESSES | IN_KAGENT_V1

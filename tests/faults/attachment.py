@@ -12,7 +12,6 @@ from tests.faults.repository import (
     SINGLE,
     SPECIALISTS,
     TEMPLATES,
-    V1ALPHA3,
     Edit,
     Fault,
     bindings,
@@ -82,12 +81,6 @@ ACCEPTANCE = {
               "  workload: {image: 'r@sha256:" + "1" * 64 + "'}\n"
               "  allowedAgentTemplates: {selector: {}}\n"))),
         failing=_COORDINATOR, passing=("incident-researcher", "incident-reviewer"),
-    ),
-    "v1alpha3: a Harness that does not admit a child": Fault(
-        "NotAdmitted", "AgentTemplate/incident-reviewer", "metadata.labels",
-        "labels:\n    example.com/runtime: codex",
-        (Edit(SPECIALISTS, _REVIEWER_LABELS, _REVIEWER_LABELS.replace("python", "codex")),),
-        V1ALPHA3, failing=_COORDINATOR, passing=("incident-researcher",),
     ),
 }  # fmt: skip
 

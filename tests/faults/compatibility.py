@@ -6,6 +6,7 @@ from typing import Any
 
 from tests.faults.repository import (
     EXTRA,
+    KAGENT_V1,
     MODEL,
     SINGLE,
     TEMPLATES,
@@ -97,7 +98,7 @@ MODELS = {
     "an effort of the other API version": _model(
         "spec.openAI.reasoningEffort", "reasoningEffort:", _PROVIDER,
         f"{_PROVIDER}  openAI: {{reasoningEffort: max}}\n", "InvalidSpec",
-        Edit(MODEL, "kagent.dev/v1alpha2", "kagent.dev/v1alpha3"),
+        base=KAGENT_V1,
     ),
     "a version that does not exist": _model(
         "apiVersion", "apiVersion:", "kagent.dev/v1alpha2", "kagent.dev/v1beta1", "UnsupportedVersion",

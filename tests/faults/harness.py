@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from tests.faults.repository import CONFIG, EXTRA, HARNESS, SINGLE, V1ALPHA3, Edit, Fault
+from tests.faults.repository import CONFIG, EXTRA, HARNESS, KAGENT_V1, SINGLE, Edit, Fault
 from tests.tokens import fake_token
 
 _NAME = "Harness/python-runtime"
@@ -123,8 +123,8 @@ ENVIRONMENT = {
         "spec.env[0].name", "name: A=B", "  - name: A=B\n    value: x\n", "NameInvalid"
     ),
     "one variable too many": _env(
-        "spec.env[16].name", "name: V16",
-        "".join(f"  - name: V{number}\n    value: x\n" for number in range(17)),
+        "spec.env[19].name", "name: V19",
+        "".join(f"  - name: V{number}\n    value: x\n" for number in range(20)),
         "EnvLimitExceeded", base=SINGLE,
     ),
     "a value that is one character too long": _env(
@@ -173,26 +173,20 @@ ADMISSION = {
     ),
 }  # fmt: skip
 
-IN_V1ALPHA3 = {
-    "v1alpha3: the variant of the other API version": _fault(
-        "spec.python", "python: {}", "kagent: {}", "python: {}", "UnknownField", base=V1ALPHA3
+IN_KAGENT_V1 = {
+    "kagent 1.0: the variant of the other API version": _fault(
+        "spec.python", "python: {}", "kagent: {}", "python: {}", "UnknownField", base=KAGENT_V1
     ),
-    "v1alpha3: no workload": _fault(
-        "spec.workload", "spec:", f"  workload:\n{_IMAGE}", "", base=V1ALPHA3
-    ),
-    "v1alpha3: no image": _fault(
-        "spec.workload.image", "workload:", f"  workload:\n{_IMAGE}", "  workload: {}\n", base=V1ALPHA3
-    ),
-    "v1alpha3: no substrate": _fault(
+    "kagent 1.0: no substrate": _fault(
         "spec.substrate", "spec:",
         "  substrate:\n    workerPoolRef:\n      name: pool\n    snapshotPolicy:\n"
         "      location: s3://snapshots/team\n",
-        "", base=V1ALPHA3,
+        "", base=KAGENT_V1,
     ),
-    "v1alpha3: no snapshot policy": _fault(
+    "kagent 1.0: no snapshot policy": _fault(
         "spec.substrate.snapshotPolicy", "substrate:",
-        "    snapshotPolicy:\n      location: s3://snapshots/team\n", "", base=V1ALPHA3,
+        "    snapshotPolicy:\n      location: s3://snapshots/team\n", "", base=KAGENT_V1,
     ),
 }  # fmt: skip
 
-CASES = VARIANTS | WORKLOAD | ENVIRONMENT | ADMISSION | IN_V1ALPHA3
+CASES = VARIANTS | WORKLOAD | ENVIRONMENT | ADMISSION | IN_KAGENT_V1

@@ -75,22 +75,7 @@ class Base:
 
 
 EXAMPLE = Base()
-_RECORD = f"""\
-apiVersion: render.kagent.dev/v1alpha1
-kind: CapabilityRecord
-metadata: {{name: our-adk}}
-spec: {{sameAs: kagent-adk-0.10.4, images: ["sha256:{"0123456789abcdef" * 4}"]}}
-"""
-SINGLE = Base(
-    (
-        Edit(EXTRA, "", RESEARCHER),
-        Edit(HARNESS, "  workload:\n", "  workload:\n    command: [/app/start]\n"),
-        Edit(CONFIG, "", "  capabilities: [.kagent/capabilities/*.yaml]\n"),
-        Edit(".kagent/capabilities/our-adk.yaml", "", _RECORD),
-    ),
-    ("incident-researcher",),
-    (COORDINATOR, SPECIALISTS),
-)
+SINGLE = Base((Edit(EXTRA, "", RESEARCHER),), ("incident-researcher",), (COORDINATOR, SPECIALISTS))
 """A project with a single template and no capability warnings, for use with `--strict`."""
 
 
@@ -103,19 +88,38 @@ _SUBSTRATE = """\
       location: s3://snapshots/team
 """
 _ENDPOINT = "endpoint: https://s3.example.com\n"
-V1ALPHA3 = Base(
+_ADMISSION = """\
+  allowedAgentTemplates:
+    selector:
+      matchLabels:
+        example.com/runtime: python
+"""
+_AGENT = """\
+---
+apiVersion: api.kagent.dev/v1alpha3
+kind: Agent
+metadata: {namespace: agent-team, name: NAME}
+spec: {template: {ref: {name: NAME}}, harnessRef: {name: python-runtime}}
+"""
+KAGENT_V1 = Base(
     (
         *(
-            Edit(file, "kagent.dev/v1alpha2", "kagent.dev/v1alpha3", times)
+            Edit(file, "kagent.dev/v1alpha2", "api.kagent.dev/v1alpha3", times)
             for file, times in ((HARNESS, 1), (COORDINATOR, 1), (SPECIALISTS, 2), (MODEL, 1))
         ),
         Edit(HARNESS, "  python: {}\n", f"  kagent: {{}}\n{_SUBSTRATE}"),
+        Edit(HARNESS, _ADMISSION, ""),
+        *(Edit("agents/agents.yaml", "", _AGENT.replace("NAME", name)) for name in TEMPLATES),
+        Edit(COORDINATOR, "- agent:", "- subAgent:", 2),
+        Edit(COORDINATOR, "      isolation: Shared\n", ""),
+        Edit(COORDINATOR, "      isolation: Dedicated\n", ""),
+        Edit(COORDINATOR, "  labels:", "  annotations: {render.kagent.dev/dedicated: reviewer}\n  labels:"),
         Edit(COORDINATOR, _INCLUDE, ""),
         Edit(SPECIALISTS, _INCLUDE, "", 2),
         Edit(COORDINATOR, "          bucket: agent", f"          {_ENDPOINT}          bucket: agent"),
     )
 )
-"""The example converted to `kagent.dev/v1alpha3`."""
+"""The example converted to `api.kagent.dev/v1alpha3`."""
 
 
 @dataclass(frozen=True)

@@ -128,8 +128,8 @@ def test_failed_render_does_not_create_output_directory(fault: Fault, tmp_path: 
         "AgentTemplate: no name",
         "documents: a key twice",
         "documents: an unknown field",
-        "Harness: v1alpha3: no workload",
-        "Harness: v1alpha3: the variant of the other API version",
+        "Harness: kagent 1.0: no substrate",
+        "Harness: kagent 1.0: the variant of the other API version",
     ],
 )
 def test_keep_going_preserves_pairs_that_an_invalid_object_might_declare(name: str, tmp_path: Path) -> None:

@@ -14,9 +14,9 @@ from tests.faults.repository import (
     EXAMPLE,
     EXTRA,
     HARNESS,
+    KAGENT_V1,
     SINGLE,
     SPECIALISTS,
-    V1ALPHA3,
     Base,
     Edit,
     bindings,
@@ -66,7 +66,7 @@ def _child_paths(parent: str) -> list[str]:
 
 ADMISSION = {
     "the example as it is": ValidCase(),
-    "the example in v1alpha3": ValidCase(base=V1ALPHA3),
+    "the example in kagent 1.0": ValidCase(base=KAGENT_V1),
     "an empty selector": _harness(f"    selector:\n{_LABELS}", "    selector: {}\n"),
     "a selector of null labels": _harness(_LABELS, "      matchLabels:\n"),
     "a selector of expressions": _harness(
@@ -93,24 +93,16 @@ ADMISSION = {
     "a template with an empty include list": _extra(
         template("aside").replace(_INCLUDE, "  harnesses:\n    include: []\n")
     ),
-    "v1alpha3: a template that no Harness selects": ValidCase(
-        (Edit(EXTRA, "", template("aside", runtime="codex").replace("v1alpha2", "v1alpha3").replace(
-            _INCLUDE, "")),),
-        V1ALPHA3,
-    ),
-    "v1alpha3: a Harness that admits nothing": ValidCase(
-        (Edit(HARNESS, f"  allowedAgentTemplates:\n    selector:\n{_LABELS}", ""),), V1ALPHA3, {}
-    ),
-    "templates of both API versions in one tree": ValidCase(
+    "kagent 1.0: a template that no Agent uses": ValidCase(
         (
-            Edit(EXTRA, "", template("aside").replace("v1alpha2", "v1alpha3").replace(_INCLUDE, "")),
-            Edit(COORDINATOR, "name: incident-reviewer", "name: aside"),
+            Edit(EXTRA, "", template("aside").replace(_INCLUDE, "")),
+            Edit(EXTRA, "kagent.dev/v1alpha2", "api.kagent.dev/v1alpha3"),
         ),
-        EXAMPLE, {**_DEFAULT_BOUNDARIES, "aside": ["python-runtime: "]},
+        KAGENT_V1,
     ),
-    "16 Harness variables": ValidCase(
+    "19 Harness variables": ValidCase(
         (Edit(HARNESS, "  python: {}\n", "  python: {}\n  env:\n" + "".join(
-            f"  - name: V{number}\n    value: x\n" for number in range(16))),),
+            f"  - name: V{number}\n    value: x\n" for number in range(19))),),
         SINGLE, _RESEARCHER,
     ),
     "a value at the length limit": ValidCase(

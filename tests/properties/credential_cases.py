@@ -20,9 +20,9 @@ ENCODED: Final = base64.b64encode(WORD.encode()).decode()
 Files = dict[str, str]
 
 BASE: Final = [
-    make.harness("v1alpha2", "runtime"),
-    make.model("v1alpha2", "OpenAI"),
-    make.template("v1alpha2", "agent", ["runtime"], systemPrompt="Do one thing."),
+    make.harness("runtime"),
+    make.model("OpenAI"),
+    make.template("agent", ["runtime"], systemPrompt="Do one thing."),
 ]
 
 
@@ -52,11 +52,11 @@ def _secret(name: str = "llm", **content: Any) -> Manifest:
 
 
 def _template(**spec: Any) -> Manifest:
-    return make.template("v1alpha2", "agent", ["runtime"], **spec)
+    return make.template("agent", ["runtime"], **spec)
 
 
 def _model(provider: str, **spec: Any) -> Manifest:
-    made = make.model("v1alpha2", provider)
+    made = make.model(provider)
     for key, value in spec.items():
         made["spec"][key] = {**made["spec"].get(key, {}), **value} if isinstance(value, dict) else value
     return made
@@ -68,7 +68,7 @@ def _git(url: str) -> Manifest:
 
 def _server(url: str, **spec: Any) -> tuple[Manifest, Manifest]:
     return (
-        make.server("v1alpha2", "server", url=url, **spec),
+        make.server("server", url=url, **spec),
         _template(tools=[make.mcp("server", "one")]),
     )
 
@@ -79,7 +79,7 @@ def _with_config(**spec: Any) -> Files:
 
 
 _HEAD: Final = "apiVersion: v1\nkind: Secret\nmetadata: {namespace: team, name: llm}\n"
-_INVALID: Final = make.template("v1alpha2", "faulty", ["missing"], extra=1)
+_INVALID: Final = make.template("faulty", ["missing"], extra=1)
 
 SECRETS: Final[dict[str, Files]] = {
     "data in another file": _files(_secret(data={"token": ENCODED})),
@@ -187,16 +187,16 @@ ADDRESSES: Final = {
         _model("Foundry"), build_manifest("v1", "ConfigMap", "texts", data={"foundry": _USER})
     ),
     "snapshot location": _files(
-        make.harness("v1alpha2", "runtime")
+        make.harness("runtime")
         | {
             "spec": {
-                **make.harness("v1alpha2", "runtime")["spec"],
+                **make.harness("runtime")["spec"],
                 "substrate": {"workerPoolRef": {"name": "p"}, "snapshotPolicy": {"location": _USER}},
             }
         }
     ),
     "image": _files(
-        make.harness("v1alpha2", "runtime")
+        make.harness("runtime")
         | {"spec": {"python": {}, "workload": {"image": f"u:WORD@host/x@sha256:{make.ZEROS}"}}}
     ),
     "tools": _with_config(subAgents={"url": _USER}),
@@ -220,7 +220,6 @@ QUERIES: Final = {
         **_files(),
         "agent.yaml": _in_one_line(
             make.template(
-                "v1alpha2",
                 "agent-2",
                 ["runtime"],
                 skills=[{"name": "s", "source": {"git": {"url": _QUERY, "commit": "a" * 40}}}],
@@ -251,7 +250,7 @@ QUERIES: Final = {
 
 
 def _with_env(*entries: Any) -> Manifest:
-    return make.harness("v1alpha2", "runtime", env=list(entries))
+    return make.harness("runtime", env=list(entries))
 
 
 FAULTY_LITERALS: Final = {

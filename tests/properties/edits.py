@@ -92,7 +92,7 @@ def write_nulls(manifest: Manifest) -> None:
 
 def annotate(manifest: Manifest) -> None:
     """Add an unrelated annotation."""
-    manifest["metadata"]["annotations"] = {"example.com/owner": "someone"}
+    manifest["metadata"].setdefault("annotations", {})["example.com/owner"] = "someone"
 
 
 def _as_json(manifests: list[Manifest]) -> dict[str, bytes]:
@@ -107,11 +107,11 @@ def _as_lists(manifests: list[Manifest]) -> dict[str, bytes]:
 
 
 _UNUSED: Final = [
-    make.model("v1alpha2", "OpenAI", "unused"),
-    make.server("v1alpha3", "unused"),
+    make.model("OpenAI", "unused"),
+    *make.to_kagent_v1([make.server("unused")]),
     build_manifest("v1", "ConfigMap", "unused", data={"prompt": "unused"}),
     build_manifest("apps/v1", "Deployment", "unused", spec={"replicas": 1}),
-    make.model("v1alpha2", "OpenAI", "model", "elsewhere"),
+    make.model("OpenAI", "model", "elsewhere"),
 ]
 
 EDITS: Final[dict[str, Edit]] = {

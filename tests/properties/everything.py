@@ -16,19 +16,15 @@ if TYPE_CHECKING:
 
 def objects() -> list[Manifest]:
     """Return the manifests of two namespaces, one per API version."""
-    return [
-        *_namespace("team", "v1alpha2", "OpenAI"),
-        *_namespace("other", "v1alpha3", "Bedrock"),
-    ]
+    return edited(lambda _manifests: None)
 
 
-def _namespace(name: str, version: str, provider: str) -> list[Manifest]:
+def _namespace(name: str, provider: str) -> list[Manifest]:
     return [
-        make.harness(version, "runtime", name, make.ENV),
-        make.model(version, provider, "model", name),
-        make.server(version, "headers", name, headersFrom=make.HEADERS),
+        make.harness("runtime", name, make.ENV),
+        make.model(provider, "model", name),
+        make.server("headers", name, headersFrom=make.HEADERS),
         make.template(
-            version,
             "lead",
             ["runtime"],
             name,
@@ -39,12 +35,10 @@ def _namespace(name: str, version: str, provider: str) -> list[Manifest]:
                 make.agent("one", "helper"),
                 make.agent("two", "critic", "Dedicated"),
             ],
-            plugins=[make.plugin(version)],
+            plugins=[make.plugin()],
         ),
-        make.template(
-            version, "helper", ["runtime"], name, tools=[make.agent("three", "critic", "Dedicated")]
-        ),
-        make.template(version, "critic", ["runtime"], name, systemPrompt="Zweifle – ständig.\n"),
+        make.template("helper", ["runtime"], name, tools=[make.agent("three", "critic", "Dedicated")]),
+        make.template("critic", ["runtime"], name, systemPrompt="Zweifle – ständig.\n"),
         *make.supporting(name),
     ]
 
@@ -107,8 +101,6 @@ RELATED: Final[dict[str, Callable[[list[Manifest]], None]]] = {
 """Edits that each change an input of at least one pair."""
 
 RELATED_SETTINGS: Final[dict[str, dict[str, Any]]] = {
-    "controller": {"controller": {"name": "other", "namespace": "kagent"}},
-    "controller namespace": {"controller": {"name": "kagent-controller", "namespace": "other"}},
     "tools": {"subAgents": {"url": "https://other:1"}},
     "region": {"artifacts": {"s3": {"region": "eu-west-1"}}},
     "endpoint": {"artifacts": {"s3": {"region": "eu-central-1", "endpoint": "https://other.example.com"}}},
@@ -129,6 +121,7 @@ RELATED_SETTINGS: Final[dict[str, dict[str, Any]]] = {
 
 def edited(edit: Callable[[list[Manifest]], None]) -> list[Manifest]:
     """Return a copy of the manifests with `edit` applied."""
-    found = copy.deepcopy(objects())
-    edit(found)
-    return found
+    team = copy.deepcopy(_namespace("team", "OpenAI"))
+    other = copy.deepcopy(_namespace("other", "Bedrock"))
+    edit([*team, *other])
+    return [*team, *make.to_kagent_v1(other)]

@@ -1,4 +1,7 @@
-"""Builders for every kind of manifest that a pair can depend on."""
+"""Builders for every kind of manifest that a pair can depend on.
+
+The builders write the proposal's API, and `to_kagent_v1` converts their results to that of kagent 1.0.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,10 @@ from tests.sample_manifests import build_manifest
 
 Manifest = dict[str, Any]
 
+PROPOSAL_API: Final = "kagent.dev/v1alpha2"
+KAGENT_API: Final = "api.kagent.dev/v1alpha3"
+S3_OBJECT: Final = {"bucket": "agent-content", "key": "plugins/practices.zip", "versionId": "one"}
+S3_ENDPOINT: Final = "https://s3.example.com"
 ZEROS: Final = "0" * 64
 IMAGE: Final = f"registry.example.com/agent-runtime@sha256:{ZEROS}"
 LLM: Final = {"apiKeySecret": "llm", "apiKeySecretKey": "token"}
@@ -47,43 +54,37 @@ def providers() -> list[str]:
     return sorted(PROVIDERS.keys() - {"SAPAICore"})
 
 
-def harness(version: str, name: str, namespace: str = "team", env: list[Any] | None = None) -> Manifest:
+def harness(name: str, namespace: str = "team", env: list[Any] | None = None) -> Manifest:
     """Build a Harness that admits every template in its namespace."""
     spec: dict[str, Any] = {
-        "python" if version == "v1alpha2" else "kagent": {},
+        "python": {},
         "workload": {"image": IMAGE},
         "allowedAgentTemplates": {"selector": {}},
     }
-    if version == "v1alpha3":
-        spec["substrate"] = {
-            "workerPoolRef": {"name": "own-pool"},
-            "snapshotPolicy": {"location": "s3://snapshots/own"},
-        }
     if env:
         spec["env"] = env
-    return build_manifest(f"kagent.dev/{version}", "Harness", name, namespace, spec=spec)
+    return build_manifest(PROPOSAL_API, "Harness", name, namespace, spec=spec)
 
 
-def template(version: str, name: str, harnesses: list[str], namespace: str = "team", **spec: Any) -> Manifest:
-    """Build an AgentTemplate. `harnesses` applies only to v1alpha2."""
+def template(name: str, harnesses: list[str], namespace: str = "team", **spec: Any) -> Manifest:
+    """Build an AgentTemplate that runs on `harnesses`."""
     content: dict[str, Any] = {"modelConfig": {"name": "model"}, **spec}
-    if version == "v1alpha2":
-        content["harnesses"] = {"include": [{"name": one} for one in harnesses]}
+    content["harnesses"] = {"include": [{"name": one} for one in harnesses]}
     return build_manifest(
-        f"kagent.dev/{version}", "AgentTemplate", name, namespace, spec=content, labels={"tier": "one"}
+        PROPOSAL_API, "AgentTemplate", name, namespace, spec=content, labels={"tier": "one"}
     )
 
 
-def model(version: str, provider: str, name: str = "model", namespace: str = "team") -> Manifest:
+def model(provider: str, name: str = "model", namespace: str = "team") -> Manifest:
     """Build a ModelConfig for `provider`."""
     spec = {"model": f"{name}-1", "provider": provider, **copy.deepcopy(PROVIDERS[provider])}
-    return build_manifest(f"kagent.dev/{version}", "ModelConfig", name, namespace, spec=spec)
+    return build_manifest(PROPOSAL_API, "ModelConfig", name, namespace, spec=spec)
 
 
-def server(version: str, name: str, namespace: str = "team", **spec: Any) -> Manifest:
+def server(name: str, namespace: str = "team", **spec: Any) -> Manifest:
     """Build a RemoteMCPServer whose URL is derived from its name."""
     content = {"description": name, "url": f"https://{name}.example.com/mcp", **spec}
-    return build_manifest(f"kagent.dev/{version}", "RemoteMCPServer", name, namespace, spec=content)
+    return build_manifest(PROPOSAL_API, "RemoteMCPServer", name, namespace, spec=content)
 
 
 def agent(name: str, target: str, isolation: str | None = None) -> dict[str, Any]:
@@ -103,15 +104,52 @@ def mcp(name: str, *tools: str, kind: str = "RemoteMCPServer") -> dict[str, Any]
     return {"mcp": {"server": {"kind": kind, "name": name}, "tools": list(tools)}}
 
 
-def plugin(version: str) -> dict[str, Any]:
+def plugin() -> dict[str, Any]:
     """Select a skill from the example plugin."""
-    return {"source": {"bucket": {"s3": plugin_object(version)}}, "skills": ["code-review"]}
+    return {"source": {"bucket": {"s3": dict(S3_OBJECT)}}, "skills": ["code-review"]}
 
 
-def plugin_object(version: str) -> dict[str, str]:
-    """Return the example plugin's S3 location. v1alpha3 requires an endpoint."""
-    found = {"bucket": "agent-content", "key": "plugins/practices.zip", "versionId": "one"}
-    return found if version == "v1alpha2" else {**found, "endpoint": "https://s3.example.com"}
+def to_kagent_v1(manifests: list[Manifest]) -> list[Manifest]:
+    """Return manifests that define the same agents in the API of kagent 1.0."""
+    converted = []
+    for manifest in map(copy.deepcopy, manifests):
+        converted.append(manifest)
+        if manifest["apiVersion"] == PROPOSAL_API:
+            manifest["apiVersion"] = KAGENT_API
+        if manifest["kind"] == "Harness":
+            _convert_harness(manifest["spec"])
+        if manifest["kind"] == "AgentTemplate":
+            _convert_template(manifest)
+            name, namespace = manifest["metadata"]["name"], manifest["metadata"]["namespace"]
+            # The Agent takes the name of its template, so the template can run on only one Harness.
+            (harness_ref,) = manifest["spec"].pop("harnesses")["include"]
+            spec = {"template": {"ref": {"name": name}}, "harnessRef": harness_ref}
+            converted.append(build_manifest(KAGENT_API, "Agent", name, namespace, spec=spec))
+    return converted
+
+
+def _convert_harness(spec: dict[str, Any]) -> None:
+    del spec["allowedAgentTemplates"]
+    spec["kagent"] = spec.pop("python")
+    spec["substrate"] = {
+        "workerPoolRef": {"name": "own-pool"},
+        "snapshotPolicy": {"location": "s3://snapshots/own"},
+    }
+    if "env" in spec:  # This API has no `credentialRef`.
+        spec["env"] = [variable for variable in spec["env"] if "value" in variable]
+
+
+def _convert_template(manifest: Manifest) -> None:
+    dedicated = []
+    for tool in manifest["spec"].get("tools", ()):
+        if "agent" in tool:
+            binding = tool["subAgent"] = tool.pop("agent")
+            if binding.pop("isolation", None) == "Dedicated":
+                dedicated.append(binding["name"])
+    if dedicated:
+        manifest["metadata"]["annotations"] = {"render.kagent.dev/dedicated": ",".join(dedicated)}
+    for bundle in manifest["spec"].get("plugins", ()):
+        bundle["source"]["bucket"]["s3"]["endpoint"] = S3_ENDPOINT
 
 
 def supporting(namespace: str = "team") -> list[Manifest]:

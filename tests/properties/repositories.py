@@ -57,10 +57,8 @@ def write(directory: Path, files: Files, config: Mapping[str, Any] = CONFIG) -> 
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / name).write_bytes(content)
     defaults = S3Config(**config["spec"].get("artifacts", {}).get("s3", {}))
-    for version in ("v1alpha3", "v1alpha2"):
-        cache_package(
-            parse_identity({"s3": make.plugin_object(version)}), read_package(EXAMPLE_PLUGIN), defaults
-        )
+    for location in ({**make.S3_OBJECT, "endpoint": make.S3_ENDPOINT}, make.S3_OBJECT):
+        cache_package(parse_identity({"s3": location}), read_package(EXAMPLE_PLUGIN), defaults)
     return directory
 
 
@@ -108,25 +106,24 @@ PROMPTS: Final[tuple[dict[str, Any], ...]] = (
 @st.composite
 def namespaces(draw: Callable[..., Any], namespace: str = "team") -> list[Manifest]:
     """Generate a valid namespace in which every template pairs with every Harness."""
-    version = draw(st.sampled_from(["v1alpha2", "v1alpha3"]))
-    names = draw(st.sampled_from([["runtime"], ["runtime", "other.runtime"]]))
+    is_v1 = draw(st.booleans())
+    names = ["runtime"] if is_v1 else draw(st.sampled_from([["runtime"], ["runtime", "other.runtime"]]))
     env = draw(st.lists(st.sampled_from(make.ENV), unique_by=lambda entry: entry["name"]))
     provider = draw(st.sampled_from(make.providers()))
-    models = [make.model(version, provider, name, namespace) for name in ("model", "model-b")]
+    models = [make.model(provider, name, namespace) for name in ("model", "model-b")]
     servers = [
-        make.server(version, "plain", namespace),
-        make.server(version, "events", namespace, protocol="SSE", sseReadTimeout="1m30s"),
-        make.server(version, "headers", namespace, headersFrom=make.HEADERS, timeout="5s"),
+        make.server("plain", namespace),
+        make.server("events", namespace, protocol="SSE", sseReadTimeout="1m30s"),
+        make.server("headers", namespace, headersFrom=make.HEADERS, timeout="5s"),
     ]
-    templates = draw(_templates(version, names, namespace))
-    found = [make.harness(version, name, namespace, env) for name in names]
-    return [*found, *models, *servers, *templates, *make.supporting(namespace)]
+    templates = draw(_templates(names, namespace))
+    found = [make.harness(name, namespace, env) for name in names]
+    found += [*models, *servers, *templates, *make.supporting(namespace)]
+    return make.to_kagent_v1(found) if is_v1 else found
 
 
 @st.composite
-def _templates(
-    draw: Callable[..., Any], version: str, harnesses: list[str], namespace: str
-) -> list[Manifest]:
+def _templates(draw: Callable[..., Any], harnesses: list[str], namespace: str) -> list[Manifest]:
     """Generate up to four templates without cycles or nested Shared bindings."""
     count = draw(st.integers(1, 4))
     templates: list[Manifest] = []
@@ -141,14 +138,14 @@ def _templates(
             shares |= isolation != "Dedicated"
             tools.append(make.agent(f"ask-{number}-{target}", f"agent-{target}", isolation))
         has_shared_child[number] = shares
-        spec = draw(_behaviour(version))
+        spec = draw(_behaviour())
         spec["tools"] = [*spec["tools"], *tools]
-        templates.append(make.template(version, f"agent-{number}", harnesses, namespace, **spec))
+        templates.append(make.template(f"agent-{number}", harnesses, namespace, **spec))
     return templates
 
 
 @st.composite
-def _behaviour(draw: Callable[..., Any], version: str) -> dict[str, Any]:
+def _behaviour(draw: Callable[..., Any]) -> dict[str, Any]:
     spec: dict[str, Any] = {**draw(st.sampled_from(PROMPTS))}
     spec["modelConfig"] = {"name": draw(st.sampled_from(["model", "model-b"]))}
     if draw(st.booleans()):
@@ -156,7 +153,7 @@ def _behaviour(draw: Callable[..., Any], version: str) -> dict[str, Any]:
     bindings = (make.mcp("plain", "b", "a"), make.mcp("events", "watch"), make.mcp("headers", "whoami"))
     spec["tools"] = draw(st.lists(st.sampled_from(bindings), unique_by=json.dumps, max_size=2))
     if draw(st.integers(0, 3)) == 0:
-        spec["plugins"] = [make.plugin(version)]
+        spec["plugins"] = [make.plugin()]
     return spec
 
 

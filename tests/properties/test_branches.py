@@ -42,7 +42,7 @@ def on_branch(root: Path, name: str, sources: Mapping[str, bytes]) -> None:
 
 def new_template(name: str) -> dict[str, bytes]:
     """Return a source file that defines a new template."""
-    template = make.template("v1alpha2", name, ["python-runtime"], "agent-team", systemPrompt=f"I am {name}.")
+    template = make.template(name, ["python-runtime"], "agent-team", systemPrompt=f"I am {name}.")
     template["spec"]["modelConfig"]["name"] = "default-model"
     template["metadata"]["labels"] = {"example.com/runtime": "python"}
     return {f"agents/{name}.yaml": to_yaml([template])}

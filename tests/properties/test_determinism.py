@@ -97,7 +97,7 @@ def test_output_does_not_depend_on_umask_or_timestamps(tmp_path: Path, expected:
 
 
 def test_stdin_produces_the_same_output(tmp_path: Path, expected: dict[str, bytes]) -> None:
-    write(tmp_path, {"ignored.yaml": to_yaml([make.harness("v1alpha2", "not-this-one")])})
+    write(tmp_path, {"ignored.yaml": to_yaml([make.harness("not-this-one")])})
     assert render(tmp_path, "-f", "-", stdin=to_yaml(objects())) == expected
 
 
@@ -107,7 +107,7 @@ def test_rev_and_staged_ignore_work_tree_edits(tmp_path: Path, expected: dict[st
     stage_files(tmp_path, {})
     assert check(tmp_path, "--staged").status == 0
     git(tmp_path, "commit", "--quiet", "--message", "all")
-    write(tmp_path, {"ours.yaml": to_yaml([make.harness("v1alpha2", "uncommitted")])})
+    write(tmp_path, {"ours.yaml": to_yaml([make.harness("uncommitted")])})
     for source in (["--rev", "HEAD"], ["--staged"]):
         found = check(tmp_path, *source)
         assert found.status == 0, found.err

@@ -17,7 +17,7 @@ from kagent_render.manifests.decoding import decode_documents
 from kagent_render.manifests.providers import PROVIDERS
 from kagent_render.manifests.schemas.base import TlsConfig
 from kagent_render.manifests.schemas.kagent_dev.mcpserver import McpServerSpec, RemoteMCPServerSpec
-from kagent_render.manifests.schemas.kagent_dev.modelconfig import ModelConfigSpecV1alpha2
+from kagent_render.manifests.schemas.kagent_dev.modelconfig import ModelConfigSpec
 from tests.render.compiler.boundaries import compile_lead, resolve, template
 from tests.sample_manifests import build_manifest, documents
 
@@ -300,7 +300,7 @@ def names(model: Any) -> set[str]:
 
 
 def test_strategies_cover_every_model_field() -> None:
-    spec = ModelConfigSpecV1alpha2
+    spec = ModelConfigSpec
     by_alias = {field.alias: field.annotation for field in spec.model_fields.values()}
     assert names(spec) - {provider.block for provider in PROVIDERS.values()} - {"provider", "tls"} == {
         name for name in COMMON if "." not in name
