@@ -56,7 +56,7 @@ def fleet(directory: Path, size: Size) -> Iterator[Result]:
     )
     with ExitStack() as stack:
         server = stack.enter_context(ApiServer())
-        for definition in shipped_crds("v1alpha2"):
+        for definition in shipped_crds():
             server.define(definition)
         cluster = Cluster(server, server.kubeconfig)
         _apply(cluster, first)

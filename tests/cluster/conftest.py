@@ -9,13 +9,12 @@ from tests.cluster.definitions import shipped_crds
 
 
 @pytest.fixture(scope="package")
-def servers() -> Iterator[dict[str, ApiServer]]:
-    """Start one API server per served version, with the shipped CRDs installed."""
-    with ApiServer() as older, ApiServer() as newer:
-        for served, running in (("v1alpha2", older), ("v1alpha3", newer)):
-            for definition in shipped_crds(served):
-                running.define(definition)
-        yield {"v1alpha1": newer, "v1alpha2": older, "v1alpha3": newer}
+def server_with_crds() -> Iterator[ApiServer]:
+    """Start an API server that has the shipped CRDs installed."""
+    with ApiServer() as running:
+        for definition in shipped_crds():
+            running.define(definition)
+        yield running
 
 
 @pytest.fixture(scope="package")

@@ -41,7 +41,7 @@ def upstream(name: str) -> dict[str, Any]:
 
 
 CRDS: Final = ("AgentPlugin", "AgentTemplate", "Harness")
-"""The kinds in `kustomize/crds-v1alpha3`."""
+"""The kinds in `kustomize/crds-v1alpha2`."""
 
 
 def shipped_crd(kind: str) -> dict[str, Any]:
@@ -51,8 +51,8 @@ def shipped_crd(kind: str) -> dict[str, Any]:
     return found
 
 
-def shipped_crds(served: str = "v1alpha3") -> list[dict[str, Any]]:
-    """Build the kustomization of the CRDs that serve the version `served`."""
-    directory = REPOSITORY / "kustomize" / f"crds-{served}"
+def shipped_crds() -> list[dict[str, Any]]:
+    """Build the kustomization that has all of the shipped CRDs."""
+    directory = REPOSITORY / "kustomize/crds-v1alpha2"
     built = subprocess.run([find_program("kubectl"), "kustomize", directory], capture_output=True, check=True)
     return list(yaml.load_all(built.stdout, yaml.CSafeLoader))

@@ -14,7 +14,7 @@ import pytest
 from kagent_render.common.diagnostics.model import Diagnostic
 from kagent_render.manifests.decoding import KIND_VERSIONS
 from tests.api_server import ApiResponse, ApiServer
-from tests.cluster.definitions import shipped_crd
+from tests.cluster.definitions import CRDS, shipped_crd
 from tests.render.manifests.generation import mutate, valid_value
 from tests.render.manifests.hub_specs import hub_spec
 from tests.render.manifests.manifests import decode_value, manifest
@@ -25,7 +25,7 @@ CASES: Final = 400
 VERSIONS: Final = [
     (version.rpartition("/")[2], kind)
     for version, kind in KIND_VERSIONS
-    if kind in ("AgentPlugin", "AgentTemplate", "Harness")
+    if kind in CRDS and not version.startswith("api.kagent.dev/")
 ]
 
 STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
@@ -61,8 +61,7 @@ def _find_unreported_fields(response: ApiResponse, errors: list[Diagnostic]) -> 
 
 
 @pytest.mark.parametrize(("version", "kind"), VERSIONS)
-def test_decoding_agrees_with_the_server(servers: dict[str, ApiServer], version: str, kind: str) -> None:
-    server = servers[version]
+def test_decoding_agrees_with_the_server(server_with_crds: ApiServer, version: str, kind: str) -> None:
     schema = _spec_schema(version, kind)
     rng = random.Random(f"{kind} {version}")
     stored = rejected = 0
@@ -72,7 +71,7 @@ def test_decoding_agrees_with_the_server(servers: dict[str, ApiServer], version:
             if spec:
                 mutate(spec, schema, rng)
         subject = manifest(version, kind, spec)
-        response = server.create(subject)
+        response = server_with_crds.create(subject)
         inventory, diagnostics = decode_value(copy.deepcopy(subject))
         errors = [diagnostic for diagnostic in diagnostics if diagnostic.is_error]
         context = f"{json.dumps(subject)}\n{response.message}\n{errors}"

@@ -5,18 +5,18 @@ from __future__ import annotations
 import pytest
 
 from tests.api_server import ApiServer
-from tests.cluster.definitions import UPSTREAM, shipped_crd, shipped_crds, upstream
+from tests.cluster.definitions import UPSTREAM, shipped_crds, upstream
 from tests.sample_manifests import HARNESS, documents
 
 pytestmark = pytest.mark.server
 
 
-@pytest.mark.parametrize("served", ["upstream", "v1alpha3", "v1alpha2"])
-def test_every_definition_is_established_and_structural(server: ApiServer, served: str) -> None:
-    expected = [upstream(name) for name in UPSTREAM] if served == "upstream" else shipped_crds(served)
+@pytest.mark.parametrize("origin", ["upstream", "shipped"])
+def test_every_definition_is_established_and_structural(server: ApiServer, origin: str) -> None:
+    expected = [upstream(name) for name in UPSTREAM] if origin == "upstream" else shipped_crds()
     for definition in expected:
         stored = server.define(definition)
-        if served != "upstream":
+        if origin != "upstream":
             for given, kept in zip(definition["spec"]["versions"], stored["spec"]["versions"], strict=True):
                 assert kept["schema"] == given["schema"]
         state = stored["status"]
@@ -26,25 +26,8 @@ def test_every_definition_is_established_and_structural(server: ApiServer, serve
         assert conditions.get("NonStructuralSchema", "False") == "False"
 
 
-def test_unserved_version_returns_not_found(server: ApiServer) -> None:
-    server.define(shipped_crd("Harness"))
-    response = server.create(documents(HARNESS)[0].value)
-    assert response.status == 404
-
-
-def test_serving_both_versions_would_drop_fields(server: ApiServer) -> None:
-    definition = shipped_crd("Harness")
-    for version in definition["spec"]["versions"]:
-        version["served"] = True
-        version["storage"] = version["name"] == "v1alpha3"
-    server.define(definition)
-    assert server.create(documents(HARNESS)[0].value, keep=True).status == 201
-    path = "/apis/kagent.dev/v1alpha3/namespaces/team/harnesses/runtime"
-    assert "python" not in server.request("GET", path).value["spec"]
-
-
 def test_kubectl_shows_columns_categories_and_help(server: ApiServer) -> None:
-    for definition in shipped_crds("v1alpha2"):
+    for definition in shipped_crds():
         server.define(definition)
     server.create(documents(HARNESS)[0].value, keep=True)
     listed = server.kubectl("get", "kagent", "--namespace", "team").out

@@ -33,22 +33,14 @@ def test_there_are_objects_of_every_kind() -> None:
     assert len(_OBJECTS) > 50
 
 
-@pytest.fixture
-def servers_with_all_crds(servers: dict[str, ApiServer]) -> dict[str, ApiServer]:
-    """Add the upstream CRDs for the remaining kinds."""
-    for running in {id(server): server for server in servers.values()}.values():
-        for name in UPSTREAM_ONLY:
-            running.define(upstream(name))
-    return servers
-
-
-def test_every_object_is_stored(servers_with_all_crds: dict[str, ApiServer]) -> None:
+def test_every_object_is_stored(server_with_crds: ApiServer) -> None:
+    for name in UPSTREAM_ONLY:
+        server_with_crds.define(upstream(name))
     rejected: dict[str, Any] = {}
     for document in _OBJECTS:
-        version = document.ref.api_version.rpartition("/")[2]
         # A manifest in a kustomize base gets its namespace from an overlay.
         metadata = {"namespace": "default", **document.value["metadata"]}
-        response = servers_with_all_crds[version].create({**document.value, "metadata": metadata})
+        response = server_with_crds.create({**document.value, "metadata": metadata})
         if response.refused:
             rejected[_name(document)] = response.message
     assert rejected == {}

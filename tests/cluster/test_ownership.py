@@ -14,7 +14,7 @@ from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.server
 
-BASE = str(REPOSITORY / "kustomize/crds-v1alpha3")
+BASE = str(REPOSITORY / "kustomize/crds-v1alpha2")
 NAMES = ("agentplugins.kubeagents.x-k8s.io", "agenttemplates.kagent.dev", "harnesses.kagent.dev")
 
 

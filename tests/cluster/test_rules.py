@@ -16,22 +16,20 @@ from tests.render.manifests.manifests import decode_value, manifest
 
 pytestmark = pytest.mark.server
 
-Servers = dict[str, ApiServer]
-
 
 def _validate_with_both(
-    servers: Servers, version: str, kind: str, spec: dict[str, Any]
+    server: ApiServer, version: str, kind: str, spec: dict[str, Any]
 ) -> tuple[ApiResponse, set[str]]:
     """Return the server's response and the fields that the renderer rejects."""
     subject = manifest(version, kind, spec)
-    response = servers[version].create(subject)
+    response = server.create(subject)
     _, diagnostics = decode_value(copy.deepcopy(subject))
     return response, {str(diagnostic.field) for diagnostic in diagnostics if diagnostic.is_error}
 
 
 @pytest.mark.parametrize(("version", "kind"), VALID)
-def test_base_specs_are_valid(servers: Servers, version: str, kind: str) -> None:
-    response, found = _validate_with_both(servers, version, kind, VALID[version, kind])
+def test_base_specs_are_valid(server_with_crds: ApiServer, version: str, kind: str) -> None:
+    response, found = _validate_with_both(server_with_crds, version, kind, VALID[version, kind])
     assert not response.refused, response.message
     assert found == set()
 
@@ -40,9 +38,9 @@ def test_base_specs_are_valid(servers: Servers, version: str, kind: str) -> None
     ("subject", "violation"), VIOLATIONS, ids=lambda value: getattr(value, "at", None) or " ".join(value)
 )
 def test_violation_is_reported_at_one_field(
-    servers: Servers, subject: tuple[str, str], violation: Violation
+    server_with_crds: ApiServer, subject: tuple[str, str], violation: Violation
 ) -> None:
-    response, found = _validate_with_both(servers, *subject, violation.spec(VALID[subject]))
+    response, found = _validate_with_both(server_with_crds, *subject, violation.spec(VALID[subject]))
     assert response.refused
     assert found == {violation.field}
     unknown = response.status == 400
@@ -59,9 +57,9 @@ def _messages(schema: dict[str, Any]) -> Iterator[str]:
             yield from _messages(found)
 
 
-def test_every_cel_rule_has_a_test_case(servers: Servers) -> None:
+def test_every_cel_rule_has_a_test_case(server_with_crds: ApiServer) -> None:
     responses = {
-        (subject, _validate_with_both(servers, *subject, violation.spec(VALID[subject]))[0].message)
+        (subject, _validate_with_both(server_with_crds, *subject, violation.spec(VALID[subject]))[0].message)
         for subject, violation in VIOLATIONS
     }
     for kind in CRDS:
@@ -73,12 +71,16 @@ def test_every_cel_rule_has_a_test_case(servers: Servers) -> None:
 
 
 @pytest.mark.parametrize("name", ["my-plugin", "1plugin", "x" * 57])
-def test_rejects_invalid_plugin_name(servers: Servers, name: str) -> None:
+def test_rejects_invalid_plugin_name(server_with_crds: ApiServer, name: str) -> None:
     subject = manifest("v1alpha1", "AgentPlugin", VALID["v1alpha1", "AgentPlugin"])
     subject["metadata"]["name"] = name
-    assert "an AgentPlugin name must" in servers["v1alpha1"].create(subject).message
+    assert "an AgentPlugin name must" in server_with_crds.create(subject).message
 
 
 def test_every_version_has_a_valid_spec() -> None:
-    supported = {(version.rpartition("/")[2], kind) for version, kind in KIND_VERSIONS if kind in CRDS}
+    supported = {
+        (version.rpartition("/")[2], kind)
+        for version, kind in KIND_VERSIONS
+        if kind in CRDS and not version.startswith("api.kagent.dev/")
+    }
     assert set(VALID) == supported

@@ -46,8 +46,8 @@ _TEMPLATE: Final[dict[str, Any]] = {
         {"source": {"git": {**_GIT}}, "skills": ["triage"]},
         {"source": {"path": "kit"}, "skills": ["notes"]},
     ],
+    "harnesses": {"include": [{"name": "runtime"}]},
 }
-_OLDER: Final = {**_TEMPLATE, "harnesses": {"include": [{"name": "runtime"}]}}
 _PLUGIN: Final = {
     "agentRef": "agent",
     "image": "registry.example.com/plugin:1",
@@ -63,9 +63,7 @@ _PLUGIN: Final = {
 
 VALID: Final[dict[tuple[str, str], dict[str, Any]]] = {
     ("v1alpha2", "Harness"): _HARNESS,
-    ("v1alpha3", "Harness"): _HARNESS,
-    ("v1alpha2", "AgentTemplate"): _OLDER,
-    ("v1alpha3", "AgentTemplate"): _TEMPLATE,
+    ("v1alpha2", "AgentTemplate"): _TEMPLATE,
     ("v1alpha1", "AgentPlugin"): _PLUGIN,
 }
 """Valid specs that the violations modify, by version and kind."""
@@ -230,15 +228,6 @@ PLUGIN: Final = (
 
 VIOLATIONS: Final = [
     *((("v1alpha2", "Harness"), violation) for violation in HARNESS),
-    *(
-        (("v1alpha3", "Harness"), violation)
-        for violation in (
-            *HARNESS,
-            V("workload", REMOVE),
-            V("substrate", REMOVE),
-            V("substrate.snapshotPolicy", REMOVE),
-        )
-    ),
     *((("v1alpha2", "AgentTemplate"), violation) for violation in TEMPLATE),
     (("v1alpha2", "AgentTemplate"), V("plugins.0.skills", REMOVE, "plugins[0].skills")),
     (("v1alpha2", "AgentTemplate"), V("harnesses.include.0.name", "run*", "harnesses.include[0].name")),
@@ -246,12 +235,6 @@ VIOLATIONS: Final = [
         ("v1alpha2", "AgentTemplate"),
         V("harnesses.include.1", {"name": "runtime"}, "harnesses.include[1].name", "harnesses.include[1]"),
     ),
-    *((("v1alpha3", "AgentTemplate"), violation) for violation in TEMPLATE),
-    (
-        ("v1alpha3", "AgentTemplate"),
-        V("skills.1.source.bucket.s3.endpoint", REMOVE, "skills[1].source.bucket.s3.endpoint"),
-    ),
-    (("v1alpha3", "AgentTemplate"), V("harnesses", {"include": []})),
     *((("v1alpha1", "AgentPlugin"), violation) for violation in PLUGIN),
 ]
 """All cases, as `((version, kind), violation)`."""

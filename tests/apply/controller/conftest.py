@@ -23,7 +23,7 @@ def running_cluster() -> Iterator[Cluster]:
         if manifest["metadata"]["name"].startswith("kagent-apply")
     ]
     with ApiServer() as server:
-        for definition in shipped_crds("v1alpha2"):
+        for definition in shipped_crds():
             server.define(definition)
         assert server.kubectl("apply", "--filename", str(example / "namespaces.yaml")).status == 0
         server.kubectl("label", "namespace", "kagent", "pod-security.kubernetes.io/warn=restricted")
