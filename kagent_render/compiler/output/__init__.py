@@ -1,1 +1,1 @@
-"""After the steps: lay out finished revisions as files, and load them again."""
+"""After the steps: lay out finished revisions as files, which the package `revision` reads back."""

@@ -1,1 +1,1 @@
-"""`kagent.dev/v1alpha2` and `kagent.dev/v1alpha3`, the APIs of the proposal and of the 1.0 pre-releases."""
+"""`kagent.dev/v1alpha2`, the API of the Harness proposal, and the fields that kagent 1.0 shares with it."""
