@@ -14,8 +14,8 @@ from opentelemetry.sdk.trace.export import SpanExportResult
 
 from kagent_runtime.common.span_exporter import RenewingExporter
 from tests.runtime.actors import running
+from tests.runtime.loopback import tunnel_proxy
 from tests.servers import serving
-from tests.upstream_runtime.loopback import tunnel_proxy
 
 _HOSTS = {
     "openai": "api.openai.com",

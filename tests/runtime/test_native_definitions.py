@@ -17,8 +17,8 @@ from kagent_local.conformance.mcp_server import serving_mcp
 from kagent_local.conformance.model import Call, ModelRequest, Reply, ScriptedModel, scripted_model
 from kagent_runtime.config import AGENTS_VARIABLE, CONFIG_VARIABLE, parse_config
 from kagent_runtime.errors import ConfigError
-from tests.upstream_runtime.environments import actor_environments
-from tests.upstream_runtime.python_manifests import SECRETS, agent, manifest, mcp, render, server, template
+from tests.runtime.environments import actor_environments
+from tests.runtime.python_manifests import SECRETS, agent, manifest, mcp, render, server, template
 
 PROMPT = 'Taste "it" """ \'\'\' C:\\new\\u0041 \\\n\ttab\r\n\x01\x1b[0m ü 😀 end'
 CHILD_MODEL = "claude-haiku-4-5"

@@ -18,11 +18,11 @@ from kagent_local.conformance.model import Raw, Reply, ScriptedModel
 from kagent_render.compiler.capabilities.loader import load_catalog
 from kagent_render.manifests.providers import PROVIDERS
 from tests.runtime.actors import running
+from tests.runtime.environments import UNKNOWN as KEY
+from tests.runtime.environments import actor_environments
+from tests.runtime.loopback import tunnel_proxy
+from tests.runtime.python_manifests import agent, manifest, render, template
 from tests.runtime.strict import encode_answer
-from tests.upstream_runtime.environments import UNKNOWN as KEY
-from tests.upstream_runtime.environments import actor_environments
-from tests.upstream_runtime.loopback import tunnel_proxy
-from tests.upstream_runtime.python_manifests import agent, manifest, render, template
 
 
 def sse(*events: dict[str, Any]) -> Raw:

@@ -9,8 +9,8 @@ import pytest
 from kagent_render.manifests.hub import ArtifactSource, GitSource
 from tests.render.compiler import boundaries
 from tests.running import run
-from tests.upstream_runtime.python_manifests import agent, manifest, mcp, template
-from tests.upstream_runtime.repository import CONFIG, harness
+from tests.runtime.python_manifests import agent, manifest, mcp, template
+from tests.runtime.repository import CONFIG, harness
 
 
 def errors(root: Path, model: str, *manifests: str) -> set[tuple[str, str]]:

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.running import run
-from tests.upstream_runtime.python_manifests import manifest, template
-from tests.upstream_runtime.repository import CONFIG, harness
+from tests.runtime.python_manifests import manifest, template
+from tests.runtime.repository import CONFIG, harness
 
 _CACHED = "provider: Bedrock, bedrock: {region: us-east-1, promptCaching: true, cacheTTL: 1h}"
 _ARN = "arn:aws:bedrock:us-east-1:123456789012"

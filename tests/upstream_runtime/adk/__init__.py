@@ -1,1 +1,0 @@
-"""Tests of the python adapter's output with google-adk and kagent-adk."""
