@@ -1,4 +1,4 @@
-# Triggers the `platform` profile when a Pub/Sub message arrives.
+# Receives Pub/Sub messages. Only the default profile runs such adapters, so it has no `targetProfile`.
 apiVersion: kubeagents.x-k8s.io/v1alpha1
 kind: AgentPlugin
 metadata:
@@ -6,7 +6,6 @@ metadata:
   name: pubsubadapter
 spec:
   agentRef: platform-agent
-  targetProfile: platform
   image: registry.example.com/plugins/pubsub-adapter:2.0.1@sha256:2222222222222222222222222222222222222222222222222222222222222222
   config: |
     platforms:

@@ -1,4 +1,4 @@
-# Investigates messages from the `stockouts` subscription. Requires `pubsubadapter` in the same profile.
+# Investigates messages from the `stockouts` subscription. Requires `pubsubadapter`.
 apiVersion: kubeagents.x-k8s.io/v1alpha1
 kind: AgentPlugin
 metadata:
@@ -16,7 +16,10 @@ spec:
       pubsub:
         extra:
           subscriptions:
-          - stockouts
+            stockouts:
+              subscription: stockouts
+              agent_profile: platform
+              dispatch: kanban
     platform_toolsets:
       pubsub:
       - stockout

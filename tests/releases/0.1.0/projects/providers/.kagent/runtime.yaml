@@ -3,8 +3,13 @@ apiVersion: render.kagent.dev/v1alpha1
 kind: CapabilityRecord
 metadata: {name: other}
 spec:
-  sameAs: kagent-adk-0.10.4
+  version: "1"
+  adapter: python
+  runtime: {name: other, version: "1"}
   images: ["sha256:0000000000000000000000000000000000000000000000000000000000000000"]
+  transcript: sha256:1111111111111111111111111111111111111111111111111111111111111111
   capabilities:
+    inputModalities: {value: [text], evidence: a fixture}
+    outputModalities: {value: [text], evidence: a fixture}
     modelProviders: {value: unproven}
     modelOptions: {value: unproven}

@@ -23,15 +23,13 @@ spec:
   plugins:
     pubsubadapter:
       image: registry.example.com/plugins/pubsub-adapter:2.0.1@sha256:2222222222222222222222222222222222222222222222222222222222222222
-      targetProfile: platform
       config.platform_toolsets.pubsub:
         - pubsub
       config.platforms.pubsub.enabled: true
       config.platforms.pubsub.extra.project_id: example-project
     runbooks:
       image: registry.example.com/plugins/runbooks:1.4.0@sha256:1111111111111111111111111111111111111111111111111111111111111111
-      env.RUNBOOKS_TOKEN.valueFrom.secretKeyRef.name: runbooks
-      env.RUNBOOKS_TOKEN.valueFrom.secretKeyRef.key: token
+      env.RUNBOOKS_CONTACT: oncall@example.com
       config.platform_toolsets.google_chat:
         - runbooks
     stockoutinvestigator:
@@ -40,8 +38,9 @@ spec:
       env.STOCKOUT_LOOKBACK: 6h
       config.platform_toolsets.pubsub:
         - stockout
-      config.platforms.pubsub.extra.subscriptions:
-        - stockouts
+      config.platforms.pubsub.extra.subscriptions.stockouts.agent_profile: platform
+      config.platforms.pubsub.extra.subscriptions.stockouts.dispatch: kanban
+      config.platforms.pubsub.extra.subscriptions.stockouts.subscription: stockouts
   images:
     registry.example.com/plugins/pubsub-adapter:2.0.1@sha256:2222222222222222222222222222222222222222222222222222222222222222:
       digest: sha256:2222222222222222222222222222222222222222222222222222222222222222
@@ -56,7 +55,7 @@ spec:
       problems:
         - NotInspected
   digests:
-    plugins/pubsubadapter.yaml: sha256:ec5ea0eb40fd78089e5bcf6ecd9099142c74c644ffd960f9dd4c96527d7831f7
-    plugins/runbooks.yaml: sha256:7b02388fb45ee33a9713567b69270a4e88ccda56f4b655779b588d9f52e600f1
-    plugins/stockoutinvestigator.yaml: sha256:2a493a7914b2788a71ab069d2a42c95a462bf09d2530729d54d0de36d9db638a
-  revision: sha256:46d0052db696f2e0b40f04db9115d12d857f9b391886649c19a9031430ae0a9c
+    plugins/pubsubadapter.yaml: sha256:d46c663ad0fd5333100f3eeeec13e830a71bf53b10ea9618731dc75b3bc1a4ff
+    plugins/runbooks.yaml: sha256:3a8e0f62edd78769fcae2b03c3a62f7a142a8dff66be92800d014cb6ae2039a3
+    plugins/stockoutinvestigator.yaml: sha256:e5f41e8bd602cf12794b8eb9adbe436b7c1caeffb4b0990302293bac0119c3aa
+  revision: sha256:7b3cf726f6a32dc94be1ce736fbaaf5ad8746ca793e3f449cd86e1d01ed7c1e9

@@ -21,11 +21,21 @@ spec:
     substrate.snapshotLocation: s3://snapshots/golden
   runtime: other
   capabilityRecord:
+    adapter: python
+    capabilities.inputModalities.evidence: a fixture
+    capabilities.inputModalities.value:
+      - text
     capabilities.modelOptions.value: unproven
     capabilities.modelProviders.value: unproven
+    capabilities.outputModalities.evidence: a fixture
+    capabilities.outputModalities.value:
+      - text
     images:
       - sha256:0000000000000000000000000000000000000000000000000000000000000000
-    spec.sameAs: kagent-adk-0.10.4
+    runtime.name: other
+    runtime.version: "1"
+    transcript: sha256:1111111111111111111111111111111111111111111111111111111111111111
+    version: "1"
   agents:
     /:
       template: anthropic-vertex
@@ -41,14 +51,10 @@ spec:
     /:
       runsCode: unknown-program
       reaches:
-        http://kagent-controller.kagent.svc.cluster.local:8083: {}
-        http://kagent-controller.kagent.svc.cluster.local:8084: {}
         https://aiplatform.googleapis.com:443: {}
       neededBy:
-        http://kagent-controller.kagent.svc.cluster.local:8083: Harness/runtime
-        http://kagent-controller.kagent.svc.cluster.local:8084: Harness/runtime
         https://aiplatform.googleapis.com:443: ModelConfig/anthropic-vertex
   digests:
     /:
-      actorTemplate: anthropic-vertex-runtime-cf25d6a56242@sha256:1196116acceaec818f4275a7f04a8a3e69623075bc200add5e137e124ebb5a27
-  revision: sha256:58e08022bf0e38b621dce65677788c61dc64ed50f8c8c3da58efacdbdd09888d
+      actorTemplate: anthropic-vertex-runtime-689eb9681c61@sha256:d2297f2648650ded797aad16386179194e67d427d3a70b439f7b0b9c350ac693
+  revision: sha256:9e9c88e8f5d8ba97eddcd69fc30352ade55360142ca6666cda88af82b779b198

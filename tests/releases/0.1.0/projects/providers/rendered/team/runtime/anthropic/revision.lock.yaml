@@ -21,11 +21,21 @@ spec:
     substrate.snapshotLocation: s3://snapshots/golden
   runtime: other
   capabilityRecord:
+    adapter: python
+    capabilities.inputModalities.evidence: a fixture
+    capabilities.inputModalities.value:
+      - text
     capabilities.modelOptions.value: unproven
     capabilities.modelProviders.value: unproven
+    capabilities.outputModalities.evidence: a fixture
+    capabilities.outputModalities.value:
+      - text
     images:
       - sha256:0000000000000000000000000000000000000000000000000000000000000000
-    spec.sameAs: kagent-adk-0.10.4
+    runtime.name: other
+    runtime.version: "1"
+    transcript: sha256:1111111111111111111111111111111111111111111111111111111111111111
+    version: "1"
   agents:
     /:
       template: anthropic
@@ -42,8 +52,6 @@ spec:
     /:
       runsCode: unknown-program
       reaches:
-        http://kagent-controller.kagent.svc.cluster.local:8083: {}
-        http://kagent-controller.kagent.svc.cluster.local:8084: {}
         https://api.anthropic.com:443:
           authorization:
             prefix: "Bearer "
@@ -53,10 +61,8 @@ spec:
             secret: llm/token # pragma: allowlist secret
             env: ANTHROPIC_API_KEY
       neededBy:
-        http://kagent-controller.kagent.svc.cluster.local:8083: Harness/runtime
-        http://kagent-controller.kagent.svc.cluster.local:8084: Harness/runtime
         https://api.anthropic.com:443: ModelConfig/anthropic
   digests:
     /:
-      actorTemplate: anthropic-runtime-e839e59144e0@sha256:83630af4931509a5f16180c820167a37a2deaf2432ceb8855feb10c82a1536b4
-  revision: sha256:023504f57d90e2213fab6d06f07a395250956399dbc70f476b57b43ab0c76f87
+      actorTemplate: anthropic-runtime-177c498b2caf@sha256:8aa73809362f28e1e75d804215ba356e179d214442f29afe450ea35f819803a0
+  revision: sha256:cc7a02998fa0c22315ea213ee67c9c8de2bed4b8dff4932eec7d88054a957e33

@@ -21,11 +21,21 @@ spec:
     substrate.snapshotLocation: s3://snapshots/golden
   runtime: other
   capabilityRecord:
+    adapter: python
+    capabilities.inputModalities.evidence: a fixture
+    capabilities.inputModalities.value:
+      - text
     capabilities.modelOptions.value: unproven
     capabilities.modelProviders.value: unproven
+    capabilities.outputModalities.evidence: a fixture
+    capabilities.outputModalities.value:
+      - text
     images:
       - sha256:0000000000000000000000000000000000000000000000000000000000000000
-    spec.sameAs: kagent-adk-0.10.4
+    runtime.name: other
+    runtime.version: "1"
+    transcript: sha256:1111111111111111111111111111111111111111111111111111111111111111
+    version: "1"
   agents:
     /:
       template: azure
@@ -44,17 +54,13 @@ spec:
     /:
       runsCode: unknown-program
       reaches:
-        http://kagent-controller.kagent.svc.cluster.local:8083: {}
-        http://kagent-controller.kagent.svc.cluster.local:8084: {}
         https://acme.openai.azure.com:443:
           api-key:
             secret: llm/token # pragma: allowlist secret
             env: AZURE_OPENAI_API_KEY
       neededBy:
-        http://kagent-controller.kagent.svc.cluster.local:8083: Harness/runtime
-        http://kagent-controller.kagent.svc.cluster.local:8084: Harness/runtime
         https://acme.openai.azure.com:443: ModelConfig/azure
   digests:
     /:
-      actorTemplate: azure-runtime-525f02a592ed@sha256:029e8a0873d9e095b9c48f94fc030e34ab018a50853787486b7b3abaf00a2ea1
-  revision: sha256:29fe8a9c4630f73e9628a6c4918136e02fbd6860113636e9cdb47fd2589eeb2f
+      actorTemplate: azure-runtime-dcb034850a12@sha256:e6aace3363575924cd2a0b14c76fcfa9e84dca8c325965a195d6cfc6b46744ae
+  revision: sha256:51e8dc23258ec53fc33abbb559587f721b74ca2e615ddd70c47c81e24a4810f8

@@ -21,11 +21,21 @@ spec:
     substrate.snapshotLocation: s3://snapshots/golden
   runtime: other
   capabilityRecord:
+    adapter: python
+    capabilities.inputModalities.evidence: a fixture
+    capabilities.inputModalities.value:
+      - text
     capabilities.modelOptions.value: unproven
     capabilities.modelProviders.value: unproven
+    capabilities.outputModalities.evidence: a fixture
+    capabilities.outputModalities.value:
+      - text
     images:
       - sha256:0000000000000000000000000000000000000000000000000000000000000000
-    spec.sameAs: kagent-adk-0.10.4
+    runtime.name: other
+    runtime.version: "1"
+    transcript: sha256:1111111111111111111111111111111111111111111111111111111111111111
+    version: "1"
   agents:
     /:
       template: foundry
@@ -43,17 +53,13 @@ spec:
     /:
       runsCode: unknown-program
       reaches:
-        http://kagent-controller.kagent.svc.cluster.local:8083: {}
-        http://kagent-controller.kagent.svc.cluster.local:8084: {}
         https://f.example.com:443:
           api-key:
             secret: llm/token # pragma: allowlist secret
             env: FOUNDRY_API_KEY
       neededBy:
-        http://kagent-controller.kagent.svc.cluster.local:8083: Harness/runtime
-        http://kagent-controller.kagent.svc.cluster.local:8084: Harness/runtime
         https://f.example.com:443: ModelConfig/foundry
   digests:
     /:
-      actorTemplate: foundry-runtime-d0ce37cc8a32@sha256:e2dbecd74acdd4eed9aa156edd647b1ca3365dfa659209de96106c531efe726b
-  revision: sha256:f9e4d2d4b07d2401eec4ccb53d49dd100112beccccbfde69aebc2f980097ed74
+      actorTemplate: foundry-runtime-5b0de79a1571@sha256:ca307dc420ee8fc1c7c85a5b0f5ec4118bba121012aa38367bbe5a7acdbf9b5d
+  revision: sha256:39735d72ff0b7177799eaaba87babc6f90e6b158e8fb08e6bf083a4b7fa98ddd

@@ -21,11 +21,21 @@ spec:
     substrate.snapshotLocation: s3://snapshots/golden
   runtime: other
   capabilityRecord:
+    adapter: python
+    capabilities.inputModalities.evidence: a fixture
+    capabilities.inputModalities.value:
+      - text
     capabilities.modelOptions.value: unproven
     capabilities.modelProviders.value: unproven
+    capabilities.outputModalities.evidence: a fixture
+    capabilities.outputModalities.value:
+      - text
     images:
       - sha256:0000000000000000000000000000000000000000000000000000000000000000
-    spec.sameAs: kagent-adk-0.10.4
+    runtime.name: other
+    runtime.version: "1"
+    transcript: sha256:1111111111111111111111111111111111111111111111111111111111111111
+    version: "1"
   agents:
     /:
       template: gemini
@@ -42,17 +52,13 @@ spec:
     /:
       runsCode: unknown-program
       reaches:
-        http://kagent-controller.kagent.svc.cluster.local:8083: {}
-        http://kagent-controller.kagent.svc.cluster.local:8084: {}
         https://generativelanguage.googleapis.com:443:
           x-goog-api-key:
             secret: llm/token # pragma: allowlist secret
             env: GOOGLE_API_KEY
       neededBy:
-        http://kagent-controller.kagent.svc.cluster.local:8083: Harness/runtime
-        http://kagent-controller.kagent.svc.cluster.local:8084: Harness/runtime
         https://generativelanguage.googleapis.com:443: ModelConfig/gemini
   digests:
     /:
-      actorTemplate: gemini-runtime-f34369ae8146@sha256:e54391ce291fd7a343831a41fbb0bf9dde82d15d25b1918d7702123d9f28c457
-  revision: sha256:d2ce6c5831e5279a2e8907140ffffad7bb623e95d1569cd6d3498b5a18356d33
+      actorTemplate: gemini-runtime-71fa16c5704e@sha256:fbb5a3a8ae9c5d1025c9b7ff7d6e7f5a16e8d6d72700e5364ed9760e57aa19ec
+  revision: sha256:b8af636ac520dc3ff3bf650bde688635a6a62772a19f1e292eae5c7355aa84a9

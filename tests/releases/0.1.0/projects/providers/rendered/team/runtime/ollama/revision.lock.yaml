@@ -21,11 +21,21 @@ spec:
     substrate.snapshotLocation: s3://snapshots/golden
   runtime: other
   capabilityRecord:
+    adapter: python
+    capabilities.inputModalities.evidence: a fixture
+    capabilities.inputModalities.value:
+      - text
     capabilities.modelOptions.value: unproven
     capabilities.modelProviders.value: unproven
+    capabilities.outputModalities.evidence: a fixture
+    capabilities.outputModalities.value:
+      - text
     images:
       - sha256:0000000000000000000000000000000000000000000000000000000000000000
-    spec.sameAs: kagent-adk-0.10.4
+    runtime.name: other
+    runtime.version: "1"
+    transcript: sha256:1111111111111111111111111111111111111111111111111111111111111111
+    version: "1"
   agents:
     /:
       template: ollama
@@ -40,14 +50,10 @@ spec:
     /:
       runsCode: unknown-program
       reaches:
-        http://kagent-controller.kagent.svc.cluster.local:8083: {}
-        http://kagent-controller.kagent.svc.cluster.local:8084: {}
         http://ollama:11434: {}
       neededBy:
-        http://kagent-controller.kagent.svc.cluster.local:8083: Harness/runtime
-        http://kagent-controller.kagent.svc.cluster.local:8084: Harness/runtime
         http://ollama:11434: ModelConfig/ollama
   digests:
     /:
-      actorTemplate: ollama-runtime-08dde841f75b@sha256:7f3a6220ef56bd0ad9d55be870f6ff2f1b69d0449781bdbcbc3b4922a06343e7
-  revision: sha256:5b486249d1d7c32455b9d6a54f2afab20b60010a9e850033222eecf130182397
+      actorTemplate: ollama-runtime-a5896d536f0b@sha256:5828547e9ff2b98b42a9b4fa1c5e11ec519ee32657df74c2fcafb089cd07828e
+  revision: sha256:b7b499f999865e651c2c3e0d6408e84ae868359b17f90c42ff8fe20f9b3e96a0

@@ -21,11 +21,21 @@ spec:
     substrate.snapshotLocation: s3://snapshots/golden
   runtime: other
   capabilityRecord:
+    adapter: python
+    capabilities.inputModalities.evidence: a fixture
+    capabilities.inputModalities.value:
+      - text
     capabilities.modelOptions.value: unproven
     capabilities.modelProviders.value: unproven
+    capabilities.outputModalities.evidence: a fixture
+    capabilities.outputModalities.value:
+      - text
     images:
       - sha256:0000000000000000000000000000000000000000000000000000000000000000
-    spec.sameAs: kagent-adk-0.10.4
+    runtime.name: other
+    runtime.version: "1"
+    transcript: sha256:1111111111111111111111111111111111111111111111111111111111111111
+    version: "1"
   agents:
     /:
       template: openai
@@ -47,18 +57,14 @@ spec:
     /:
       runsCode: unknown-program
       reaches:
-        http://kagent-controller.kagent.svc.cluster.local:8083: {}
-        http://kagent-controller.kagent.svc.cluster.local:8084: {}
         https://llm.example.com:443:
           authorization:
             prefix: "Bearer "
             secret: llm/token # pragma: allowlist secret
             env: OPENAI_API_KEY
       neededBy:
-        http://kagent-controller.kagent.svc.cluster.local:8083: Harness/runtime
-        http://kagent-controller.kagent.svc.cluster.local:8084: Harness/runtime
         https://llm.example.com:443: ModelConfig/openai
   digests:
     /:
-      actorTemplate: openai-runtime-5f87ff249d41@sha256:89df565c2e164e4de01db37c077e623fd8a983bf961c26c9cc8eb246d01baa6a
-  revision: sha256:9066f3b0285cc45adad069a69a598726fc977fb026bbb45e6333afb6f590251b
+      actorTemplate: openai-runtime-138141fb6d26@sha256:dd19451d59bf2048b486c4dc90be557e601b114000d56bcc584865280a316bbc
+  revision: sha256:07cf84b5dd65b3a5a6ed54e6c796dd3ee353d2e49fb26ec19387187667a55164

@@ -21,11 +21,21 @@ spec:
     substrate.snapshotLocation: s3://snapshots/golden
   runtime: other
   capabilityRecord:
+    adapter: python
+    capabilities.inputModalities.evidence: a fixture
+    capabilities.inputModalities.value:
+      - text
     capabilities.modelOptions.value: unproven
     capabilities.modelProviders.value: unproven
+    capabilities.outputModalities.evidence: a fixture
+    capabilities.outputModalities.value:
+      - text
     images:
       - sha256:0000000000000000000000000000000000000000000000000000000000000000
-    spec.sameAs: kagent-adk-0.10.4
+    runtime.name: other
+    runtime.version: "1"
+    transcript: sha256:1111111111111111111111111111111111111111111111111111111111111111
+    version: "1"
   agents:
     /:
       template: vertex
@@ -41,14 +51,10 @@ spec:
     /:
       runsCode: unknown-program
       reaches:
-        http://kagent-controller.kagent.svc.cluster.local:8083: {}
-        http://kagent-controller.kagent.svc.cluster.local:8084: {}
         https://europe-west1-aiplatform.googleapis.com:443: {}
       neededBy:
-        http://kagent-controller.kagent.svc.cluster.local:8083: Harness/runtime
-        http://kagent-controller.kagent.svc.cluster.local:8084: Harness/runtime
         https://europe-west1-aiplatform.googleapis.com:443: ModelConfig/vertex
   digests:
     /:
-      actorTemplate: vertex-runtime-63a7cc043abd@sha256:62af3dd0176e16f1f1316fdcbbb7b2fd3a2cd4c8feeaf91326a8d96b6ae83186
-  revision: sha256:655e360db84a85f6e1ec33df0c20bfa9a2500902e9673691b4c40c2a5c763546
+      actorTemplate: vertex-runtime-89fd56a5f7e1@sha256:2f304df5722ffe8d175eda6beb744a32ef7295b280e77018c7ee0d4f2f00f2bb
+  revision: sha256:34381c8e0db8bfde504455fb65db5d64945ee40f7d92ca72e93c597034f2a018

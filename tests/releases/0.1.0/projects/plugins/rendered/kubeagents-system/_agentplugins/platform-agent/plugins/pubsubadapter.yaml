@@ -8,7 +8,6 @@ metadata:
 spec:
   agentRef: platform-agent
   image: registry.example.com/plugins/pubsub-adapter:2.0.1@sha256:2222222222222222222222222222222222222222222222222222222222222222
-  targetProfile: platform
   config: |
     platforms:
       pubsub:

@@ -9,11 +9,8 @@ spec:
   agentRef: platform-agent
   image: registry.example.com/plugins/runbooks:1.4.0@sha256:1111111111111111111111111111111111111111111111111111111111111111
   env:
-    - name: RUNBOOKS_TOKEN
-      valueFrom:
-        secretKeyRef:
-          key: token
-          name: runbooks
+    - name: RUNBOOKS_CONTACT
+      value: oncall@example.com
   config: |
     platform_toolsets:
       google_chat:

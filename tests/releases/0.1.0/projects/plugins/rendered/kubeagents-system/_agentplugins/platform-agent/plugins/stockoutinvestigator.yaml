@@ -17,7 +17,10 @@ spec:
       pubsub:
         extra:
           subscriptions:
-          - stockouts
+            stockouts:
+              subscription: stockouts
+              agent_profile: platform
+              dispatch: kanban
     platform_toolsets:
       pubsub:
       - stockout

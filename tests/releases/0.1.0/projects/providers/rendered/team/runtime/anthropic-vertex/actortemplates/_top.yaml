@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: anthropic-vertex-runtime-cf25d6a56242
+  name: anthropic-vertex-runtime-689eb9681c61
   namespace: team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: team
-    name: anthropic-vertex-runtime-cf25d6a56242
+    name: anthropic-vertex-runtime-689eb9681c61
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -31,12 +31,6 @@ spec:
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: SSL_CERT_FILE
           value: /run/kagent/egress/trust-bundle.pem
         - name: REQUESTS_CA_BUNDLE
@@ -50,7 +44,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"gemini_anthropic","model":"m"},"description":"","instruction":"Say which model you are.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"anthropic_vertex"}'
+          value: '{"model":{"type":"gemini_anthropic","model":"m"},"description":"","instruction":"Say which model you are.","stream":true,"name":"anthropic_vertex"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"anthropic_vertex","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

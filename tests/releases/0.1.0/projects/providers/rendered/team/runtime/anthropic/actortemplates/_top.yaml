@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: anthropic-runtime-e839e59144e0
+  name: anthropic-runtime-177c498b2caf
   namespace: team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: team
-    name: anthropic-runtime-e839e59144e0
+    name: anthropic-runtime-177c498b2caf
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -29,12 +29,6 @@ spec:
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: SSL_CERT_FILE
           value: /run/kagent/egress/trust-bundle.pem
         - name: REQUESTS_CA_BUNDLE
@@ -48,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"anthropic","model":"m","top_k":5},"description":"","instruction":"Say which model you are.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"anthropic"}'
+          value: '{"model":{"type":"anthropic","model":"m","top_k":5},"description":"","instruction":"Say which model you are.","stream":true,"name":"anthropic"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"anthropic","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

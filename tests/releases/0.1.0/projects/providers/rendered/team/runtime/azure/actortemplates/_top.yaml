@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: azure-runtime-525f02a592ed
+  name: azure-runtime-dcb034850a12
   namespace: team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: team
-    name: azure-runtime-525f02a592ed
+    name: azure-runtime-dcb034850a12
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -33,12 +33,6 @@ spec:
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: SSL_CERT_FILE
           value: /run/kagent/egress/trust-bundle.pem
         - name: REQUESTS_CA_BUNDLE
@@ -52,7 +46,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"azure_openai","model":"d","endpoint":"https://acme.openai.azure.com","deployment":"d","api_version":"2024-10-21"},"description":"","instruction":"Say which model you are.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"azure"}'
+          value: '{"model":{"type":"azure_openai","model":"d","endpoint":"https://acme.openai.azure.com","deployment":"d","api_version":"2024-10-21"},"description":"","instruction":"Say which model you are.","stream":true,"name":"azure"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"azure","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: foundry-runtime-d0ce37cc8a32
+  name: foundry-runtime-5b0de79a1571
   namespace: team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: team
-    name: foundry-runtime-d0ce37cc8a32
+    name: foundry-runtime-5b0de79a1571
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -35,12 +35,6 @@ spec:
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: SSL_CERT_FILE
           value: /run/kagent/egress/trust-bundle.pem
         - name: REQUESTS_CA_BUNDLE
@@ -54,7 +48,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"foundry","model":"m","endpoint":"https://f.example.com","deployment":"d","api_version":"2024-10-21"},"description":"","instruction":"Say which model you are.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"foundry"}'
+          value: '{"model":{"type":"foundry","model":"m","endpoint":"https://f.example.com","deployment":"d","api_version":"2024-10-21"},"description":"","instruction":"Say which model you are.","stream":true,"name":"foundry"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"foundry","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

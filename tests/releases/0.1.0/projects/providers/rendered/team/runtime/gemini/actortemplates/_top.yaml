@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: gemini-runtime-f34369ae8146
+  name: gemini-runtime-71fa16c5704e
   namespace: team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: team
-    name: gemini-runtime-f34369ae8146
+    name: gemini-runtime-71fa16c5704e
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: shared
@@ -29,12 +29,6 @@ spec:
           value: "80"
         - name: KAGENT_A2A_GRPC_ADDRESS
           value: "[::]:80"
-        - name: KAGENT_URL
-          value: http://kagent-controller.kagent.svc.cluster.local:8083
-        - name: KAGENT_GRPC_URL
-          value: kagent-controller.kagent.svc.cluster.local:8084
-        - name: KAGENT_PRE_RESPONSE_TRACE_FLUSH
-          value: "true"
         - name: SSL_CERT_FILE
           value: /run/kagent/egress/trust-bundle.pem
         - name: REQUESTS_CA_BUNDLE
@@ -48,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"gemini","model":"m","max_output_tokens":9},"description":"","instruction":"Say which model you are.","stream":true,"session_db_url":"sqlite+aiosqlite:////data/sessions.db","name":"gemini"}'
+          value: '{"model":{"type":"gemini","model":"m","max_output_tokens":9},"description":"","instruction":"Say which model you are.","stream":true,"name":"gemini"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"gemini","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
