@@ -15,7 +15,8 @@ from tests.support import REPOSITORY
 pytestmark = pytest.mark.server
 
 BASE = str(REPOSITORY / "kustomize/crds-v1alpha2")
-NAMES = ("agentplugins.kubeagents.x-k8s.io", "agenttemplates.kagent.dev", "harnesses.kagent.dev")
+PLUGINS = "agentplugins.kubeagents.x-k8s.io"
+NAMES = (PLUGINS, "agenttemplates.kagent.dev", "harnesses.kagent.dev")
 
 
 def _definition(server: ApiServer, name: str) -> dict[str, Any]:
@@ -29,9 +30,9 @@ def _definition(server: ApiServer, name: str) -> dict[str, Any]:
 
 @pytest.fixture
 def helm_server(server: ApiServer, tmp_path: Path) -> ApiServer:
-    """Install upstream's Harness CRD as Helm would."""
-    path = tmp_path / "harnesses.yaml"
-    path.write_text(yaml.safe_dump(upstream("kagent.dev_harnesses")))
+    """Install upstream's AgentPlugin CRD as Helm would. It has the same version as ours."""
+    path = tmp_path / "agentplugins.yaml"
+    path.write_text(yaml.safe_dump(upstream("kubeagents.x-k8s.io_agentplugins")))
     result = server.kubectl("apply", "--server-side", "--field-manager", "helm", "-f", str(path))
     assert result.status == 0, result.err
     return server
@@ -59,44 +60,44 @@ def test_creates_missing_crds(server: ApiServer) -> None:
 def test_kubectl_does_not_overwrite_existing_crd(
     helm_server: ApiServer, command: tuple[str, ...], message: str
 ) -> None:
-    before = _definition(helm_server, "harnesses.kagent.dev")
+    before = _definition(helm_server, PLUGINS)
     result = helm_server.kubectl(*command, "-k", BASE)
     assert result.status == 1
     assert message in result.err
-    assert _definition(helm_server, "harnesses.kagent.dev") == before
+    assert _definition(helm_server, PLUGINS) == before
 
 
 def test_flux_creates_missing_crds_and_skips_existing_ones(helm_server: ApiServer) -> None:
-    before = _definition(helm_server, "harnesses.kagent.dev")
+    before = _definition(helm_server, PLUGINS)
     built = helm_server.kubectl("kustomize", BASE).out
     result = helm_server.flux(built)
     assert result.status == 0, result.err
     became = dict(line.rsplit(" ", 1) for line in result.out.splitlines())
     assert {name.rpartition("/")[2]: action for name, action in became.items()} == {
-        "agentplugins.kubeagents.x-k8s.io": "created",
+        "agentplugins.kubeagents.x-k8s.io": "skipped",
         "agenttemplates.kagent.dev": "created",
-        "harnesses.kagent.dev": "skipped",
+        "harnesses.kagent.dev": "created",
         "preparedactortemplates.render.kagent.dev": "created",
         "preparedskills.render.kagent.dev": "created",
         "preparedrevisions.render.kagent.dev": "created",
     }
-    assert _definition(helm_server, "harnesses.kagent.dev") == before
+    assert _definition(helm_server, PLUGINS) == before
 
 
 def test_flux_overwrites_crd_without_the_annotation(helm_server: ApiServer) -> None:
-    before = _definition(helm_server, "harnesses.kagent.dev")
+    before = _definition(helm_server, PLUGINS)
     built = helm_server.kubectl("kustomize", BASE).out.replace(
         "kustomize.toolkit.fluxcd.io/ssa", "example.com/ssa"
     )
-    assert "harnesses.kagent.dev configured" in helm_server.flux(built).out
-    assert _definition(helm_server, "harnesses.kagent.dev") != before
+    assert f"{PLUGINS} configured" in helm_server.flux(built).out
+    assert _definition(helm_server, PLUGINS) != before
 
 
 @pytest.mark.parametrize("command", [("apply",), ("apply", "--server-side", "--force-conflicts")])
 def test_client_side_or_forced_apply_overwrites_crd(helm_server: ApiServer, command: tuple[str, ...]) -> None:
-    before = _definition(helm_server, "harnesses.kagent.dev")
+    before = _definition(helm_server, PLUGINS)
     assert helm_server.kubectl(*command, "-k", BASE).status == 0
-    assert _definition(helm_server, "harnesses.kagent.dev") != before
+    assert _definition(helm_server, PLUGINS) != before
 
 
 def test_crds_that_upstream_also_ships_have_protection_annotations() -> None:
