@@ -21,8 +21,8 @@ data:
         enabled: true
         extra:
           subscriptions:
-          - stockouts
-          - alerts
+            - stockouts
+            - alerts
       slack:
         enabled: false
         extra:
@@ -30,11 +30,11 @@ data:
   profile-default.overlay.yaml: |
     platform_toolsets:
       pubsub:
-      - hermes-cli
-      - stockout
+        - hermes-cli
+        - stockout
     plugins:
       enabled:
-      - pubsubplatform
+        - pubsubplatform
   profile-platform.overlay.yaml: |
     approvals:
       cron_mode: approve
@@ -42,4 +42,4 @@ data:
       provider: ""
     plugins:
       enabled:
-      - gkestockoutinvestigator
+        - gkestockoutinvestigator

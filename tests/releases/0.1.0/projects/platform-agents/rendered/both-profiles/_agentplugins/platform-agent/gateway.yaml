@@ -6,7 +6,7 @@ spec:
   template:
     metadata:
       annotations:
-        kubeagents.x-k8s.io/config-hash: c45a277df61b3dd1d41558ddad842fd185d443c42538190c1c5dea6b11663b16 # pragma: allowlist secret
+        kubeagents.x-k8s.io/config-hash: 43dd1228dcd0491c656ff6c7828097b9e9890432813f3bb0a925f767e4ba9d69 # pragma: allowlist secret
     spec:
       containers:
         - name: platform-agent

@@ -39,6 +39,6 @@ spec:
       problems:
         - NotInspected
   digests:
-    configmap.yaml: sha256:1fa04bf0cd302fd7058d6e03bbe011322b12284d69c6edeac4095e194b9fdf86
-    gateway.yaml: sha256:7d3fb04aedff31093f55030ea56be60978e7ec5105df60942b90a675622b99bc
-  revision: sha256:081f550b18c91bd52440a7c70125ca85f792cf14184a5432aaa1fc91a566f837
+    configmap.yaml: sha256:b7d851b74885e9abb8aaad13d172b32a5992337917ba95b2662b3aa182b07c4a
+    gateway.yaml: sha256:0426770b7c8ab1d98ab778c44ae64db8245ad407d63c45cfd2d0e5b43ecad23c
+  revision: sha256:31681f447bd01b71e22e20517a4d31e78a1670a4df3c05ec4301f95cd00854dc

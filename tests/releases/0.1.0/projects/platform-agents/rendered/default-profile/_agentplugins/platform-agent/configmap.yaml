@@ -6,7 +6,7 @@ data:
   profile-default.overlay.yaml: |
     platform_toolsets:
       google_chat:
-      - stockout
+        - stockout
     plugins:
       enabled:
-      - stockouthandler
+        - stockouthandler

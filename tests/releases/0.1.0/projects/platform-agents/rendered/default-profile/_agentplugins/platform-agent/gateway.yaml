@@ -6,7 +6,7 @@ spec:
   template:
     metadata:
       annotations:
-        kubeagents.x-k8s.io/config-hash: ad36ee6dd0faf96e1e9e340a444b32ae418aead5e4dab6011e6856c15c6e356b # pragma: allowlist secret
+        kubeagents.x-k8s.io/config-hash: b52a86d460aa3adb1ad269db0818a60faf6954622ac327bb68273799d1d96f46 # pragma: allowlist secret
     spec:
       containers:
         - name: platform-agent

@@ -27,6 +27,6 @@ spec:
       problems:
         - NotInspected
   digests:
-    configmap.yaml: sha256:3e7e9636fa839078605fdf8164e53e46a8e6585588d7526577ed93519406067d
-    gateway.yaml: sha256:835be6312cb1325ceac0727d1adda2f5a2a9708794fdd3f8d5fc592f9f7f932f
-  revision: sha256:b0b65b883c18f63190fd9407549f45c569dfb378d4fd4ef2a28af0650a4ff2ab
+    configmap.yaml: sha256:d3a531bdaeda264eb06072da838f40cf184e6178cbfb1e8889fa9549e0d10e54
+    gateway.yaml: sha256:32b8d572d5f28c796b0313599c9755723e8abf8d4fec6cdccab242b924c3573f
+  revision: sha256:ae30c9e3a40a56d4e84f144b7cc9f9530f0b85177c5d85da49c0a39894030a30

@@ -32,7 +32,7 @@ data:
   profile-cluster-prod-us-east1.overlay.yaml: |
     plugins:
       enabled:
-      - clusterprobe
+        - clusterprobe
   profile-default.overlay.yaml: |
     agent:
       api_max_retries: 5
@@ -41,7 +41,7 @@ data:
       max_in_progress: 4
     plugins:
       enabled:
-      - chatter
+        - chatter
   profile-platform.overlay.yaml: |
     agent:
       api_max_retries: 8
@@ -54,29 +54,29 @@ data:
       dispatch_interval_seconds: 5
       max_in_progress: 4
       wake_on_events:
-      - gave_up
-      - crashed
-      - timed_out
-      - blocked
+        - gave_up
+        - crashed
+        - timed_out
+        - blocked
     memory:
       provider: hindsight
     platform_toolsets:
       google_chat:
-      - hermes-cli
-      - mcp-platform_control
-      - mcp-developer_knowledge
-      - mcp-gke
-      - memory
-      - stockout
+        - hermes-cli
+        - mcp-platform_control
+        - mcp-developer_knowledge
+        - mcp-gke
+        - memory
+        - stockout
       slack:
-      - hermes-cli
-      - mcp-platform_control
-      - mcp-developer_knowledge
-      - mcp-gke
-      - memory
+        - hermes-cli
+        - mcp-platform_control
+        - mcp-developer_knowledge
+        - mcp-gke
+        - memory
     plugins:
       enabled:
-      - session_store
-      - session_otel_bridge
-      - legacy_slash_commands
-      - stockout
+        - session_store
+        - session_otel_bridge
+        - legacy_slash_commands
+        - stockout

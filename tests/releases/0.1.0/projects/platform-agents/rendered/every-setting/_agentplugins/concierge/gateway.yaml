@@ -6,7 +6,7 @@ spec:
   template:
     metadata:
       annotations:
-        kubeagents.x-k8s.io/config-hash: dcab89dac537c1d7b84779ec9b80131b976d06005fcaf0b4a041d275ca0b6941 # pragma: allowlist secret
+        kubeagents.x-k8s.io/config-hash: 5dc2960a14de6d1331e03897312100e3d527c2e1abe0476a48db0fb329d0f5c1 # pragma: allowlist secret
     spec:
       containers:
         - name: platform-agent

@@ -68,6 +68,6 @@ spec:
       problems:
         - NotInspected
   digests:
-    configmap.yaml: sha256:598b91406e97199ca86aa65cfd66bf96d30302746d246d6128fae4ea3079bf38
-    gateway.yaml: sha256:658a31f65f6321260a6ec98498336553c7c7b6b57afcd78cfe244b5e974e38e3
-  revision: sha256:398abcf0c8bb2d5bec0cc3e091ce79cbf7a3b66408d9ff955845aedd63684ac5
+    configmap.yaml: sha256:cb2b1dadaa9ebbcfeafcf48cc8207af24fe2a6eb662901f098c64149f713c600
+    gateway.yaml: sha256:192e9c6bf979791aee63e18e2dcf80defb605c6961d955296b808bf33a9b8b4d
+  revision: sha256:6a28f001bda35d80fc26aea0db26a0351400be6e48e3ac8e2a5ad72af864cb4c

@@ -20,9 +20,9 @@ data:
       pubsub:
         extra:
           subscriptions:
-          - name: stockouts
-            skills:
-            - gkestockoutinvestigator:investigate
+            - name: stockouts
+              skills:
+                - gkestockoutinvestigator:investigate
       slack:
         enabled: false
         extra:
@@ -34,4 +34,4 @@ data:
       provider: ""
     plugins:
       enabled:
-      - gkestockoutinvestigator
+        - gkestockoutinvestigator

@@ -6,7 +6,7 @@ spec:
   template:
     metadata:
       annotations:
-        kubeagents.x-k8s.io/config-hash: 30daf558410d6a8646b8cbe5cb9fa28cc730c193e6f7814e8668eff14c67afdf # pragma: allowlist secret
+        kubeagents.x-k8s.io/config-hash: 6eb3e8c2c7428eca6c16d098f4ce737c0828af80af988015f69447619c6c00db # pragma: allowlist secret
     spec:
       containers:
         - name: platform-agent
