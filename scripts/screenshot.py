@@ -1,4 +1,4 @@
-"""Record the README's pictures: the review of a pull request, and the sandboxes of the proposal's example."""
+"""Record the pictures in `docs/images` whose file names are given as arguments."""
 
 import io
 import os
@@ -43,7 +43,7 @@ def _run(directory: str, *command: str) -> str:
 
 
 def _record(directory: str, *arguments: str) -> str:
-    output = _run(directory, sys.executable, "-um", "kagent_render", *arguments, "--color", "always")
+    output = _run(directory, sys.executable, "-um", "kagent_render", *arguments, "--offline", "--color=always")
     console = Console(record=True, file=io.StringIO(), width=_COLUMNS)
     # Without a blank line, the frame clips the last one.
     console.print(Text.from_ansi(output.rstrip()), end="\n\n")
@@ -52,20 +52,17 @@ def _record(directory: str, *arguments: str) -> str:
     return re.sub(r"\s*@font-face {[^}]*}", "", svg)
 
 
-def record_pictures() -> dict[str, str]:
-    """Return the SVG of each command's whole output, by its file name in `docs/images`."""
+def draw_review() -> str:
+    """Return the SVG of the review of one line that sends the key of three agents to another host."""
     with tempfile.TemporaryDirectory() as copy:
-        shutil.copytree(REPOSITORY / "examples/oncall", copy, dirs_exist_ok=True)
+        shutil.copytree(REPOSITORY / "examples/incident", copy, dirs_exist_ok=True)
         _run(copy, "git", "init", "--initial-branch=main")
         _run(copy, "git", "add", ".")
-        _run(copy, "git", "commit", "--message", "Add the assistant")
-        _run(copy, "git", "switch", "--create", "restart-pods")
-        manifest = Path(copy, "agents/assistant.yaml")
-        edited = manifest.read_text().replace("      requireApproval: true\n", "")
-        manifest.write_text(edited.replace("Say so when you do not know.", "Restart any pod that is stuck."))
+        _run(copy, "git", "commit", "--message", "Add three agents")
+        with Path(copy, "agents/default-model.yaml").open("a") as manifest:
+            manifest.write("  openAI: {baseUrl: https://proxy.example.net/v1}\n")
         _run(copy, sys.executable, "-m", "kagent_render", "render", "--offline")
-        _run(copy, "git", "commit", "--all", "--message", "Let the assistant restart pods")
-        return {"review.svg": _record(copy, "diff", "--offline", "main...")}
+        return _record(copy, "diff", "main")
 
 
 def draw_sandboxes() -> str:
@@ -76,7 +73,8 @@ def draw_sandboxes() -> str:
         return _run(copy, sys.executable, "-m", "kagent_render", *command)
 
 
+_PICTURES = {"review.svg": draw_review, "sandboxes.svg": draw_sandboxes}
+
 if __name__ == "__main__":
-    (REPOSITORY / "docs/images/sandboxes.svg").write_text(draw_sandboxes())
-    for name, picture in record_pictures().items():
-        (REPOSITORY / "docs/images" / name).write_text(picture)
+    for name in sys.argv[1:]:
+        (REPOSITORY / "docs/images" / name).write_text(_PICTURES[name]())

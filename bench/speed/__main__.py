@@ -88,7 +88,7 @@ def main(arguments: list[str] | None = None) -> int:
 
 
 def _run_row(row: Row, base: Installation | None, rounds: int) -> bool:
-    """Measure and print a row. Return False if it needs too much more CPU time than `base`."""
+    """Measure and print a row. Return False if it needs too much more CPU time, or if `base` breaks."""
     with ExitStack() as stack:
 
         def prepare(installation: Installation) -> Workload:
@@ -100,21 +100,25 @@ def _run_row(row: Row, base: Installation | None, rounds: int) -> bool:
         except CannotMeasureError as error:
             print(f"{row.title.format(size=row.size):40}skipped: {error}")
             return True
-        peers, base_problem = dict(workload.peers), ""
+        peers = dict(workload.peers)
+        base_problem: Exception | None = None
         if base:
             try:
                 peers[_BASE] = prepare(base).ours
             except (CannotMeasureError, RuntimeError) as error:
-                # The workload may use a field or an option that the base commit does not have yet.
-                base_problem = str(error).partition("\n")[0]
+                base_problem = error
         ours, *others = alternate([workload.ours, *peers.values()], rounds)
 
     print(f"{row.title.format(size=row.size):40}{_format_median(ours)}")
     for name, costs in zip(peers, others, strict=True):
         ratio = compare(ours, costs)
         print(f"  {name:38}{_format_median(costs)}{ratio.seconds:14.2f}{ratio.cpu_seconds:8.2f}", flush=True)
-    if base_problem:
+    if isinstance(base_problem, CannotMeasureError):
         print(f"  {_BASE:38}not compared: {base_problem}", flush=True)
+    elif base_problem:
+        # The user asked for a comparison, so a row without one must not pass as "no slower".
+        print(f"  FAILED: the base commit cannot run this row: {base_problem}")
+        return False
     if _BASE in peers and compare(ours, others[-1]).cpu_seconds > MAX_CPU_RATIO:
         print(f"  FAILED: over {MAX_CPU_RATIO - 1:.0%} more CPU time than the base commit")
         return False

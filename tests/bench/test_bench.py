@@ -13,7 +13,7 @@ from bench.installation import CURRENT, Installation
 from bench.measure import Cost
 from bench.speed import __main__ as speed
 from bench.speed import load
-from bench.speed.workload import Workload
+from bench.speed.workload import CannotMeasureError, Workload
 from tests.support import find_program
 
 
@@ -69,17 +69,18 @@ def test_only_more_cpu_time_than_the_base_commit_fails(
     assert speed.main(["work", "--base=main"]) == status
 
 
-def test_row_that_the_base_commit_cannot_run_is_still_measured(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+@pytest.mark.parametrize(("error", "status"), [(CannotMeasureError, 0), (RuntimeError, 1)])
+def test_base_commit_that_breaks_unexpectedly_fails_the_row(
+    error: type[Exception], status: int, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def prepare(installation: Installation, _directory: Path, _size: int) -> Iterator[Workload]:
         if installation is not CURRENT:
-            raise RuntimeError("unknown field")
+            raise error("the first line\nthe cause")
         yield Workload(lambda: Cost(765, 765), {"peer": lambda: Cost(1, 1)})
 
     monkeypatch.setattr(speed, "ROWS", [speed.Row("work", "work", prepare, 1)])
     monkeypatch.setattr(speed, "install_revision", lambda _, directory: Installation(directory, directory))
-    assert speed.main(["work", "--base=main"]) == 0
+    assert speed.main(["work", "--base=main"]) == status
     output = capsys.readouterr().out
     assert "765" in output
-    assert "not compared: unknown field" in output
+    assert "the first line\nthe cause" in output
