@@ -43,7 +43,9 @@ def _run(directory: str, *command: str) -> str:
 
 
 def _record(directory: str, *arguments: str) -> str:
-    output = _run(directory, sys.executable, "-um", "kagent_render", *arguments, "--offline", "--color=always")
+    output = _run(
+        directory, sys.executable, "-um", "kagent_render", *arguments, "--offline", "--color=always"
+    )
     console = Console(record=True, file=io.StringIO(), width=_COLUMNS)
     # Without a blank line, the frame clips the last one.
     console.print(Text.from_ansi(output.rstrip()), end="\n\n")

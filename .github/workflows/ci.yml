@@ -44,16 +44,22 @@ jobs:
         python-version: ${{ matrix.python }}
     - run: make .venv/.demo .venv/.ready
     - run: .ci/with-personal-settings make demo test
+    - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      if: ${{ !cancelled() }}
+      with:
+        name: reports-unit-${{ matrix.python }}
+        path: build/test*.xml
 
   integration:
     runs-on: ubuntu-24.04
-    timeout-minutes: 75
+    timeout-minutes: ${{ matrix.targets == 'test-long' && 300 || 75 }}
     strategy:
       fail-fast: false
       matrix:
-        # The long versions run weekly and before a release. test-render validates what the unit tests render.
+        # The long versions can take hours, so they run weekly and on request, and a release does not wait for them.
+        # test-render validates what the unit tests render.
         targets: >-
-          ${{ fromJSON((github.event_name == 'schedule' || github.ref_type == 'tag')
+          ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch')
           && '["test-long"]' || '["test-apply test-sandboxes", "test test-render"]') }}
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -76,3 +82,8 @@ jobs:
       env:
         TARGETS: ${{ matrix.targets }}
         AS_ROOT: sudo --preserve-env
+    - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      if: ${{ !cancelled() }}
+      with:
+        name: reports-integration-${{ strategy.job-index }}
+        path: build/test*.xml
