@@ -1,4 +1,4 @@
-"""The demo takes the proposal's example from manifests to a fork, and cleans up unless it fails."""
+"""The demo takes the proposal's example from manifests to a conversation, and cleans up unless it fails."""
 
 from __future__ import annotations
 
@@ -64,26 +64,19 @@ def test_demo_does_the_main_job(tmp_path: Path) -> None:
     with demo(tmp_path, PROGRAM, Path(find_program("kagent-render"))) as running:
         output, _ = running.communicate(timeout=TIMEOUT_SECONDS)
     assert running.returncode == 0, output
-    _, render, _, create, talk, edit, pinned, fork, approval, plugin, risk = re.split(r"\n# \d+\. ", output)
-    revision = re.findall(r"incident-coordinator +(sha256:\w+)", render)[0]
-    first, second = re.findall(r"^(\w+)  READY  (\S+)$", create, re.MULTILINE)
-    assert first == second
-    assert first[1] == revision
+    _, render, review, plugin, talk, pinned = re.split(r"\n# \d+\. ", output)
+    assert "7 files changed" in review.partition("$ kagent-render")[0]  # The hook has rendered them.
+    assert "goes to proxy.example.net" in " ".join(review.partition("1 risk")[2].split())
+    assert re.search(r"error\[LockStale\].*✗ no objects.*✓ \d+ objects from 3 agents", plugin, re.DOTALL)
+    ((instance, revision),) = re.findall(r"^(\w+)  READY  (\S+)$", talk, re.MULTILINE)
+    assert revision == re.findall(r"incident-coordinator +(sha256:\w+)", render)[0]
     assert "← researcher: The 14:02 deploy" in talk
     assert "← reviewer: Plausible" in talk
-    assert "2 files changed" in edit.partition("$ kagent-render")[0]  # The hook has rendered them.
-    assert "+Find the cause. Blame nobody." in edit
     assert revision not in pinned
-    assert f'{first[0]} "What is your job?"\nCoordinate the incident investigation.\n' in pinned
-    assert pinned.endswith("Find the cause. Blame nobody.\n")
-    assert "so far: roll back." in fork
-    assert fork.endswith("from 50 to 5.\nOur plan so far: raise the pool size.\n")
-    assert re.search(r'^\? (\w+) roll_back .*\n.* "approve \1"\n→ roll_back .*\n← roll_back', approval, re.M)
-    assert re.search(r"✓ \d+ objects from 3 agents.*error\[LockStale\].*✗ no objects", plugin, re.DOTALL)
-    assert "proxy.example.net" in risk.partition("1 risk")[2]
-    assert risk.splitlines()[-1].startswith("exit status 1,")
+    assert f'{instance} "What is your job?"\nCoordinate the incident investigation.\n' in pinned
+    assert '"What is your job?"\nFind the cause. Blame nobody.\n' in pinned
     assert not re.search("error|No such file", output.replace(plugin, ""))
-    assert sum(max(1, math.ceil(len(line) / 80)) for line in output.splitlines()) <= 132  # rows of a terminal
+    assert sum(max(1, math.ceil(len(line) / 80)) for line in output.splitlines()) <= 90  # rows of a terminal
     assert cleaned_up(running, tmp_path)
 
 
