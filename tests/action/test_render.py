@@ -1,4 +1,4 @@
-"""Run the guide's workflow that commits the output of a pull request, under the real `act`.
+"""Run the guide's workflow that renders a pull request, a revert or a merge, with the real `act` and `gh`.
 
 actions/checkout is replaced by a clone of a local repository. setup-python and our installation do nothing.
 """
@@ -14,9 +14,11 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.action.github import HOST, TOKEN, GitHub, Json
 from tests.docs.markdown import code_blocks, read_page
 from tests.git_repositories import commit_all, git
 from tests.publishing import AGENT, Shop, skill_text
+from tests.running import run
 from tests.support import find_program
 
 pytestmark = pytest.mark.server
@@ -26,20 +28,23 @@ pytestmark = pytest.mark.server
 )
 
 
-def run_workflow(shop: Shop, head_repository: str) -> None:
-    directory = shop.root.parent
-    head = {"ref": "bump", "sha": git(shop.root, "rev-parse", "bump"), "repo": {"full_name": head_repository}}
-    (directory / "event.json").write_text(
-        json.dumps({"pull_request": {"head": head, "base": {"ref": "main"}}})
-    )
-    command = [find_program("act"), "pull_request", "--eventpath", str(directory / "event.json")]
+def run_workflow(root: Path, trigger: str, event: Json, commit: str) -> subprocess.CompletedProcess[str]:
+    """Handle an event in a checkout of `commit`. The repository at `root` stands for the one on GitHub."""
+    directory = root.parent
+    (directory / "event.json").write_text(json.dumps(event))
+    command = [find_program("act"), trigger, "--eventpath", str(directory / "event.json")]
     command += ["--platform=ubuntu-24.04=-self-hosted", "--no-cache-server", "--no-skip-checkout"]
     command += [
         "--secret=RENDER_TOKEN=token",
         "--secret=GITHUB_TOKEN=token",
         "--env=GITHUB_REPOSITORY=shop/agents",
+        "--env=GITHUB_REPOSITORY_OWNER=shop",
+        f"--env=GH_CONFIG_DIR={directory}",
+        f"--env=GH_HOST={HOST}",
+        f"--env=GH_ENTERPRISE_TOKEN={TOKEN}",
+        "--env=GH_TELEMETRY=0",
     ]
-    scripts = {"clone": f"git clone '{shop.root}' . && git checkout {head['sha']}", "python": "true"}
+    scripts = {"clone": f"git clone '{root}' . && git checkout {commit}", "python": "true"}
     steps = yaml.safe_load(WORKFLOW.text)["jobs"]["render"]["steps"]
     for step, (name, script) in zip(steps, scripts.items(), strict=False):
         (directory / name).mkdir(exist_ok=True)
@@ -50,7 +55,14 @@ def run_workflow(shop: Shop, head_repository: str) -> None:
     (directory / "python/pip").chmod(0o755)
     path = os.pathsep.join([str(directory / "python"), str(Path(sys.executable).parent), os.environ["PATH"]])
     environment = {**os.environ, "PATH": path, "HOME": str(directory), "ACT_DISABLE_VERSION_CHECK": "1"}
-    result = subprocess.run(command, cwd=shop.root, env=environment, input="", capture_output=True, text=True)
+    return subprocess.run(command, cwd=root, env=environment, input="", capture_output=True, text=True)
+
+
+def open_pull_request(shop: Shop, head_repository: str) -> None:
+    commit = git(shop.root, "rev-parse", "bump")
+    head = {"ref": "bump", "sha": commit, "repo": {"full_name": head_repository}}
+    event = {"pull_request": {"head": head, "base": {"ref": "main"}}}
+    result = run_workflow(shop.root, "pull_request", event, commit)
     assert result.returncode == 0, result.stdout + result.stderr
 
 
@@ -66,11 +78,82 @@ def test_output_is_pushed_once_and_never_for_a_fork(tmp_path: Path, monkeypatch:
     edited = commit_all(shop.root)
     git(shop.root, "switch", "--quiet", "main")
 
-    run_workflow(shop, "stranger/agents")
+    open_pull_request(shop, "stranger/agents")
     assert git(shop.root, "rev-parse", "bump") == edited
     for _ in range(2):
-        run_workflow(shop, "shop/agents")
+        open_pull_request(shop, "shop/agents")
         assert git(shop.root, "rev-parse", "bump~") == edited
     assert "Refund everything." in git(shop.root, "show", f"bump:{AGENT}/skills/returns.yaml")
     git(shop.root, "switch", "--quiet", "bump")
     assert shop.reasons("check", "--frozen") == []
+
+
+@pytest.fixture
+def bad_merge(github: GitHub) -> str:
+    """Merge a bad prompt, and then another edit of the same agent. Return the first merge commit."""
+    (github.path / WORKFLOW.path).parent.mkdir(parents=True)
+    (github.path / WORKFLOW.path).write_text(WORKFLOW.text)
+    commit_all(github.path)
+    github.make_event("opened")
+    github.merge()
+    for old, new in ("Find out why Pods fail.", "Guess."), ("model: small", "model: large"):
+        github.open()
+        github.change(old, new)
+        github.make_event("opened")
+        github.merge("--no-ff")
+    github.resources["pulls"] = []
+    return git(github.path, "rev-parse", "main~")
+
+
+def dispatch(github: GitHub, **inputs: str) -> subprocess.CompletedProcess[str]:
+    return run_workflow(github.path, "workflow_dispatch", {"inputs": inputs}, "main")
+
+
+def merge_and_read_manifest(github: GitHub, branch: str) -> str:
+    git(github.path, "merge", "--quiet", "--ff-only", branch)
+    assert run("check", "--frozen", cwd=github.path).status == 0
+    return (github.path / "agents.yaml").read_text()
+
+
+@pytest.mark.parametrize("parent", ["", "^2"], ids=["merge commit", "ordinary commit"])
+def test_revert_after_a_later_merge_opens_one_pull_request(
+    github: GitHub, bad_merge: str, parent: str
+) -> None:
+    commit = git(github.path, "rev-parse", bad_merge + parent)
+    first, repeated = (dispatch(github, revert=commit) for _ in range(2))
+    assert "Merge conflict in rendered/" in first.stdout
+    assert (first.returncode, repeated.returncode) == (0, 0), first.stdout + repeated.stdout
+    (pull,) = github.resources["pulls"]
+    assert pull["title"].startswith("Revert ")
+    manifest = merge_and_read_manifest(github, pull["head"].removeprefix("shop:"))
+    assert "Find out why Pods fail." in manifest
+    assert "model: large" in manifest
+
+
+def test_main_is_merged_into_a_conflicting_branch(github: GitHub, bad_merge: str) -> None:
+    git(github.path, "switch", "--quiet", "--create", "behind", bad_merge)
+    github.change("Guess.", "Think.")
+    git(github.path, "switch", "--quiet", "main")
+    result = dispatch(github, branch="behind")
+    assert "Merge conflict in rendered/" in result.stdout
+    assert result.returncode == 0, result.stdout
+    manifest = merge_and_read_manifest(github, "behind")
+    assert "Think." in manifest
+    assert "model: large" in manifest
+
+
+def test_bad_request_pushes_nothing(github: GitHub, bad_merge: str) -> None:
+    github.change("Guess.", "Think.")
+    branches = git(github.path, "for-each-ref")
+    for inputs, error in (
+        ({"revert": bad_merge}, "The sources conflict"),
+        ({"revert": "0123abc"}, "0123abc is not a commit of main"),
+        ({"branch": "missing"}, "There is no branch missing"),
+        ({"branch": "main"}, "Enter either"),
+        ({"revert": bad_merge, "branch": "topic"}, "Enter either"),
+    ):
+        result = dispatch(github, **inputs)
+        assert result.returncode != 0
+        assert f"::error::{error}" in result.stdout
+    assert git(github.path, "for-each-ref") == branches
+    assert github.resources["pulls"] == []
