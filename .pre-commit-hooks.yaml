@@ -6,7 +6,7 @@
   entry: kagent-render render --staged --exit-code
   language: python
   # pre-commit does not pass deleted files to hooks, but deleting a manifest changes the output, so the hook
-  # always runs. docs/guides/hook.md shows how to limit it to some paths.
+  # always runs. docs/reference/ci.md shows how to limit it to some paths.
   always_run: true
   pass_filenames: false
   require_serial: true

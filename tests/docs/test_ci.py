@@ -53,11 +53,12 @@ def root(tmp_path: Path) -> Path:
 
 def test_lists_shipped_hooks() -> None:
     texts = [block.text for block in code_blocks(_PAGE) if block.path == ".pre-commit-config.yaml"]
-    local, configured = (yaml.safe_load(text)["repos"][0]["hooks"] for text in texts)
-    assert {(hook["id"], hook["entry"]) for hook in local} <= {(hook["id"], hook["entry"]) for hook in _HOOKS}
+    local, configured, optional = (yaml.safe_load(text)["repos"][0]["hooks"] for text in texts)
+    assert {(hook["id"], hook["entry"]) for hook in local + optional} <= {
+        (hook["id"], hook["entry"]) for hook in _HOOKS
+    }
     shipped = [hook["id"] for hook in _HOOKS]
-    assert configured[0] == {"id": "kagent-render"}
-    assert {hook["id"] for hook in configured} <= set(shipped)
+    assert configured == [{"id": "kagent-render"}]
     assert sorted(re.findall(r"^- `(kagent-render[\w-]*)` ", _PAGE, re.MULTILINE)) == shipped
 
 

@@ -1,4 +1,4 @@
-"""The paths of schemas in the guide to Harnesses are those that `schema --write` creates."""
+"""The paths of schemas in the reference of inputs are those that `schema --write` creates."""
 
 import json
 import re
@@ -8,7 +8,7 @@ from kagent_render.manifests.json_schema import SPEC_MODELS, schema_path
 from tests.docs.markdown import code_blocks, read_page
 from tests.running import run
 
-_PAGE = read_page("docs/guides/harnesses.md")
+_PAGE = read_page("docs/reference/inputs.md")
 
 
 def test_editor_setting_names_a_schema_that_is_written(tmp_path: Path) -> None:

@@ -89,7 +89,7 @@ def test_split_keeps_every_agent_and_later_prunes_the_last_ones(argocd: ArgoCD, 
     argocd.sync("Progressing")
     before = list_agents(argocd)
 
-    # These are the steps in docs/guides/gitops.md.
+    # These are the steps in docs/guides/teams.md.
     old = ("application", "agents", "--namespace=argocd")
     argocd.cluster.run_kubectl("patch", *old, "--type=merge", '--patch={"metadata": {"finalizers": null}}')
     argocd.cluster.run_kubectl("delete", *old)

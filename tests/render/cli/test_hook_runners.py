@@ -18,7 +18,7 @@ from tests.support import find_program
 
 pytestmark = pytest.mark.server
 
-_GUIDE = "docs/guides/hook.md"
+_REFERENCE = "docs/reference/ci.md"
 _COMMIT = ("git", "commit", "--message", "change")
 
 
@@ -56,19 +56,15 @@ def _install_and_commit(top: Path, runner: str) -> None:
     _call(top, *_COMMIT).check_returncode()
 
 
-def test_readme_snippet_works_as_pasted(tmp_path: Path) -> None:
-    (tmp_path / ".pre-commit-config.yaml").write_text(_find_snippet("README.md", "repos:"))
-    _install_and_commit(tmp_path, "pre-commit")
-
-
 @pytest.mark.parametrize("runner", ["prek", "lefthook"])
 def test_hooks_work_in_a_subdirectory(tmp_path: Path, runner: str) -> None:
     (tmp_path / "ai").mkdir()
     if runner == "prek":
         (tmp_path / ".pre-commit-config.yaml").write_text("repos: []\n")
-        (tmp_path / "ai/.pre-commit-config.yaml").write_text(_find_snippet(_GUIDE, "repo: local"))
+        (tmp_path / "ai/.pre-commit-config.yaml").write_text(_find_snippet(_REFERENCE, "repo: local"))
     else:
-        config = yaml.safe_load(_find_snippet(_GUIDE, "commands:"))
+        config = yaml.safe_load(_find_snippet(_REFERENCE, "commands:"))
+        config["pre-commit"]["commands"]["risk"] = {"run": "kagent-render diff --staged --fail-on risk"}
         for command in config["pre-commit"]["commands"].values():
             command["root"] = "ai/"
         (tmp_path / "lefthook.yml").write_text(yaml.safe_dump(config))
