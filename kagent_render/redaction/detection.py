@@ -15,7 +15,7 @@ from functools import partial
 from typing import Final
 
 from kagent_render.redaction.names import PROSE, TextKind, is_credential_name, is_identifier_name
-from kagent_render.redaction.randomness import find_random_words
+from kagent_render.redaction.randomness import find_random_words, is_compound_name
 from kagent_render.redaction.secret_data import defines_secret, find_secret_literals, is_secret_data
 from kagent_render.redaction.spans import Span, shift
 from kagent_render.redaction.syntax import (
@@ -125,7 +125,7 @@ class _LineReader:
             in_identifiers.update(range(len(line)))
         for start, end in find_random_words(line):
             is_key = line.startswith(": ", end)
-            if not is_key and start not in in_identifiers:
+            if not is_key and start not in in_identifiers and not is_compound_name(line[start:end]):
                 yield start, end
 
     def _read_unnamed(self, index: int) -> Iterator[Span]:

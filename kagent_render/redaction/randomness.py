@@ -21,6 +21,8 @@ _MIN_MIXED_LENGTH: Final = 10
 _MIN_ENTROPY_BITS: Final = 3.0
 _MIN_DISTINCT_CHARACTERS: Final = 6
 _MIN_READABLE_SHARE: Final = 0.6
+_MIN_SHARE_OF_WORDS: Final = 0.75
+_MIN_SHARE_OF_COMMON_PAIRS: Final = 0.7
 
 _CANDIDATE: Final = re.compile(
     # Only base64 that stands alone may have slashes. Elsewhere they separate the parts of a path.
@@ -65,6 +67,22 @@ def find_random_words(text: str) -> Iterator[Span]:
         for part in re.finditer(r"[A-Za-z\d]{16,}=*", match[0]):
             if _is_unreadable(part[0].rstrip("=")):
                 yield match.start() + part.start(), match.start() + part.end()
+
+
+def is_compound_name(text: str) -> bool:
+    """Return whether a text joins words in the way of `QueryKnowledgeBase`, even if those words are rare.
+
+    A generated key can consist of letters too, but it changes case far more often and has fewer vowels.
+    """
+    words = re.findall(r"[A-Z]?[a-z]{2,}", text)
+    letters = "".join(words).lower()
+    if len(words) < 2 or len(re.findall(r"\d", text)) > 1 or len(letters) < _MIN_SHARE_OF_WORDS * len(text):
+        return False
+    pairs = [first + second for word in words for first, second in pairwise(word.lower())]
+    common = list(filter(_COMMON_PAIR.match, pairs))
+    return len(common) >= _MIN_SHARE_OF_COMMON_PAIRS * len(pairs) and len(
+        re.findall("[aeiouy]", letters)
+    ) * 4 >= len(letters)
 
 
 def looks_generated(word: str) -> bool:

@@ -34,6 +34,14 @@ _SHELL_SYNTAX: Final = re.compile(r"[;|&<>`]|\$[({]|\$IFS")
 _LONG_HEXADECIMAL: Final = re.compile(r"[\da-f]{64}|[\da-f]{128}")
 _DIGEST_NAME: Final = re.compile(r"(?i)sha|hash|digest|sum|commit|rev|print|pin|annotation|id$")
 """Matches a name under which hexadecimal digits are expected, such as `checksum` or `fingerprint`."""
+_SECRET_FIELD: Final = re.compile(
+    r"(?!(?i:.*(client|consumer|app|api|jwt|hmac|shared|signing|session|cookie|webhook)secret))(\w+S|s)ecret"
+)
+"""Matches a field that may name a Secret, such as `adminSecret`. A `clientSecret` is the secret itself."""
+_SECRET_NAME: Final = re.compile(
+    r"(([a-z]{1,12}|s3|k8s|oauth2)-){1,4}(secrets?|credentials?|creds|auth|admin|token|keys?|certs?|tls|ca|config|env)"
+)
+"""Matches plain words that end in what a Secret holds, such as `grafana-credentials`, unlike a passphrase."""
 _PASSWORDS: Final = re.compile(
     # In a URL, up to the last `@` before the host. Only HTTP clients are sure to end the host at `?` or `#`.
     r"(?:https?://[^\s/:]{0,200}:(?!\d*[/?#])|(?<!http)(?<!https)://[^\s/:]{0,200}:(?!\d+/))"
@@ -74,6 +82,9 @@ def is_credential(value: str, name: str, parent: str = "") -> bool:
         is_digest = _DIGEST_NAME.search(name) or _DIGEST_NAME.search(parent) or is_identifier_name(name)
         if not is_digest:
             return True
+    # Which Secret a workload gets is just what a reviewer must see.
+    if _SECRET_FIELD.fullmatch(name) and _SECRET_NAME.fullmatch(value):
+        return False
     return is_literal(value) and is_credential_name(name, parent)
 
 
