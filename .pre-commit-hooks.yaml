@@ -28,7 +28,7 @@
   name: kagent-render-risk
   description: >-
     Fails if the changes that you commit or push add a risk, such as a tool that needs no approval or a new
-    host. It compares the agents' locks, so the repository needs a kagent-render.yaml.
+    host. Most teams need only the kagent-render hook, because the pull request's check stops the same risks.
   entry: kagent-render diff --staged --fail-on risk
   language: python
   always_run: true
