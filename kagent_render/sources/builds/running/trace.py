@@ -34,6 +34,7 @@ class SourceTrace(BuildLocator):
         unresolved: Each field that has a Flux variable of unknown value, with the message to report.
         hashed_secrets: The fields that name a generated Secret whose name depends on the content of files.
         line: The line to report for an object that is generated rather than written.
+        generators: The build's generators of ConfigMaps, each after the path of its kustomization.
     """
 
     checkout: Checkout
@@ -43,6 +44,7 @@ class SourceTrace(BuildLocator):
     unresolved: Sequence[tuple[FieldPath, str]] = ()
     hashed_secrets: Sequence[FieldPath] = ()
     line: int = 1
+    generators: Sequence[tuple[str, object]] = ()
 
     def attach(self) -> Document:
         """Return the built object as a document whose diagnostics point at its source files."""
@@ -63,14 +65,35 @@ class SourceTrace(BuildLocator):
         )
 
     def position(self, field: FieldPath) -> SourcePosition:
-        """Return the position of the patch that sets a field, or else its position in the source file."""
+        """Return the position of the patch or the generator's file that sets a field, or else its own."""
         written = get_field(self.source.value, *field) if self.source else None
         value = get_field(self.built.value, *field)
         # A patch to one part of a mapping does not make the patch the source of the whole mapping.
         patched = value not in (None, written) and not isinstance(written, dict)
         if field and patched and (found := next(self.find_patches(field, value), None)):
             return found
+        if self.built.ref.kind == "ConfigMap" and len(field) == 2 and field[0] == "data" and patched:
+            for path, line in self._find_generated_key(str(field[1]), str(value)):
+                return SourcePosition(self.checkout.to_project(path), line, 1)
         return SourcePosition(self.built.path, *self.locate(field))
+
+    def _find_generated_key(self, key: str, value: str) -> Iterator[tuple[str, int]]:
+        """Yield each file and line from which a generator may have read a key of this ConfigMap.
+
+        An overlay can replace a key of its base, so a file counts only if it has the built value.
+        """
+        for kustomization, generator in self.generators:
+            fields, directory = fold_fields(generator), posixpath.dirname(kustomization)
+            if str(fields.get("name")) not in (self.built.ref.name or ""):
+                continue
+            for (option, *_), entry in walk_fields({name: fields.get(name) for name in ("files", "envs")}):
+                name, _, file = entry.rpartition("=")  # A file may be given as `KEY=PATH`.
+                path = resolve_path(directory, file) or kustomization
+                text = self.checkout.peek(path).decode(errors="replace")
+                if option == "envs" and f"{key}={value}" in text.splitlines():
+                    yield path, text.splitlines().index(f"{key}={value}") + 1
+                elif key == (name or posixpath.basename(file)) and _may_become(text, value):
+                    yield path, 1
 
     def locate(self, field: FieldPath) -> tuple[int, int]:
         """Return the line and column of a field in the source file."""
@@ -145,6 +168,12 @@ def _parse_patches(path: str, data: bytes) -> list[Document]:
         return [Document(path, document.value, document.locator) for document in read_shared(data)]
     except YAMLInvalidError:
         return []
+
+
+def _may_become(written: str, built: str) -> bool:
+    """Return whether a text could be `built` after Flux has replaced its variables."""
+    start, variable, _ = written.partition("${")
+    return built.startswith(start) if variable else built == written
 
 
 def _may_be_source(written: Document, built: Document) -> bool:
