@@ -18,7 +18,6 @@ from kagent_render.review.report.verdict import (
     UNCOVERED_HEADING,
     format_footer,
     format_verdict,
-    list_revisions,
 )
 from kagent_render.review.worddiff import mark_changed_words
 
@@ -49,6 +48,5 @@ def format_html(review: Review) -> str:
         verdict=format_verdict(review),
         uncovered_heading=UNCOVERED_HEADING,
         blocks=review.blocks,
-        revisions=list_revisions(review),
         footer=format_footer(review),
     )
