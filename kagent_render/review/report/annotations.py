@@ -23,7 +23,8 @@ def format_annotations(review: Review) -> Iterator[str]:
     for finding in chain.from_iterable(block.stated_findings for block in review.blocks):
         # Colons and commas separate the parts of a command, so a file name must not contain them.
         file = one_line(finding.file).replace("%", "%25").replace(":", "%3A").replace(",", "%2C")
-        text = one_line(": ".join(filter(None, [format_list(finding.agents, 4), finding.message])))
+        message = ". ".join([finding.message, *finding.details[:1]])
+        text = one_line(": ".join(filter(None, [format_list(finding.agents, 4), message])))
         place = f"file={file},line={finding.line}," if finding.line else ""  # A cluster has no files.
         place += f"title=Agent review ({finding.rule})"
         commands.append(f"::error {place}::{text.replace('%', '%25')}")

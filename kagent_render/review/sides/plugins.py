@@ -39,7 +39,7 @@ def verify_changed_plugins(
     if not all(claim.contents for claim in claims.values()):  # The compiler now finds them in the cache.
         project = load_snapshot(project.opened, options, progress, sources_only=True)
 
-    doubts = {}
+    doubts = {reference: "" for reference in claims if isinstance(originals[reference], PluginImage)}
     for reference, claim in claims.items():
         original = originals[reference]
         if not claim.contents:
