@@ -42,7 +42,7 @@ _SWITCH: Final = re.compile(r"--(no|allow|enable|disable|skip|require|use)-|(?i:
 _KEY: Final = re.compile(r"(?i:(?<!topology)(?<!sort)(?<!partition)[-_]key)$|^KEY$")
 """Matches a name such as `STRIPE_KEY` as it was written, but not `sort_key` or a selector's `key`."""
 _SECRET_REFERENCE: Final = re.compile(
-    r"(?i:(existing|pull|tls|cert|external|sealed)[-_]?secret)"
+    r"(?i:(existing|pull|tls|cert|external|sealed|envfrom)[-_]?secret)"
     r"|([aA]piKey|[pP]assword|[tT]oken|[cC]redentials?)Secret(Key)?$|([pP]assword|[tT]oken)Key$"
 )
 """Matches the settings that name a Secret or one of its keys, such as `apiKeySecret`."""

@@ -21,7 +21,8 @@ _MIN_MIXED_LENGTH: Final = 10
 _MIN_ENTROPY_BITS: Final = 3.0
 _MIN_DISTINCT_CHARACTERS: Final = 6
 _MIN_READABLE_SHARE: Final = 0.6
-_MIN_SHARE_OF_WORDS: Final = 0.75
+_MIN_LENGTH_WITH_ACRONYM: Final = 20
+_MIN_MEAN_WORD_LENGTH: Final = 4
 _MIN_SHARE_OF_COMMON_PAIRS: Final = 0.7
 
 _CANDIDATE: Final = re.compile(
@@ -74,15 +75,14 @@ def is_compound_name(text: str) -> bool:
 
     A generated key can consist of letters too, but it changes case far more often and has fewer vowels.
     """
-    words = re.findall(r"[A-Z]?[a-z]{2,}", text)
-    letters = "".join(words).lower()
-    if len(words) < 2 or len(re.findall(r"\d", text)) > 1 or len(letters) < _MIN_SHARE_OF_WORDS * len(text):
+    if len(text) >= _MIN_LENGTH_WITH_ACRONYM:  # Such as `ListHostedZonesByVPC`.
+        text = re.sub(r"[A-Z]{2,4}(?![a-z])", "", text, count=1)
+    words = re.findall(r"(?:^|[A-Z])[a-z]+", text)
+    if "".join(words) != text or not 2 <= len(words) <= len(text) / _MIN_MEAN_WORD_LENGTH:
         return False
     pairs = [first + second for word in words for first, second in pairwise(word.lower())]
-    common = list(filter(_COMMON_PAIR.match, pairs))
-    return len(common) >= _MIN_SHARE_OF_COMMON_PAIRS * len(pairs) and len(
-        re.findall("[aeiouy]", letters)
-    ) * 4 >= len(letters)
+    is_english = len(list(filter(_COMMON_PAIR.match, pairs))) >= _MIN_SHARE_OF_COMMON_PAIRS * len(pairs)
+    return is_english and len(re.findall("(?i)[aeiouy]", text)) * 4 >= len(text)
 
 
 def looks_generated(word: str) -> bool:

@@ -35,11 +35,12 @@ _LONG_HEXADECIMAL: Final = re.compile(r"[\da-f]{64}|[\da-f]{128}")
 _DIGEST_NAME: Final = re.compile(r"(?i)sha|hash|digest|sum|commit|rev|print|pin|annotation|id$")
 """Matches a name under which hexadecimal digits are expected, such as `checksum` or `fingerprint`."""
 _SECRET_FIELD: Final = re.compile(
-    r"(?!(?i:.*(client|consumer|app|api|jwt|hmac|shared|signing|session|cookie|webhook)secret))(\w+S|s)ecret"
+    r"(?!(?i:.*(client|consumer|app|api|jwt|hmac|shared|signing|session|cookie|webhook)secret))\w+Secret"
 )
 """Matches a field that may name a Secret, such as `adminSecret`. A `clientSecret` is the secret itself."""
 _SECRET_NAME: Final = re.compile(
-    r"(([a-z]{1,12}|s3|k8s|oauth2)-){1,4}(secrets?|credentials?|creds|auth|admin|token|keys?|certs?|tls|ca|config|env)"
+    r"(?!.*(super|top|very|secret)-)(([a-z]{1,12}|s3|k8s|oauth2)-){1,4}"
+    r"(login|secrets?|credentials?|creds|auth|admin|token|keys?|certs?|tls|ca|config|env)"
 )
 """Matches plain words that end in what a Secret holds, such as `grafana-credentials`, unlike a passphrase."""
 _PASSWORDS: Final = re.compile(

@@ -9,13 +9,10 @@ A value is an item of a list or an entry of a map. A text or a file is one value
 
 from __future__ import annotations
 
-import json
 from functools import cache
 from typing import Any, Final, NamedTuple, TypeVar
 
 from google.protobuf.message import DecodeError, Message
-
-from kagent_runtime.protocol.legible import escape_misleading
 
 MAX_REQUEST_VALUES: Final = 20_000
 MAX_TASK_VALUES: Final = 2 * MAX_REQUEST_VALUES
@@ -130,8 +127,3 @@ def _read_varint(data: bytes, position: int) -> tuple[int, int]:
             return value, position
         shift += 7
     raise DecodeError("a number is cut short or too long")
-
-
-def format_json(value: object) -> str:
-    """Return one line of JSON for a person or a model to read, with its letters as they were written."""
-    return escape_misleading(json.dumps(value, ensure_ascii=False))

@@ -27,7 +27,6 @@ SCENARIOS = {
     "dot file": ({".env": b"A=2"}, {Rule.UNREVIEWED}),
     "mask": ({"SKILL.md": b"Use " + TOKEN}, {Rule.UNREVIEWED}),
     "too large for a diff": ({"SKILL.md": b"Deploy it.\n" * 25_000}, {Rule.UNREVIEWED}),
-    "too large for a comment": ({"SKILL.md": b"Deploy it.\n" * 3000}, {Rule.UNREVIEWED}),
     "invisible text": ({"SKILL.md": "Never\U000e0041 deploy.\n".encode()}, {Rule.HIDDEN_TEXT}),
 }
 

@@ -72,9 +72,10 @@ class SourceTrace(BuildLocator):
         patched = value not in (None, written) and not isinstance(written, dict)
         if field and patched and (found := next(self.find_patches(field, value), None)):
             return found
-        if self.built.ref.kind == "ConfigMap" and len(field) == 2 and field[0] == "data" and patched:
-            for path, line in self._find_generated_key(str(field[1]), str(value)):
-                return SourcePosition(self.checkout.to_project(path), line, 1)
+        is_key = self.built.ref.kind == "ConfigMap" and field[:-1] == ("data",)
+        if is_key and patched and (places := list(self._find_generated_key(str(field[1]), str(value)))):
+            path, line = places[-1]  # An overlay's generator runs after that of its base.
+            return SourcePosition(self.checkout.to_project(path), line, 1)
         return SourcePosition(self.built.path, *self.locate(field))
 
     def _find_generated_key(self, key: str, value: str) -> Iterator[tuple[str, int]]:
