@@ -28,3 +28,11 @@ def test_pin_finds_undeclared_argument_behind_a_reference(reference: str) -> Non
         "$defs": {"choice": {"anyOf": [target]}, "a/b": target},
     }
     assert list(find_undeclared({"pod": {"name": "a", "force": True}}, schema)) == ["pod.force"]
+
+
+@pytest.mark.parametrize("engine", ["python", "claude", "codex"])
+def test_constraints_that_move_into_the_description_keep_their_letters(engine: str) -> None:
+    schema = {"anyOf": [{"properties": {"action": {"const": word}}} for word in ("返金", "Rückgabe")]}
+    description = adapt_schema(AgentTool("tool", "read", "", schema, AsyncMock()), engine).description
+    assert "返金" in description
+    assert "\\u" not in description

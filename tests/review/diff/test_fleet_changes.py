@@ -27,6 +27,6 @@ def test_teams_with_an_agent_of_the_same_name_are_counted_and_abbreviated(
             write_fleet_team(tmp_path / project.format(team), team, agents, version)
         publish_fleet(tmp_path)
     comment = run("diff", "--offline", "-o", "markdown", "HEAD~", "HEAD", cwd=tmp_path).out
-    blocks = comment.partition("<details><summary>Revisions")[0]
+    blocks = comment.partition("<details><summary>All ")[0]
     assert (blocks.count("runtime:v2"), blocks.count(f"{teams * (own_agents + 1)} agents")) == (1, 1), blocks
     assert len(blocks) < 800

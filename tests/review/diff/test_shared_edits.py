@@ -83,7 +83,9 @@ def test_only_the_variable_that_reads_an_edited_key_is_named_and_only_once() -> 
     )
     base = patch(base, {"Agent/porter": base["Agent/clerk"]})
     (block,) = compare(base, patch(base, {"ConfigMap/house A": "us"})).blocks
-    assert (len(block.agents), block.effects) == (2, ["an agent reads it for deployment.env.A"])
+    (risk,) = block.consequences
+    assert (len(block.agents), risk.rule) == (2, "setting")
+    assert risk.text.startswith("an agent reads data.A for deployment.env.A, so")
 
 
 def test_equal_edits_share_a_block_and_keep_their_own_annotations_and_approvals() -> None:

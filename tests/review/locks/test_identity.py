@@ -14,7 +14,7 @@ from tests.review.locks.projects import SCENARIOS, compare
     [
         ("default: new tools", "get_secret", "delete", "can now call"),
         ("default: model host", "proxy", "other", "the conversations go"),
-        ("default: model account", "other/v1", "third/v1", "the review"),
+        ("default: model account", "other/v1", "third/v1", "check what"),
         ("default: pinned argument", "string", "number", "can now call"),
         ("default: invisible text in a prompt", "u200b", "u200c", "the edit"),
         ("default: first server, with approval", "/mcp", "/admin", "now uses"),
