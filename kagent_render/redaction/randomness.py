@@ -21,6 +21,9 @@ _MIN_MIXED_LENGTH: Final = 10
 _MIN_ENTROPY_BITS: Final = 3.0
 _MIN_DISTINCT_CHARACTERS: Final = 6
 _MIN_READABLE_SHARE: Final = 0.6
+_MIN_LENGTH_WITH_ACRONYM: Final = 20
+_MIN_MEAN_WORD_LENGTH: Final = 4
+_MIN_SHARE_OF_COMMON_PAIRS: Final = 0.7
 
 _CANDIDATE: Final = re.compile(
     # Only base64 that stands alone may have slashes. Elsewhere they separate the parts of a path.
@@ -65,6 +68,21 @@ def find_random_words(text: str) -> Iterator[Span]:
         for part in re.finditer(r"[A-Za-z\d]{16,}=*", match[0]):
             if _is_unreadable(part[0].rstrip("=")):
                 yield match.start() + part.start(), match.start() + part.end()
+
+
+def is_compound_name(text: str) -> bool:
+    """Return whether a text joins words in the way of `QueryKnowledgeBase`, even if those words are rare.
+
+    A generated key can consist of letters too, but it changes case far more often and has fewer vowels.
+    """
+    if len(text) >= _MIN_LENGTH_WITH_ACRONYM:  # Such as `ListHostedZonesByVPC`.
+        text = re.sub(r"[A-Z]{2,4}(?![a-z])", "", text, count=1)
+    words = re.findall(r"(?:^|[A-Z])[a-z]+", text)
+    if "".join(words) != text or not 2 <= len(words) <= len(text) / _MIN_MEAN_WORD_LENGTH:
+        return False
+    pairs = [first + second for word in words for first, second in pairwise(word.lower())]
+    is_english = len(list(filter(_COMMON_PAIR.match, pairs))) >= _MIN_SHARE_OF_COMMON_PAIRS * len(pairs)
+    return is_english and len(re.findall("(?i)[aeiouy]", text)) * 4 >= len(text)
 
 
 def looks_generated(word: str) -> bool:
