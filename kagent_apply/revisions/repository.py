@@ -12,13 +12,13 @@ from typing import Final, Protocol
 
 from kagent_render.sources.git.command import GitCommandError, GitRunner
 from kagent_render.sources.git.errors import ObjectError, RefError
-from kagent_render.sources.git.local import Objects
+from kagent_render.sources.git.local import Objects, open_objects
 from kagent_render.sources.git.objects import (
     Commit,
     expand_ref,
     parse_commit,
 )
-from kagent_render.sources.git.repository import RepositoryError, open_repository
+from kagent_render.sources.git.repository import RepositoryError, find_git_directory
 
 MAX_BLOB_BYTES: Final = 8 << 20
 """Maximum file size. It must allow for an ActorTemplate with 4 MiB of environment variables."""
@@ -77,11 +77,10 @@ class LocalRepository:
         if not self.path.is_dir():  # otherwise a repository in a parent directory could be opened
             raise RefError(f"the directory `{self.path}` does not exist")
         try:
-            repository = open_repository(self.path)
+            object_id = self._resolve(find_git_directory(self.path))
+            self._opened = open_objects(self.path, object_id)
         except RepositoryError as error:
             raise RefError(str(error)) from None
-        self._opened = Objects(repository.object_store)
-        object_id = self._resolve(Path(repository.controldir()))
         try:
             return self._peel(object_id)
         except ObjectError as error:

@@ -18,7 +18,6 @@ from kagent_render.common.process import run_unattended
 from kagent_render.sources.git.access import GitConnection, Settings
 from kagent_render.sources.git.command import sanitize_stderr
 from kagent_render.sources.git.errors import GitFetchError
-from kagent_render.sources.git.local import Objects
 from kagent_render.sources.git.objects import hash_name, is_object_id
 
 _MAX_MEMORY_BYTES: Final = 1024 * MIB
@@ -132,14 +131,6 @@ class Clone:
     def size(self) -> int:
         """The number of bytes that have been fetched."""
         return sum(path.stat().st_size for path in (self.directory / "objects/pack").iterdir())
-
-    def open_objects(self) -> Objects:
-        """Return a reader for the fetched objects. The caller must close it."""
-        from dulwich.object_format import get_object_format
-        from dulwich.object_store import DiskObjectStore
-
-        object_format = get_object_format(hash_name(self.target))
-        return Objects(DiskObjectStore(self.directory / "objects", object_format=object_format))
 
     def fetch(self, *, depth: int = 1, blobs: bool = True, ref: str = "") -> None:
         """Fetch `depth` commits of the history of `target`, and point `ref` to it if one is given.
