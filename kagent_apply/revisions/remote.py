@@ -56,8 +56,7 @@ class RemoteRepository(LocalRepository):
         path, lock = _claim_path(directory)
         weakref.finalize(self, lock.release)
         super().__init__(path, _FETCHED_REF)
-        shown_url = url if is_ssh_address(url) else redact_url(url)
-        self.description = f"`{ref}` of `{shown_url}`"
+        self.description = f"`{ref}` of `{redact_url(url)}`"
         self._url = url
         self._context = context or _DEFAULT_CONTEXT
         self._clone: Clone | None = None

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import re
 from typing import Final
-from urllib.parse import urlsplit
+
+from kagent_render.common.syntax import has_userinfo
 
 _MAX_TEXT_LENGTH: Final = 120
 _SSH_HOST: Final = r"([\w.][\w.+-]*@)?(\w[\w.-]*|\[[0-9a-f:]+\])"
@@ -30,10 +31,18 @@ def is_ssh_address(address: str) -> bool:
 
 
 def redact_url(url: str) -> str:
-    """Return `url` without its credentials, query and fragment, for quoting in a message."""
-    try:
-        parts = urlsplit(url)
-        host = parts.netloc.rpartition("@")[2]
-    except ValueError:
-        return "an unreadable URL"
-    return sanitize_text(f"{parts.scheme}://{host}{parts.path}" if host else parts.path)
+    """Return a URL without its credentials, query and fragment, for quoting in a message.
+
+    A password may have any character, because people forget to percent-encode it. So nothing before the last
+    `@` is shown. An SSH address and a local path have no password, and are kept whole.
+    """
+    if url.startswith(("/", "./", "../")) or (is_ssh_address(url) and not re.search(":[^/].*@", url)):
+        return sanitize_text(url)
+    scheme = match[0] if (match := re.match(r"[\w+.-]+://", url)) else ""
+    hidden, _, location = url.removeprefix(scheme).rpartition("@")
+    # In `https://host?user=a@b&key=c`, what follows the `@` is the rest of a query.
+    if re.search("[?#].*=", hidden):
+        return f"{scheme}…"
+    # In `https://host/team@b`, it may be the rest of a path, and must not pass for the host.
+    gap = "…@" if hidden and not has_userinfo(url) else ""
+    return sanitize_text(scheme + gap + re.split("[?#]", location)[0])
