@@ -1,0 +1,74 @@
+"""Mask the credentials in the copy of a plugin's files, by rules that are a part of the lock's format.
+
+A lock pins the digest of the masked copy, and `verify` makes the copy again to compare the two. If a later
+release masked one character more, it would call an honest copy forged. So this module does not use the
+scanners in `redaction`, which may improve in any release. Changing a rule here needs a new `FORMAT`.
+
+A mask must not hide code. It therefore never covers a quote or a bracket, and a name such as `key` is not
+enough: the value must look generated too.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+_MASK: Final = "(not shown)"
+
+_PRIVATE_KEY_PARTS: Final = re.compile(
+    r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY(?: BLOCK)?-----"
+    r"|[A-Za-z0-9+/=]{40,}"
+    r"""|[A-Za-z0-9+/=]{2,39}(?=(?:\\n|[\s"']){0,80}-----END )"""
+)
+"""A key's header, full lines and last line. Hiding all that follows a header would let it hide code."""
+
+_TOKEN: Final = re.compile(
+    r"""
+    (?<![A-Za-z0-9]) (?:
+        sk- (?=[\w-]{0,80}[A-Za-z0-9]{16}) [\w-]{20,}       # OpenAI, Anthropic
+      | (?:AKIA|ASIA)[0-9A-Z]{16} | ABSK[A-Za-z0-9+/=]{40,} # AWS
+      | (?:gh[oprsu]|hf|npm|gsk)_[A-Za-z0-9]{30,}           # GitHub, Hugging Face, npm, Groq
+      | github_pat_\w{50,} | glpat-[\w-]{20,}
+      | (?:xox[abeoprs]|xapp)-\d[A-Za-z0-9-]{9,}            # Slack
+      | (?<=hooks\.slack\.com/services/) T\w+/B\w+/\w{20,}
+      | AIza[\w-]{35,} | ya29\.[\w-]{20,}                   # Google
+      | [sr]k_live_[A-Za-z0-9]{20,}                         # Stripe
+      | eyJ[\w-]{10,1000}\.eyJ[\w-]{10,4000}\.[\w-]{10,}    # JWT
+    )
+    """,
+    re.VERBOSE | re.ASCII,
+)
+_CANDIDATES: Final = (
+    # The password in `postgres://app:VALUE@db`.
+    re.compile(r"(?a)(://[\w.%+-]{0,200}:)([\w.~+/=:%!#$^*?-]{10,200})(?=@)"),
+    # The last segment of `https://chat.example.com/api/webhooks/1/VALUE`.
+    re.compile(r"(?a)(/webhooks?/(?:[\w-]{1,80}/){0,4})([\w-]{16,})"),
+    # `API_KEY = "VALUE"`, `"token": "VALUE"`, `secret: str = "VALUE"`, `Bearer VALUE` or `the key is VALUE`.
+    re.compile(
+        r"""
+        ( (?:key|token|secret|pass|pwd|credential|auth|bearer|basic) \w{0,20}
+          (?: :\ str | \ is )? [] \t"'`:=,]{1,12} )
+        ( (?!\w+://) [\w.~+/%!@\#$^*?-]{10,} =* )
+        """,
+        re.VERBOSE | re.IGNORECASE | re.ASCII,
+    ),
+)
+"""Each captures what announces a credential, and then its value."""
+
+_IRREGULARITY: Final = re.compile(r"(?=[0-9][A-Za-z]|[A-Za-z][0-9]|[a-z][A-Z]{2}|[A-Z][a-z][A-Z])")
+"""Matches a change between letters and digits, or a change of case that does not start a word."""
+_MIN_IRREGULARITIES: Final = 4
+"""Twenty random letters and digits have about eight, while `getPodLogsByNameV2` has two."""
+
+
+def mask_credentials(text: str) -> str:
+    """Return a file's text without its private keys, well-known tokens and generated passwords."""
+    if re.search("PRIVATE KEY( BLOCK)?-----", text):
+        text = _PRIVATE_KEY_PARTS.sub(_MASK, text)
+    text = _TOKEN.sub(_MASK, text)
+    for pattern in _CANDIDATES:
+        for _, value in dict.fromkeys(pattern.findall(text)):
+            # The same value may appear again, where nothing announces it.
+            if len(_IRREGULARITY.findall(value)) >= _MIN_IRREGULARITIES:
+                text = text.replace(value, _MASK)
+    return text
