@@ -125,7 +125,8 @@ def _suggest_own_skill(document: Document, problem: FieldProblem) -> str | None:
     is_directory = isinstance(source, str) and not re.search(r":|^[\w-]+\.[\w.-]+/", source)
     has_path = is_directory or get_field(skill, "path") or get_field(source, "path")
     is_local_url = str(get_field(source, "git", "url")).startswith((".", "/", "file:"))
-    if is_local_url or (has_path and not has_artifact):
+    is_only_path = as_mapping(get_field(source, "git")).keys() == {"path"}
+    if is_local_url or is_only_path or (has_path and not has_artifact):
         return "write `{name: NAME, source: {path: DIR}}`, with DIR from the top of this repository"
     return None
 
