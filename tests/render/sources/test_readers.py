@@ -10,7 +10,7 @@ from dulwich.repo import Repo
 
 from kagent_render.common.fs import MemoryFiles, Reader, ReadError, StandardInput, Subdirectory
 from kagent_render.sources.files.readers import GitIndex, GitRevision, WorkTree
-from kagent_render.sources.git.repository import RepositoryError, find_work_tree_root, open_repository
+from kagent_render.sources.git.repository import RepositoryError, find_git_directory, find_work_tree_root
 from tests.git_repositories import commit_files, git, index_of, revision_of, stage_files
 
 FILES = {
@@ -194,7 +194,7 @@ def test_root_itself_may_be_a_link(tmp_path: Path) -> None:
 
 def test_finds_repository_from_subdirectory(tmp_path: Path) -> None:
     commit_files(tmp_path, {"a/b/c": b"x"})
-    assert Path(open_repository(tmp_path / "a" / "b").path) == tmp_path.resolve()
+    assert find_git_directory(tmp_path / "a" / "b") == tmp_path.resolve() / ".git"
 
 
 @pytest.fixture
