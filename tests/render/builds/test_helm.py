@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from kagent_render.manifests.decoding import KIND_VERSIONS
 from kagent_render.sources.builds.running import programs
 from tests.render.repository import (
     AGENTS,
@@ -224,3 +225,18 @@ def test_overlay_of_a_release_is_reported_if_it_cannot_be_built(
 ) -> None:
     repo.write(flux_release() | {"apps/kustomization.yaml": ADD_VALUES | fields})
     assert repo.findings("warning") == [("SourceSkipped", "apps/kustomization.yaml")]
+
+
+def test_chart_sees_every_kind_that_is_compiled(repo: Repository) -> None:
+    tests = ""
+    for version, kind in (*KIND_VERSIONS, ("kagent.dev/v1alpha2", "Agent")):
+        tests += f' (.Has "{version}") (.Has "{version}/{kind}")'
+    repo.write(template("has-{{ with .Capabilities.APIVersions }}{{ and" + tests + " }}{{ end }}"))
+    assert "has-true" in repo.render()
+
+
+@pytest.mark.parametrize("value", ["randAlphaNum 16", 'now | date "2006-01-02"'])
+def test_changing_metadata_is_reported(repo: Repository, value: str) -> None:
+    label = "  labels:\n    roll: a{{ " + value + " }}\n"
+    repo.write({TEMPLATE: AGENTS.replace("  name: clerk\n", f"  name: clerk\n{label}")})
+    assert repo.findings() == [("BuildUnsupported", TEMPLATE)]

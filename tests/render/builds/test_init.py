@@ -278,3 +278,19 @@ def test_inline_values_of_a_wrapper_are_reported(repo: Repository) -> None:
     repo.write({"app.yaml": application("platform", helm={"valuesObject": {"kagent": {"size": "large"}}})})
     assert "BuildUnsupported" in run("init", cwd=repo.path).err
     assert repo.findings("warning") == [("BuildUnsupported", "app.yaml")]
+
+
+@pytest.mark.parametrize(
+    ("api", "kind", "target"),
+    [
+        ("kubeagents.x-k8s.io/v1alpha1", "AgentPlugin", None),
+        ("kagent.dev/v1alpha2", "RemoteMCPServer", None),
+        ("kagent.dev/v1alpha2", "AgentTemplate", "ateapi/v1"),
+    ],
+)
+def test_target_needs_evidence_of_an_agent(bare: Repository, api: str, kind: str, target: str | None) -> None:
+    text = f"apiVersion: {api}\nkind: {kind}\nmetadata:\n" + '  name: {{ required "set it" .Values.name }}\n'
+    chart = {"apiVersion": "v2", "name": "chart", "version": "1.0.0"}
+    bare.write({"chart/Chart.yaml": chart, "chart/templates/a.yaml": text})
+    assert run("init", cwd=bare.path).status == 0
+    assert yaml.safe_load((bare.path / "kagent-render.yaml").read_text())["spec"].get("target") == target

@@ -215,3 +215,20 @@ def test_no_hint_says_to_render_beside_the_sources(project: Path, changed: str) 
     errors = run("check", cwd=project).err
     assert "kagent-render commit" in errors
     assert "kagent-render render" not in errors
+
+
+def test_fresh_clone_continues_the_branch_of_origin(project: Path, tmp_path: Path) -> None:
+    clone = tmp_path / "clone"
+    git(tmp_path, "clone", "--quiet", str(project), str(clone))
+    assert run("commit", "--locked", cwd=clone).status == 0
+    edit(clone / "lead.yaml", "You lead.", "You direct.")
+    commit_files(clone, {})
+    assert run("commit", cwd=clone).status == 0
+    assert git(clone, "rev-parse", f"{BRANCH}^") == git(project, "rev-parse", BRANCH)
+
+
+def test_gitkeep_is_not_output_beside_the_sources(project: Path) -> None:
+    commit_files(project, {"rendered/.gitkeep": b""})
+    assert run("check", "--offline", cwd=project).status == 0
+    review = run("diff", "HEAD~", "--offline", "--fail-on", "risk", cwd=project)
+    assert review.status == 0, review.out

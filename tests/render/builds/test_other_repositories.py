@@ -1,0 +1,33 @@
+"""Test an Application for another repository, whose `path` exists in this one too."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.git_repositories import git
+from tests.render.repository import Repository, application, config
+from tests.running import run
+
+pytestmark = pytest.mark.oracle
+
+OURS, THEIRS = "https://git.example.com/acme/agents", "https://git.example.com/other/app"
+
+
+@pytest.mark.parametrize("url", [OURS, THEIRS])
+def test_failure_leads_to_the_entry_points(repo: Repository, url: str) -> None:
+    git(repo.path, "remote", "add", "origin", "git@git.example.com:acme/agents.git")
+    repo.write({"kustomization.yaml": {"resources": ["base"]}})
+    repo.render()
+    repo.write({"app.yaml": application(".", repoURL=url)})
+    result = repo.run("check")
+    assert (result.status, "spec.entrypoints" in result.out) == (1, url == THEIRS)
+    repo.write({"kagent-render.yaml": config(entrypoints=[{"kustomize": "."}])})
+    assert repo.run("check").status == 0
+
+
+@pytest.mark.parametrize(("url", "status"), [(OURS, 2), (THEIRS, 0)])
+def test_init_refuses_only_what_is_known_to_break(bare: Repository, url: str, status: int) -> None:
+    git(bare.path, "remote", "add", "origin", OURS)
+    bare.write({"app.yaml": application(".", repoURL=url, directory={"recurse": True})})
+    result = run("init", cwd=bare.path)
+    assert (result.status, "`app.yaml`" in result.err) == (status, True)
