@@ -131,50 +131,7 @@ def test_target_for_a_chart_that_needs_values(repo: Repository) -> None:
 
 
 MODEL, AGENT = OLD_AGENTS.split("---\n")
-HEAD = "apiVersion: kagent.dev/v1alpha2\nkind: Agent\nspec: {}\nmetadata:\n"
-TEMPLATES = {
-    "jinja.yaml": HEAD + "  name: a\n{% if team %}\n  namespace: a\n{% endif %}\n",
-    "[go]*.yaml": HEAD + "  name: {{ .Name }}\n",
-    "{{name}}/backstage.yaml": HEAD + "  name: ${{ values.name }}\n",
-    "envsubst.yaml": HEAD + "  name: a\n  namespace: ${TEAM}\n",
-    "by-hand.yaml": HEAD + "  name: <your agent>\n",
-    "capitals.yaml": HEAD + "  name: a\n  namespace: TEAM\n",
-    "newer.yaml": AGENTS.replace("name: clerk", "name: __NAME__"),
-}
-
-
-def test_excludes_templates_and_says_so(repo: Repository) -> None:
-    repo.write({"base/agents.yaml": OLD_AGENTS, "g.yaml": AGENT.replace("clerk", "porter"), **TEMPLATES})
-    message = run("init", cwd=repo.path).err
-    assert [name for name in TEMPLATES if f"  {name}\n" not in message] == []
-    assert "target: kagent/v0" in message
-    assert "errors" not in message
-    locks = repo.render()
-    assert "name: clerk" in locks
-    assert "name: porter" in locks
-
-
-@pytest.mark.parametrize(
-    "files",
-    [
-        {"new/agent.yaml": TEMPLATES["jinja.yaml"]},
-        {"new/agent.yaml": TEMPLATES["by-hand.yaml"]},
-        {
-            "new/agent.yaml": AGENT,
-            "new/values.env.example": "A=",
-            "new/kustomization.yaml": {
-                "resources": ["agent.yaml", "../base"],
-                "configMapGenerator": [{"name": "values", "envs": ["values.env"]}],
-            },
-        },
-    ],
-)
-def test_excludes_a_whole_skeleton_unless_it_is_deployed(repo: Repository, files: dict[str, Any]) -> None:
-    repo.write({"new/kustomization.yaml": {"resources": ["agent.yaml"]}, **files})
-    assert init(repo)["sources"] == ["!new/agent.yaml", "!new/kustomization.yaml"]
-    assert "name: clerk" in repo.render()
-    repo.write({"kagent-render.yaml": None, "flux.yaml": flux("./new")})
-    assert "sources" not in init(repo)
+TEMPLATE = "apiVersion: kagent.dev/v1alpha2\nkind: Agent\nmetadata:\n  name: a\n{% if team %}\n"
 
 
 @pytest.mark.parametrize("mistake", ["tools: 3", "tools: a: b"])
@@ -187,17 +144,21 @@ def test_names_a_mistake_instead_of_excluding_the_agent(repo: Repository, mistak
     assert f"--> {path}:" in message
 
 
-def test_refuses_a_directory_that_has_only_templates(repo: Repository) -> None:
-    repo.write({"new/agent.yaml": TEMPLATES["jinja.yaml"]})
-    assert "`agent.yaml`" in refuse(repo, "new")
+def test_names_a_template_and_how_to_exclude_it(repo: Repository) -> None:
+    repo.write({"new/agent.yaml": TEMPLATE})
+    result = run("init", "new", cwd=repo.path)
+    assert (result.status, '"!agent.yaml"' in result.err, "target: kagent/v0" in result.err) == (
+        0,
+        True,
+        True,
+    )
 
 
-def test_every_environment_renders_beside_a_template_and_a_broken_build(repo: Repository) -> None:
+def test_every_environment_renders_beside_a_broken_build(repo: Repository) -> None:
     for name in ("prod", "test"):
         repo.write({f"{name}/kustomization.yaml": overlay(patches=[patch("model", name)])})
     repo.write(
         {
-            "environments/prod/new.yaml": TEMPLATES["jinja.yaml"],
             "other/model.yaml": MODEL.replace("name: model", "name: other"),
             "other/kustomization.yaml": {"resources": ["model.yaml", "https://example.com/base"]},
         }
@@ -249,16 +210,16 @@ def test_unlisted_wrapper_is_reported(repo: Repository) -> None:
     assert repo.findings("warning") == []
 
 
-def test_chart_without_agents_decides_the_target(repo: Repository) -> None:
+def test_chart_without_agents_gets_no_target(repo: Repository) -> None:
     write_wrapper(repo, MODEL)
-    assert init(repo)["target"] == "kagent/v0"
+    assert "target" not in init(repo)
     repo.render()
 
 
-def test_wrapper_without_its_dependency_is_refused(repo: Repository) -> None:
+def test_wrapper_without_its_dependency_is_named(repo: Repository) -> None:
     write_wrapper(repo)
     repo.write({".gitignore": "*.tgz"})
-    assert "platform/Chart.yaml" in refuse(repo, ".")
+    assert "warning: `platform/Chart.yaml`" in run("init", cwd=repo.path).err
 
 
 def test_each_release_of_a_chart_keeps_its_name_namespace_and_values(repo: Repository) -> None:

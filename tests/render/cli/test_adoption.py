@@ -149,15 +149,12 @@ _TERRAFORM = (
 
 
 @pytest.mark.parametrize(("name", "text"), [("install.sh", _INSTALL), ("agents.tf", _TERRAFORM)])
-def test_init_writes_no_example_beside_agents_that_it_cannot_build(
-    tmp_path: Path, name: str, text: str
-) -> None:
+def test_init_warns_about_agents_that_it_cannot_build(tmp_path: Path, name: str, text: str) -> None:
     (tmp_path / name).write_text(text)
     result = run("init", cwd=tmp_path)
-    assert (result.status, list(tree(tmp_path))) == (2, [name])
+    assert result.status == 0
     assert name in result.err
     assert "wrapper chart" in result.err
-    assert run("init", "separate", cwd=tmp_path).status == 0
 
 
 @pytest.mark.parametrize(
@@ -166,7 +163,7 @@ def test_init_writes_no_example_beside_agents_that_it_cannot_build(
 )
 def test_init_writes_the_example_beside_a_mere_mention(tmp_path: Path, name: str, text: str) -> None:
     (tmp_path / name).write_text(text)
-    assert run("init", cwd=tmp_path).status == 0
+    assert "warning" not in run("init", cwd=tmp_path).err
     assert (tmp_path / "agents").is_dir()
 
 

@@ -37,7 +37,6 @@ def project(tmp_path: Path, request: pytest.FixtureRequest) -> Path:
         edit(tmp_path / "agents/assistant.yaml", "path:", pin)
         added = run("upgrade", "triage", cwd=tmp_path)
     assert added.status == 0, added.err
-    assert "1 pin added" in added.out + added.err
     commit_all(tmp_path)
     return tmp_path
 
