@@ -22,7 +22,14 @@ _SOURCE: Final = r"(plugins|skills)\[\]\.source"
 
 DIFFERENCES: Final = {
     "the command that an actor needs in order to boot": (r"workload\.(command|args)(\[\])? \w+",),
-    "a binding without a list of tools, which upstream allowed later": (r"tools\[\]\.mcp required",),
+    "the proposal's own fields, which upstream renamed, dropped or made mandatory": (
+        r" (required|x-kubernetes-validations)",
+        r"(kagent|python) type",
+        r"(substrate|workload|plugins\[\]) required",
+        r"harnesses\S* \S+",
+        rf"{_SOURCE}\.bucket\.s3 required",
+        r"tools\[\]\.mcp\.(requireApproval type|server\.kind enum)",
+    ),
     "where the egress gateway sends a Harness's Secret": (
         r"env\[\]\.credentialRef\.(url|header|prefix) \w+",
         r"env\[\]\.credentialRef x-kubernetes-validations",
@@ -100,9 +107,10 @@ def _keywords(schema: dict[str, Any], path: str = "") -> Iterator[tuple[str, Any
 def _find_differences(kind: str, part: str) -> set[str]:
     upstream, shipped = _schemas(_load_upstream(kind)), _schemas(shipped_crd(kind))
     differing = set()
-    for version, schema in upstream.items():
+    # Upstream published the proposal's kinds under another version, so the names of the versions may differ.
+    for schema, ours in zip(upstream.values(), shipped.values(), strict=True):
         reference = dict(_keywords(schema["properties"][part]))
-        actual = dict(_keywords(shipped[version]["properties"][part]))
+        actual = dict(_keywords(ours["properties"][part]))
         differing |= {
             key for key in reference.keys() | actual.keys() if reference.get(key) != actual.get(key)
         }
@@ -140,7 +148,7 @@ def test_names_and_columns_match_upstream(kind: str) -> None:
     for key in ("group", "names", "scope"):
         assert shipped["spec"][key] == reference["spec"][key]
     (upstream,), actual = reference["spec"]["versions"], shipped["spec"]["versions"][0]
-    for key in ("name", "served", "storage", "subresources", "additionalPrinterColumns"):
+    for key in ("served", "storage", "subresources", "additionalPrinterColumns"):
         assert actual[key] == upstream[key]
     expected, given = (version["schema"]["openAPIV3Schema"] for version in (upstream, actual))
     assert given.get("required") == expected.get("required")

@@ -76,9 +76,11 @@ def judge(edit: Edit, before: Outcome, after: Outcome, *, deploys_sources: bool)
     ]
     if any(errors):
         return "refused" if errors[0] and not INVALID.search(errors[0][0]) else "untested"
+    # A target that ignores `controller` warns once, about the whole block.
+    reported_name = re.sub(r"^(RenderConfig\.controller)\..*", r"\1", edit.name)
     for found in after.diagnostics:
         field = re.sub(r"\[\d+\]", "[]", found["field"] or "").removeprefix("spec")
-        if found["severity"] == "warning" and f"{edit.kind}{field}" == edit.name:
+        if found["severity"] == "warning" and f"{edit.kind}{field}" == reported_name:
             return "reported"
     has_effect = before.others != after.others
     if deploys_sources or ONLY_IN_LOCK.search(edit.name):
