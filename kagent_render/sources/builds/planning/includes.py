@@ -152,7 +152,8 @@ def _parse(data: bytes) -> list[YAMLDocument]:
         return read_shared(data)
     except YAMLInvalidError:
         first = read_first_document(data)
-        if first is None or not first.value:
+        # An indented first line is a document by itself, which kustomize rejects as empty.
+        if first is None or fold_fields(first.value).keys() <= {"apiversion", "kind"}:
             raise
         return [first]
 

@@ -59,28 +59,21 @@ def test_damaged_manifest_keeps_its_agent(project: Path, old: str, new: str, lin
     assert tree(project / "rendered") == before
 
 
-def test_damaged_harness_of_a_departing_agent_is_named(team: Path) -> None:
-    (team / "lead.yaml").unlink()
-    edit(team / "harness.yaml", "kagent.dev", "kagnet.dev")
-    messages = [error["message"] for error in Repository(team).run("render").errors]
-    assert any(message.startswith("the agents of Harness `team/runtime`") for message in messages)
-
-
-def test_damaged_copy_of_an_agent_that_stays_is_no_error(team: Path) -> None:
-    (team / "copy.yaml").write_text(MEMBER.format("helper").replace("kagent.dev", "kagnet.dev"))
-    assert list_errors(team, "render") == []
-
-
-def test_damaged_platform_agent_is_an_error_only_if_it_was_rendered(tmp_path: Path) -> None:
-    repo, damaged = Repository(tmp_path), PLATFORM_AGENT.replace("kubeagents.x-k8s.io", "example.com")
-    repo.write({"kagent-render.yaml": OPERATOR_CONFIG, "a.yaml": plugin("kept")})
-    repo.render()  # The PlatformAgent counts as installed elsewhere.
-    for text in (damaged, PLATFORM_AGENT):
-        repo.write({"agent.yaml": text})
+@pytest.mark.parametrize("is_rendered", [True, False])
+def test_damaged_platform_agent_is_an_error(tmp_path: Path, is_rendered: bool) -> None:
+    repo = Repository(tmp_path)
+    repo.write(
+        {"kagent-render.yaml": OPERATOR_CONFIG, "a.yaml": plugin("kept"), "agent.yaml": PLATFORM_AGENT}
+    )
+    if is_rendered:
         repo.render()
-    repo.write({"agent.yaml": damaged})
-    (error,) = repo.run("render").errors
-    assert error["message"].startswith("`ops/platform-agent` would be removed")
+    edit(tmp_path / "agent.yaml", "kubeagents.x-k8s.io", "example.com")
+    assert repo.findings() == [("InvalidSpec", "agent.yaml")]
+
+
+def test_damaged_harness_is_named(team: Path) -> None:
+    edit(team / "harness.yaml", "kagent.dev", "kagnet.dev")
+    assert ("InvalidSpec", "harness.yaml") in Repository(team).findings()
 
 
 def test_template_that_is_called_an_agent_is_reported_at_its_kind(tmp_path: Path) -> None:
@@ -112,10 +105,9 @@ def test_hook_and_output_branch_keep_the_agent_too(project: Path) -> None:
         format_manifest("apps/v1", "Deployment", "extra", "{template: {}}"),
         format_manifest("agent.kagenti.dev/v1alpha1", "Agent", "extra", "{replicas: 1}"),
         format_manifest(V1, "ScheduledRun", "extra", "{schedule: '@daily'}"),
-        EXTRA.replace("kagent.dev", "kagnet.dev").replace("namespace: team", "namespace: other"),
         MEMBER.format("extra").partition("---\n")[2],
     ],
-    ids=range(7),
+    ids=range(6),
 )
 def test_namesake_does_not_prevent_a_removal(project: Path, namesake: str) -> None:
     (project / "extra.yaml").write_text(namesake)
