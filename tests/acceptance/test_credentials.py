@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
@@ -67,7 +68,7 @@ def test_secret_goes_to_its_origin_and_its_value_nowhere(project: Project) -> No
         (DESTINATION | {"url": "https://10.0.0.1"}, "InvalidSpec", ".url"),
         (DESTINATION | {"url": "https://one.example.com/path"}, "InvalidSpec", ".url"),
         (DESTINATION | {"header": "Host"}, "InvalidSpec", ".header"),
-        (DESTINATION | {"header": "Proxy-Connection"}, "CredentialUnsupported", ".header"),
+        (DESTINATION | {"header": "Proxy-Connection"}, "InvalidSpec", ".header"),
         (DESTINATION | {"name": "other/secret"}, "CredentialUnsupported", ""),
         ({"url": "https://api.openai.com", "header": "Authorization"}, "CredentialUnsupported", ""),
     ],
@@ -195,8 +196,20 @@ def test_shared_model_elsewhere_cannot_read_the_variable(project: Project, is_ow
     project.render()
     assert reaches(project, "/reviewer") == {"https://llm.example.net:443": {}}
     project.edit(RESEARCHER, "spec.modelConfig.name", "second")
-    error = project.refuse()
-    assert (error["reason"], error["field"]) == ("CredentialDestination", "spec.openAI.baseUrl")
+    project.render()
+    assert reaches(project)["https://llm.example.net:443"] == {}
+    assert (
+        "key_variable" not in json.loads(project.variables()["KAGENT_CONFIG_JSON"])["sub_agents"][0]["model"]
+    )
+
+
+def test_bedrock_model_elsewhere_cannot_fall_back_to_the_harness_token(project: Project) -> None:
+    refer(project, "AWS_BEARER_TOKEN_BEDROCK", url="https://bedrock-runtime.us-west-2.amazonaws.com")
+    bedrock = {"provider": "Bedrock", "model": "m"}
+    project.edit(MODEL, "spec", bedrock | {"bedrock": {"region": "us-west-2"}})
+    project.add(PROPOSAL_API, "ModelConfig", "second", spec=bedrock | {"bedrock": {"region": "eu-west-1"}})
+    project.edit(RESEARCHER, "spec.modelConfig.name", "second")
+    assert project.refuse()["reason"] == "CredentialDestination"
 
 
 @pytest.mark.parametrize("agent", ["assistant", RESEARCHER, REVIEWER])

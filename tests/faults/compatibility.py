@@ -62,7 +62,7 @@ def _shared_child(model: str, at: str) -> Fault:
         + manifest("ModelConfig", "other-model", model)
     )
     return Fault(
-        "CredentialUnsupported", "AgentTemplate/child", "spec.modelConfig.name", at,
+        "CredentialUnsupported", "ModelConfig/other-model", "spec.apiKeySecret", at,
         (Edit(EXTRA, "", text),), failing=("parent",), passing=(*TEMPLATES, "child"),
     )  # fmt: skip
 
@@ -134,9 +134,6 @@ PROVIDERS = {
         "  provider: AzureOpenAI\n  azureOpenAI:\n    azureEndpoint: https://a.example.com\n"
         "    apiVersion: '1'\n    azureAdToken: abc\n", "CredentialUnsupported",
     ),
-    "a provider that needs a key and has none": _unsupported(
-        "spec.apiKeySecret", "spec:", "  provider: Gemini\n", "CredentialUnsupported"
-    ),
     "an endpoint in another namespace": _unsupported(
         "spec.foundry.endpointFrom.namespace", "namespace: other",
         f"  provider: Foundry\n{_SECRET}  foundry:\n    deployment: d\n"
@@ -198,11 +195,11 @@ SERVERS = {
 COLLISIONS = {
     "a Shared child with a different Secret": _shared_child(
         "  model: gpt-5-nano\n  apiKeySecret: child-credentials\n  apiKeySecretKey: token\n",
-        "name: other-model\n  harnesses",
+        "apiKeySecret:",
     ),
     "a Shared child with another key of the Secret": _shared_child(
         "  model: gpt-5-nano\n  apiKeySecret: model-credentials\n  apiKeySecretKey: other\n",
-        "name: other-model\n  harnesses",
+        "apiKeySecret:",
     ),
 }
 

@@ -8,7 +8,6 @@ the model gets for the next message, and a later release must send the same ones
 from __future__ import annotations
 
 import json
-import os
 import re
 import shutil
 from collections.abc import Iterator
@@ -20,6 +19,7 @@ from unittest.mock import patch
 from a2a.types import a2a_pb2
 
 from kagent_local.conformance.model import Call, ModelRequest, Reply, ScriptedModel, scripted_model
+from kagent_runtime.models.python.models import create_model
 from tests.images import png
 from tests.releases.installation import NAMESPACE, Installation
 
@@ -39,7 +39,11 @@ def _answer(request: ModelRequest) -> Reply:
 def _install(project: Path, scratch: Path) -> Iterator[tuple[Installation, ScriptedModel]]:
     with (
         scripted_model(_answer) as model,
-        patch.dict(os.environ, OPENAI_BASE_URL=model.url, OPENAI_API_KEY="none"),
+        # A frozen revision cannot name the port of today's server.
+        patch(
+            "kagent_runtime.models.python.requests.create_model",
+            lambda config: create_model(config.model_copy(update={"base_url": model.url})),
+        ),
         Installation(scratch, project, engine="python") as installation,
     ):
         yield installation, model

@@ -478,10 +478,11 @@ class World:
             "chat": {"type": "openai", "base_url": f"{self.origin}/v1"},
             "responses": {"type": "openai", "base_url": f"{self.origin}/v1", "api_format": "responses"},
             "anthropic": {"type": "anthropic", "base_url": self.origin},
-            "gemini": {"type": "gemini"},
-            "bedrock": {"type": "bedrock", "region": "us-east-1"},
+            "gemini": {"type": "gemini", "base_url": self.origin},
+            "bedrock": {"type": "bedrock", "region": "us-east-1", "base_url": self.origin},
             "azure": {
                 "type": "azure_openai",
+                "key_variable": "AZURE_OPENAI_API_KEY",
                 "endpoint": self.origin,
                 "api_version": "2024-10-21",
                 "deployment": name,
@@ -498,11 +499,8 @@ class World:
         agent = {"model": self.model(api), "instruction": "Help.", "http_tools": tools}
         config = {**agent, "name": "main", "sub_agents": [{**agent, "name": "helper"}], **settings}
         config["engine"] = api if api in CLIS else "python"
-        urls = dict.fromkeys(["GOOGLE_GEMINI_BASE_URL", "AWS_ENDPOINT_URL"], self.origin)
-        keys = dict.fromkeys(
-            ["GOOGLE_API_KEY", "AZURE_OPENAI_API_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"], "none"
-        )
-        return running({"KAGENT_CONFIG_JSON": json.dumps(config), **urls, **keys}, data)
+        keys = dict.fromkeys(["AZURE_OPENAI_API_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"], "none")
+        return running({"KAGENT_CONFIG_JSON": json.dumps(config), **keys}, data)
 
 
 @contextlib.contextmanager

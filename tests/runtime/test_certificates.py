@@ -23,7 +23,6 @@ _HOSTS = {
     "gemini": "generativelanguage.googleapis.com",
     "bedrock": "bedrock-runtime.eu-west-1.amazonaws.com",
 }
-_KEYS = ("OPENAI_API_KEY", "ANTHROPIC_API_KEY", "GOOGLE_API_KEY", "AWS_BEARER_TOKEN_BEDROCK")
 
 
 @pytest.mark.parametrize("provider", _HOSTS)
@@ -32,12 +31,13 @@ def test_untrusted_certificate_is_reported_until_the_bundle_has_its_ca(provider:
     authority.issue_cert(_HOSTS[provider]).configure_cert(context)
     bundle = tmp_path / "bundle.pem"
     trustme.CA().cert_pem.write_to_path(bundle)
-    model = {"type": provider, "model": "m", "region": "eu-west-1"}
+    model = {"type": provider, "model": "m", "region": "eu-west-1", "key_variable": "MODEL_KEY"}
     with (
         serving(lambda request: request.reply(b"{}", 401), context) as server,
         tunnel_proxy(server.server_port) as proxy,
     ):
-        env = dict.fromkeys(_KEYS, "some-secret") | {
+        env = {
+            "MODEL_KEY": "some-secret",
             "KAGENT_CONFIG_JSON": json.dumps({"name": "main", "model": model}),
             "HTTPS_PROXY": proxy.url,
             "SSL_CERT_FILE": str(bundle),

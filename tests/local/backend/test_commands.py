@@ -127,7 +127,8 @@ def test_environment_uses_local_ports() -> None:
     assert card["supportedInterfaces"][0].pop("url") == "http://127.0.0.1:4001"
     assert before["supportedInterfaces"][0].pop("url") == "http://127.0.0.1:80"
     assert card == before
-    assert (got["HOME"], got["OPENAI_API_KEY"]) == ("/actors/u/data", "kagent-credential-injected")
+    key_variable = json.loads(got["KAGENT_CONFIG_JSON"])["model"]["key_variable"]
+    assert (got["HOME"], got[key_variable]) == ("/actors/u/data", "kagent-credential-injected")
 
 
 @pytest.mark.parametrize(

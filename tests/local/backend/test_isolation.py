@@ -16,6 +16,7 @@ from kagent_apply.backends.container import Container
 from kagent_apply.errors import ConfigError
 from kagent_apply.model.instance import PreparedMember
 from kagent_local.backend.commands import (
+    SHELL_KEYS,
     Ports,
     ProcessResources,
     build_arguments,
@@ -34,7 +35,8 @@ from kagent_runtime.tools.base import ToolError
 
 SECRET = "gooseberry"
 PERSONAL = {"OPENAI_API_KEY": SECRET, "AWS_SECRET_ACCESS_KEY": SECRET, "SSH_AUTH_SOCK": SECRET}
-ELSEWHERE = {"model": {"type": "openai", "base_url": "https://example.com"}}
+SHELL_KEY = SHELL_KEYS["OPENAI_API_KEY"]
+ELSEWHERE = {"model": {"type": "openai", "key_variable": SHELL_KEY, "base_url": "https://example.com"}}
 
 
 def test_agent_inherits_none_of_the_users_credentials(tmp_path: Path) -> None:
@@ -57,9 +59,12 @@ def test_conversations_and_logs_are_in_private_directories(tmp_path: Path) -> No
     "other",
     [{"sub_agents": [ELSEWHERE]}, {"sub_agents": [{"sub_agents": [ELSEWHERE]}]}, {"compaction": ELSEWHERE}],
 )
-def test_personal_key_is_withheld_if_any_model_of_the_sandbox_is_elsewhere(other: dict[str, Any]) -> None:
-    variables = {CONFIG_VARIABLE: json.dumps({"model": {"type": "openai"}, **other})}
-    assert SECRET not in RunOverrides("", "", PERSONAL)(PreparedMember("", "", "", b""), variables).values()
+def test_personal_key_goes_only_to_the_model_at_its_provider(other: dict[str, Any]) -> None:
+    variables = {CONFIG_VARIABLE: json.dumps({"model": {"type": "openai"}, **other}), SHELL_KEY: "forged"}
+    result = RunOverrides("", "", PERSONAL)(PreparedMember("", "", "", b""), variables)
+    config = json.loads(result[CONFIG_VARIABLE])
+    assert result[config.pop("model")["key_variable"]] == SECRET
+    assert "key_variable" not in str(config)
 
 
 def test_replacement_url_gets_secret_headers_only_on_request() -> None:

@@ -85,7 +85,7 @@ def test_sandbox_gets_a_model_key_only_if_it_may_use_it(entry: str, urls: list[s
     assert len(found.reported(Reason.CREDENTIAL_DESTINATION)) == (0 if is_given else len(urls))
 
 
-@pytest.mark.parametrize("own", ["apiKeySecret: own, apiKeySecretKey: k", "apiKeyPassthrough: true", JWT])
+@pytest.mark.parametrize("own", ["apiKeyPassthrough: true", JWT])
 def test_only_a_model_without_any_credential_is_told_why_it_has_no_key(own: str) -> None:
     found = sandbox(LEVEL, MODEL_KEY, models=(call(ONE, own), call(TWO), call("http://llm.ai.internal")))
     assert found.reported(Reason.CREDENTIAL_DESTINATION) == [
@@ -218,3 +218,8 @@ def test_only_a_model_key_that_no_sandbox_reads_is_noted() -> None:
     (note,) = report_unused_model_keys(bundles[0].harness, bundles)
     assert summarize(note) == ("info", "Harness/runtime", "spec.env[4].credentialRef")
     assert note.sensitive
+
+
+def test_custom_runtime_cannot_send_one_models_key_to_another() -> None:
+    found = sandbox(models=(call(ONE, NAMES_THE_SECRET), call(TWO)))
+    assert found.reported(Reason.CREDENTIAL_UNSUPPORTED) == [("error", "ModelConfig/m1", "spec.apiKeySecret")]

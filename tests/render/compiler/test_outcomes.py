@@ -219,7 +219,10 @@ def test_summarizer_with_its_own_key_for_the_same_provider(tmp_path: Path) -> No
     shop.add("ModelConfig", "small", **shop.model | own)
     summarizer = {"modelConfigRef": {"name": "small"}}
     shop.harness["kagent"] = {"compaction": {"compactionInterval": 3, "summarizer": summarizer}}
-    assert "the same value in both ModelConfigs" in shop.run("render").err
+    config, reaches = shop.document(), shop.lock()["sandboxes"]["/"]["reaches"]
+    header = reaches["https://models.example.com:443"]["authorization"]
+    assert header["secret"] == "other/key"
+    assert header["env"] == config["compaction"]["model"]["key_variable"] != config["model"]["key_variable"]
     shop.config["target"] = "kagent/v1"
     shop.add("ConfigMap", "llm", wrong="")
     shop.objects["ConfigMap-llm"]["kind"] = "Secret"

@@ -61,6 +61,7 @@ STRICTER: Final[dict[str, Callable[[Diagnostic], bool]]] = {
         and "`skills`" in diagnostic.message
         and "required" in diagnostic.message
     ),
+    "a model without a name": lambda diagnostic: diagnostic.field == "spec.model",
     "a malformed duration": lambda diagnostic: diagnostic.field in ("spec.timeout", "spec.sseReadTimeout"),
     "a variable whose source a pod cannot have": lambda diagnostic: (
         re.fullmatch(r"spec\.env\[\d+\]\.valueFrom", str(diagnostic.field)) is not None

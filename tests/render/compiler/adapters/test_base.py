@@ -91,4 +91,6 @@ def test_configuration_differs_from_python_only_in_its_engine(engine: str) -> No
     expected = documents_of(compile_lead(*texts)[0])
     expected["KAGENT_CONFIG_JSON"]["engine"] = engine
     expected["KAGENT_CONFIG_JSON"]["http_tools"][0]["name"] = "server"  # Other runtimes do not get it.
-    assert documents_of(compile_for_engine(*texts)[0]) == expected
+    documents = documents_of(compile_for_engine(*texts)[0])
+    assert documents["KAGENT_CONFIG_JSON"]["model"].pop("key_variable")  # Nor do they get this.
+    assert documents == expected
