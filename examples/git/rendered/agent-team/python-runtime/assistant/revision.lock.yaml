@@ -49,11 +49,11 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_ECBCF5121582997C
       neededBy:
         http://mcp-server-git.tools.svc.cluster.local:8080: RemoteMCPServer/git
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: assistant-python-runtime-eae77a46161c@sha256:2ead40238271e708a0bca0ff8dbe72986c89f3bc5d69c6fa4a7a14a59b7412e1
-  revision: sha256:858ce3e015c23ebda9bd89396f4436ec4a64715937107fe5d478d8657b986576
+      actorTemplate: assistant-python-runtime-e7f550a6dcd4@sha256:cdac20b942601cad5f900d53b99a879bec788bf837956efb49fcfe028572fbd5
+  revision: sha256:d355fb7ae70f7eae1b7a46c226ed8f92b95136a9b28bc5de34659cee48395d2b

@@ -41,5 +41,5 @@ spec:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: invoices-runtime-0c49ad93d60c@sha256:bc51bc0b752be0d8b6a8c86d804a39e82c925cf4e32e11eef9a1f6d4a59c8628
-  revision: sha256:40bba0c69ddd86e2781d14b85db30501cc3d60f5a85ca8b1d5e6960e55470cd4
+      actorTemplate: invoices-runtime-c307c536ba55@sha256:1e5b7e4a3fbc6dfee5a9a257a99ce3adfdf495b778eac108d94c9cde26aae15e
+  revision: sha256:9bd5a0a3c6c60d5943f470eb548db3bd7d95c9e157fe47a15ee6b368528161f1

@@ -41,5 +41,5 @@ spec:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: helpdesk-runtime-40cac6e071a4@sha256:4865f3367b21c32f174c55935e76451410920cf61bdfbf2d5fe7c2dc3bdd1e3a
-  revision: sha256:2e5723320389aa9046876876a42321177a243a54d03f39766437d85f1ba24102
+      actorTemplate: helpdesk-runtime-cdee3e0e5512@sha256:8616a190d6c58a2f16adca13edbe77059f46e788d1c561118a895512f0b1037d
+  revision: sha256:9a5770cf3fd4ba8c75b8429330f9b4d40e1f3c4bf40774585a778e551421233b

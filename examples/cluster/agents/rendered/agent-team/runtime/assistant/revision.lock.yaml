@@ -37,10 +37,10 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_ECBCF5121582997C
       neededBy:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: assistant-runtime-5f13dc097fcf@sha256:e33cea1dd7534206e2b2bdb2789b8e689a5150e27af7f360c654580885bf78f5
-  revision: sha256:46f92f16696cc0cf42729c6fd165b39fe8ff40363aa909a1112b77bb396da793
+      actorTemplate: assistant-runtime-26ccd4e0140c@sha256:8e38c504c5a9d157509a0fe5b80f44e30c2ea8926ebcf4b79e1d6578dc937690
+  revision: sha256:4fb0372f6972cbba25d26c1de03090002764462a07168c126c37a78e2910273d

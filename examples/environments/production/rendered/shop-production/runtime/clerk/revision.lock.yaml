@@ -44,10 +44,10 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: openai/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_333FDBDF6C163832
       neededBy:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: clerk-runtime-27d0f94ca298@sha256:45a0c9dd3fc39d033649218019c4aae9d17381bb8eaa8e48f60ba3535a88f66e
-  revision: sha256:8ea6aa8e7633bf33953de9e18b89f63c53eadd888cf76cc06228da4b74d81ee9
+      actorTemplate: clerk-runtime-e4c7a6851a97@sha256:8bcb71fdaf6d09b81b1e39db181d25cf67203c919f81308b3b254ff7ea2a37cc
+  revision: sha256:594b603c5a27bc09d238b50382538596cac833bb9ce815ac3f160d80171d77bd

@@ -44,10 +44,10 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: openai/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_E1417B6672D321D5
       neededBy:
         https://api.openai.com:443: ModelConfig/model
   digests:
     /:
-      actorTemplate: clerk-runtime-2e9c78ee8775@sha256:7d4a55b95fc2b0326c459a6d8e573b8df7cf36e9409cd74e79ea62d5eef3fae7
-  revision: sha256:53221152a1bd607357443aeab04de2453c9695d8f87046affd7600bd0abd8003
+      actorTemplate: clerk-runtime-0d0afb78a1d6@sha256:b0ebf444046c7ddebc6aef3a6888cb33d1e5c53c70fe10f6f6a90ec60cd14e81
+  revision: sha256:46b6a7aad67b0ecb227fa8afddfc5cd11e5e193e36119468219d96f5f2ba1169

@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: assistant-python-runtime-eae77a46161c
+  name: assistant-python-runtime-e7f550a6dcd4
   namespace: agent-team
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: agent-team
-    name: assistant-python-runtime-eae77a46161c
+    name: assistant-python-runtime-e7f550a6dcd4
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: default
@@ -19,7 +19,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: OPENAI_API_KEY
+        - name: KAGENT_CREDENTIAL_ECBCF5121582997C
           value: kagent-credential-injected
         - name: KAGENT_NAME
           value: assistant-python-runtime
@@ -42,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":""},"description":"Explains a Git repository, and creates branches in it.","instruction":"You help with the Git repository in the current directory.\nAlways pass \".\" as repo_path.\n","http_tools":[{"params":{"url":"http://mcp-server-git.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["git_log","git_status"],"name":"git"},{"params":{"url":"http://mcp-server-git.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["git_create_branch"],"name":"git","require_approval":true}],"stream":true,"name":"assistant"}'
+          value: '{"model":{"type":"openai","model":"gpt-6.1-terra","base_url":"","key_variable":"KAGENT_CREDENTIAL_ECBCF5121582997C"},"description":"Explains a Git repository, and creates branches in it.","instruction":"You help with the Git repository in the current directory.\nAlways pass \".\" as repo_path.\n","http_tools":[{"params":{"url":"http://mcp-server-git.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["git_log","git_status"],"name":"git"},{"params":{"url":"http://mcp-server-git.tools.svc.cluster.local:8080/mcp","headers":{},"timeout":30,"terminate_on_close":true},"tools":["git_create_branch"],"name":"git","require_approval":true}],"stream":true,"name":"assistant"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"assistant","description":"Explains a Git repository, and creates branches in it.","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:

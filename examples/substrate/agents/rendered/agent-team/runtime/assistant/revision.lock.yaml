@@ -37,10 +37,10 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_ECBCF5121582997C
       neededBy:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: assistant-runtime-8d21806f2b74@sha256:903c003459fa4bb7ae6f784949e0fcca9bc5d76418a896c6e49b9f80918606d8
-  revision: sha256:6db0529a061f66a8768a8a5c1d0487bf7cd8cd86879e4983a398485bf090514f
+      actorTemplate: assistant-runtime-a759b65319a2@sha256:a5463f77a52730bd90cb0174c291c2f60c4c348d2b1fec19a3cd7de73692dea8
+  revision: sha256:de217ed97a405fbf05828494e3c5d3af2c9d5bce504629ac68a941bef4e0019c

@@ -77,7 +77,7 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_C8AD6D207FE085CC
         https://repository-tools.example.com:443:
           authorization:
             secret: repository-tools/authorization # pragma: allowlist secret
@@ -92,12 +92,12 @@ spec:
           authorization:
             prefix: "Bearer "
             secret: model-credentials/token # pragma: allowlist secret
-            env: OPENAI_API_KEY
+            env: KAGENT_CREDENTIAL_C8AD6D207FE085CC
       neededBy:
         https://api.openai.com:443: ModelConfig/default-model
   digests:
     /:
-      actorTemplate: release-manager-runtime-e8c300156b8a@sha256:a68d72308e2fa95b6523aac02886d7805b3a7439b9ae9fdb1a3aedf77abaf9a8
+      actorTemplate: release-manager-runtime-14d5a1c4188a@sha256:80e52f3d788abbe37fd4e1d3cde23a7c1bb6bbe025e2ae0b295109dc27cc526f
     /reviewer:
-      actorTemplate: release-manager-runtime-reviewer-07253b8ce396@sha256:d2eef78e1e5dc94e7173b152ff4c0dcbb81a33edf498def2e42d4ef4c9715f34
-  revision: sha256:217e745e4f6436239943dc465e550dff4bf9e239db84ba4d27748d890839c800
+      actorTemplate: release-manager-runtime-reviewer-974a81713020@sha256:aa05ef89348465974bfb2b696a3a54f657d7ae0234b7c1cd58a8ca80bd0abddd
+  revision: sha256:fa44b28afcb87cebe0acf67699a6219f869523f99af5b8a730d5baa3fd93b09e

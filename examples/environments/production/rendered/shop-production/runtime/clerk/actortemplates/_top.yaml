@@ -1,14 +1,14 @@
 apiVersion: render.kagent.dev/v1alpha1
 kind: PreparedActorTemplate
 metadata:
-  name: clerk-runtime-27d0f94ca298
+  name: clerk-runtime-e4c7a6851a97
   namespace: shop-production
   annotations:
     kustomize.toolkit.fluxcd.io/substitute: disabled
 spec:
   metadata:
     atespace: shop-production
-    name: clerk-runtime-27d0f94ca298
+    name: clerk-runtime-e4c7a6851a97
   workerSelector:
     matchLabels:
       kagent.dev/worker-pool-name: agents
@@ -19,7 +19,7 @@ spec:
       command:
         - /opt/kagent-runtime/bin/kagent-runtime
       env:
-        - name: OPENAI_API_KEY
+        - name: KAGENT_CREDENTIAL_333FDBDF6C163832
           value: kagent-credential-injected
         - name: KAGENT_NAME
           value: clerk-runtime
@@ -42,7 +42,7 @@ spec:
         - name: GIT_SSL_CAINFO
           value: /run/kagent/egress/trust-bundle.pem
         - name: KAGENT_CONFIG_JSON
-          value: '{"model":{"type":"openai","model":"gpt-5","base_url":""},"description":"","instruction":"Help with orders.\n","stream":true,"name":"clerk"}'
+          value: '{"model":{"type":"openai","model":"gpt-5","base_url":"","key_variable":"KAGENT_CREDENTIAL_333FDBDF6C163832"},"description":"","instruction":"Help with orders.\n","stream":true,"name":"clerk"}'
         - name: KAGENT_AGENT_CARD_JSON
           value: '{"name":"clerk","description":"","supportedInterfaces":[{"url":"http://127.0.0.1:80","protocolBinding":"GRPC","protocolVersion":"1.0"}],"version":"v1","capabilities":{"streaming":true},"defaultInputModes":["text","image/png","image/jpeg","image/gif","image/webp","application/pdf"],"defaultOutputModes":["text"],"skills":[]}'
       wakeupProbe:
