@@ -47,10 +47,10 @@ class SourceSnapshot:
     pairs: Mapping[AgentName, PairEntry]
     complete: bool = True
     listing_problems: tuple[str, ...] = ()
-    explain_absence: Callable[[AgentName, str], str | None] = lambda _agent, _root: None
+    explain_absence: Callable[[AgentName, str | None], str | None] = lambda _agent, _root: None
 
-    def is_removed(self, agent: AgentName, root: str) -> bool:
-        """Return whether an agent of the project `root` is gone, and not merely unreadable."""
+    def is_removed(self, agent: AgentName, root: str | None) -> bool:
+        """Return whether an agent is gone, and not merely unreadable. `root` is its project, if known."""
         return bool(self.commit) and agent not in self.pairs and not self.explain_absence(agent, root)
 
 

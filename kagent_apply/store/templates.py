@@ -1,24 +1,27 @@
 """Record which ActorTemplates in Substrate are ours, and since when each has been unused.
 
 Garbage collection (`controller/gc.py`) deletes a template only after a grace period, by which time its agent
-may be gone from the cluster. The records are in the database so that a restart neither forgets such a
+may be gone from the source. The records are in the database so that a restart neither forgets such a
 template nor begins its grace period again.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass
-from functools import partial
 from typing import Final, NamedTuple
 
-from sqlalchemy import select
+from sqlalchemy import Connection, select
 
+from kagent_apply.common.isolation import Item
 from kagent_apply.model.instance import AgentName
 from kagent_apply.store import queries
 from kagent_apply.store.database import Database
 from kagent_apply.store.schema import OWNED_TEMPLATE, Now, read_agent
 
 _INSERT_TEMPLATE: Final = queries.InsertIfAbsent(OWNED_TEMPLATE)
+_IS_USED: Final = OWNED_TEMPLATE.c.unused_since.is_(None)
+_LIST_USED: Final = select(OWNED_TEMPLATE.c.namespace, OWNED_TEMPLATE.c.name).where(_IS_USED)
 
 
 class OwnedTemplate(NamedTuple):
@@ -34,29 +37,34 @@ class TemplateRecords:
 
     database: Database
 
-    def owned_templates(self) -> dict[tuple[str, str], OwnedTemplate]:
+    def owned_templates(self) -> dict[Item, OwnedTemplate]:
         """Return what garbage collection has recorded about our ActorTemplates, by namespace and name."""
         query = select(OWNED_TEMPLATE, (Now() - OWNED_TEMPLATE.c.unused_since).label("unused_seconds"))
         found = {}
         for row in self.database.read(lambda connection: connection.execute(query).mappings().all()):
-            found[row["namespace"], row["name"]] = OwnedTemplate(read_agent(row), row["unused_seconds"])
+            found[Item(row["namespace"], row["name"])] = OwnedTemplate(read_agent(row), row["unused_seconds"])
         return found
 
-    def add_template(self, namespace: str, name: str, agent: AgentName) -> None:
-        """Record that an ActorTemplate is ours and in use, unless it already has a record."""
-        values = {**asdict(agent), "namespace": namespace, "name": name}
-        self.database.write_one(partial(_INSERT_TEMPLATE.execute, values=values))
+    def mark_used(self, templates: Mapping[Item, AgentName]) -> None:
+        """Record that ActorTemplates belong to our agents and are in use, which cancels any grace period."""
 
-    def mark_template(self, namespace: str, name: str, *, is_used: bool) -> None:
-        """Record that an ActorTemplate is in use again, or that it is unused from now on."""
-        statement = (
-            OWNED_TEMPLATE.update()
-            .filter_by(namespace=namespace, name=name)
-            .values(unused_since=None if is_used else Now())
-        )
+        def write(connection: Connection) -> None:
+            # Read first, because a replica that starts finds nearly all of its templates recorded.
+            recorded = {Item(*row) for row in connection.execute(_LIST_USED)}
+            for template in sorted(templates.keys() - recorded):  # The order prevents deadlocks.
+                key = template._asdict()
+                if not _INSERT_TEMPLATE.execute(connection, asdict(templates[template]) | key):
+                    connection.execute(OWNED_TEMPLATE.update().filter_by(**key).values(unused_since=None))
+
+        if templates:
+            self.database.write(write)
+
+    def mark_unused(self, template: Item) -> None:
+        """Begin an ActorTemplate's grace period."""
+        statement = OWNED_TEMPLATE.update().filter_by(**template._asdict()).values(unused_since=Now())
         self.database.write_one(lambda connection: connection.execute(statement).rowcount)
 
-    def forget_template(self, namespace: str, name: str) -> None:
-        """Delete the record of an ActorTemplate that no longer exists."""
-        statement = OWNED_TEMPLATE.delete().filter_by(namespace=namespace, name=name)
+    def forget_unused(self, template: Item) -> None:
+        """Delete the record of a deleted ActorTemplate, unless a revert is about to create it again."""
+        statement = OWNED_TEMPLATE.delete().filter_by(**template._asdict()).where(~_IS_USED)
         self.database.write_one(lambda connection: connection.execute(statement).rowcount)
