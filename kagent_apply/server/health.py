@@ -18,13 +18,13 @@ HEALTH_SERVICE = "grpc.health.v1.Health"
 
 
 class HealthService:
-    """The gRPC health service. It calls `probe` every `interval` seconds, and reports NOT_SERVING on error.
+    """The gRPC health service. Every `interval` seconds, it asks `probe` whether the replica is ready.
 
     grpcio's own implementation is not used, because it holds a lock while it sends updates. A client that
     stopped reading its Watch stream would block the server's shutdown.
     """
 
-    def __init__(self, probe: Callable[[], None], interval: float) -> None:
+    def __init__(self, probe: Callable[[], bool], interval: float) -> None:
         self._probe = probe
         self._interval = interval
         self._services: Sequence[str] = ()
@@ -65,16 +65,13 @@ class HealthService:
 
     async def _poll(self) -> None:
         while True:
-            await asyncio.sleep(self._interval)
+            # A new replica is ready a moment after its first check, and should not idle for a whole interval.
+            is_serving = self._status == "SERVING"
+            await asyncio.sleep(self._interval if is_serving else self._interval / 10)
             await self._update()
 
     async def _update(self) -> None:
-        try:
-            await asyncio.to_thread(self._probe)
-        except Exception:
-            self._set("NOT_SERVING")
-        else:
-            self._set("SERVING")
+        self._set("SERVING" if await asyncio.to_thread(self._probe) else "NOT_SERVING")
 
     def _set(self, status: str) -> None:
         if status != self._status:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from unittest.mock import patch
 
@@ -17,12 +18,27 @@ def test_actors_are_not_touched_until_their_tasks_have_ended(operation: Operatio
     scenario, answers = Scenario(), [False, True]
     scenario.advance_to(operation)
 
-    def drain(_instance: str) -> bool:
+    def drain(_instance: str, _before_stop: object) -> bool:
         assert not scenario.driver.calls
         return answers.pop(0)
 
     scenario.request(scenario.process(drain_tasks=drain), operation)
     assert not answers
+
+
+@pytest.mark.parametrize("operation", [Operation.SUSPEND, Operation.DELETE])
+def test_operation_that_has_stopped_a_task_is_not_abandoned(operation: Operation) -> None:
+    scenario = Scenario()
+    scenario.advance_to(operation)
+
+    def drain(_instance: str, before_stop: Callable[[], None]) -> bool:
+        before_stop()
+        return True
+
+    outage = DriverUnavailableError("Substrate is down", "retry")
+    with patch.object(scenario.driver, "actor", side_effect=outage), suppress(RefusedError):
+        scenario.request(scenario.process(drain_tasks=drain), operation)
+    assert scenario.instance().status.operation is operation
 
 
 @pytest.mark.parametrize("creator_is_at", ["nothing", "actor", "suspend"])

@@ -79,9 +79,10 @@ class ScriptedEngine:
                 with suppress(httpx2.HTTPError):
                     url = f"http://{self.find_tools()}/mcp/reviewer"
                     response = (await client.post(url, json=request, headers=headers)).raise_for_status()
-                    if not response.json()["result"]["isError"]:
+                    result = response.json()["result"]
+                    if not result["isError"]:
                         return
-                    break
+                    raise TurnError("SUB_AGENT_FAILED", result["content"][0]["text"], "")
                 await asyncio.sleep(0.5)
         raise TurnError("SUB_AGENT_FAILED", "the sub-agent did not finish", "")
 

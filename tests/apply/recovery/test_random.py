@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from kagent_runtime.protocol import read_failure
+from kagent_runtime.protocol import TaskFailure, read_failure
 from tests import postgresql
 from tests.apply.backends.substrate.fake_control import Fault as FailedCall
 from tests.apply.conversations.harness import outcome
@@ -200,6 +200,17 @@ def _measure_recovery(history: History, callers: list[RandomCaller]) -> float:
     return time.monotonic() - repaired
 
 
+def _is_explained(failure: TaskFailure) -> bool:
+    """Return whether the design allows these faults to fail a task in this way."""
+    if failure.reason == "SANDBOX_UNAVAILABLE":
+        # A replica that is cut off keeps its workers until its leases expire, and there are only four.
+        return "--queue-timeout" in failure.message
+    # A message was recorded as dispatched and then lost, so sending it again could repeat a tool call.
+    if failure.reason == "SUB_AGENT_FAILED":
+        return "TASK_LOST" in failure.message
+    return failure.reason == "TASK_LOST"
+
+
 def _run(installation: Installation, seed: str) -> list[str]:
     history, choose = History(installation), random.Random(seed)
     with ExitStack() as stack:
@@ -224,7 +235,10 @@ def _run(installation: Installation, seed: str) -> list[str]:
     )
     for turn in history.turns:
         if outcome(turn.task).startswith("FAILED"):
-            print(f"{seed}: {turn.name}: {read_failure(turn.task.status)}")
+            failure = read_failure(turn.task.status)
+            print(f"{seed}: {turn.name}: {failure}")
+            if not (failure and _is_explained(failure)):
+                history.violations.append(f"no fault explains why {turn.name} failed: {failure}")
     assert kinds.keys() == {"say", "write", "pay", "delegate"}
     return check(history, RECOVERY_SECONDS)
 

@@ -184,6 +184,23 @@ def test_template_stays_for_an_instance_or_checkpoint_of_another_installation(
     assert replica.collect(0, 24) == name_templates(2)
 
 
+@pytest.mark.parametrize("is_latest", [True, False])
+def test_rollout_boots_the_lost_templates_of_instances_within_its_limit(
+    replica: Replica, is_latest: bool
+) -> None:
+    needed = [replica.index.serving(agent(name)) for name in PAIRS]
+    if not is_latest:
+        replica.deploy(3)
+    replica.control.templates.clear()
+    replica.control.golden = False
+    for lost in needed:
+        assert not replica.driver.prepare(lost, 10)
+    assert not replica.control.templates
+    assert len(replica.collect(0)) == Settings().max_preparing - 1
+    replica.control.golden = True
+    until(lambda: replica.collect(0) == name_templates(2))
+
+
 @pytest.mark.server
 def test_twenty_commits_leave_only_the_templates_in_use(
     postgresql_server: postgresql.PostgreSQL, tmp_path: Path

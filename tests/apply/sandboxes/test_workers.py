@@ -46,7 +46,7 @@ def _scenario(driver: Any, children: tuple[str, ...] = ("child",), **limits: Any
     document = {**DOCUMENT, "metadata": {"atespace": AGENT.namespace, "name": TEMPLATE}}
     members = member(document), *(member(document, path=path) for path in children)
     served = replace(revision(*members), agent=AGENT)
-    driver.prepare(served, TIMEOUT)
+    driver.create_templates(served, TIMEOUT)
     scenario = Scenario(limits=OperationLimits(**limits))
     scenario.driver, scenario.revisions = driver, MemoryRevisions(served)
     return scenario

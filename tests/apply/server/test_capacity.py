@@ -8,13 +8,18 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import grpc
 import pytest
+from grpc_health.v1.health_pb2 import HealthCheckResponse
 
 from kagent_apply import Client, Settings, serve
+from kagent_apply.backends.channels import PROBE_METHOD
 from kagent_apply.conversations.limits import TaskLimits
 from kagent_apply.errors import RequestError
+from kagent_apply.model.errors import DriverUnavailableError
 from kagent_apply.sandboxes.idle import IdleSuspender
 from kagent_apply.sandboxes.lookup import InstanceActors
+from kagent_apply.sandboxes.waking import ActorWaker
 from kagent_apply.server import components
 from kagent_runtime.protocol import NOTICES_KEY
 from tests.apply.agents.harness import binding, commit_agents, template
@@ -35,8 +40,10 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_sixty_questions_share_four_workers(pool: Pool) -> None:
+    replica = pool.replica()
+    send(replica, "hello")  # The fake router loads the engine on the server's event loop, which blocks it.
     with ThreadPoolExecutor(6) as threads:
-        assert len(set(threads.map(partial(send, pool.replica()), ["hello"] * 60))) == 60
+        assert len(set(threads.map(partial(send, replica), ["hello"] * 60))) == 60
 
 
 @pytest.mark.server
@@ -172,3 +179,33 @@ def test_local_limit_counts_dedicated_agents(tmp_path: Path) -> None:
         list(threads.map(partial(send, Caller(server, "JSONRPC", f"{NAMESPACE}/small")), "abcdef"))
         with pytest.raises(RequestError, match="need 4 processes"):
             client.create(NAMESPACE, harness=HARNESS, template="large")
+
+
+def test_actor_that_cannot_be_read_gives_up_its_place_in_the_queue(
+    pool: Pool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def wake_unless_broken(waker: ActorWaker, instance: Any, path: str, ticket: Any) -> Any:
+        if instance.id == broken:
+            has_failed.set()
+            raise DriverUnavailableError("cannot decode the actor's record", "retry")
+        return wake(waker, instance, path, ticket)
+
+    monkeypatch.setattr("kagent_apply.sandboxes.queue.SLOW_START_SECONDS", 1e6)
+    replica, wake, has_failed = pool.replica(metrics_listen=pool.metrics), ActorWaker.wake, threading.Event()
+    pool.control.workers = 0
+    broken = send(replica, "hello", state="WORKING")
+    wait_for(lambda: pool.scrape("waiting_turns") == 1)
+    monkeypatch.setattr(ActorWaker, "wake", wake_unless_broken)
+    wait_for(has_failed.is_set)
+    pool.control.workers = 1
+    send(replica, "hello")
+    assert [task["status"]["state"] for task in replica.call("ListTasks", contextId=broken)["tasks"]] == [
+        "TASK_STATE_WORKING"
+    ]
+
+
+def test_replica_that_never_read_its_source_is_not_serving(pool: Pool) -> None:
+    settings = Settings(state=pool.directory / "state", ref="missing", **pool.settings)
+    with serve(settings) as server, grpc.insecure_channel(server.address) as channel:
+        reply = HealthCheckResponse.FromString(channel.unary_unary(PROBE_METHOD)(b"", 60))
+    assert reply.status == HealthCheckResponse.NOT_SERVING

@@ -26,13 +26,9 @@ class Pingable:
 
 
 class Healthy:
-    """Stands in for both a healthy index and healthy operations."""
+    """Stands in for healthy operations."""
 
     draining = False
-    commit = "c0ffee"
-
-    def problem(self) -> str:
-        return ""
 
 
 DETAIL = "10.0.0.1:443 does not answer"
@@ -57,5 +53,5 @@ def test_readiness_omits_substrate_error_text(
 ) -> None:
     healthy: Any = Healthy()
     parts: tuple[Any, Any] = (Pingable(store), Pingable(substrate))
-    found = readiness_checks(*parts, healthy, healthy).run()
+    found = readiness_checks(*parts, healthy).run()
     assert (found.missing, found.problems) == (missing, problems)

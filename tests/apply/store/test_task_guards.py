@@ -64,6 +64,14 @@ def test_token_works_only_while_its_task_runs(tasks: TaskStore, key: int) -> Non
     assert tasks.find_by_token(b"second") is None
 
 
+@pytest.mark.usefixtures("key")
+def test_token_ends_when_its_task_is_asked_to_stop(tasks: TaskStore, instance: Instance) -> None:
+    worked_before = []
+    assert not tasks.drain(instance.id, lambda: worked_before.append(bool(tasks.find_by_token(b"first"))))
+    assert worked_before == [True]
+    assert tasks.find_by_token(b"first") is None
+
+
 def test_replica_without_the_lease_changes_nothing(tasks: TaskStore, key: int) -> None:
     stale, event = LeaseRequest("stale", 60), Event(key, 2, b"late")
     assert tasks.find_held(key, stale.holder) is None

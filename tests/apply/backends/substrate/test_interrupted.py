@@ -119,7 +119,7 @@ def test_lifecycle_converges_despite_faults(script: dict[str, list[Fault | None]
 
 
 def _create(harness: DriverHarness) -> ObservedActor:
-    harness.driver.prepare(revision(), 2)
+    harness.driver.create_templates(revision(), 2)
     actor = harness.driver.create(NAME, member(), 2)
     harness.driver.restrict(actor, member(), 2)
     return actor
@@ -127,7 +127,7 @@ def _create(harness: DriverHarness) -> ObservedActor:
 
 def test_concurrent_creates_make_one_actor() -> None:
     harness = make_harness(V1Control())
-    harness.driver.prepare(revision(), 10)
+    harness.driver.create_templates(revision(), 10)
 
     def create(_: int) -> Any:
         return harness.driver.create(NAME, member(), 10)

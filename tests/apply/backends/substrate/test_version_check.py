@@ -16,7 +16,7 @@ def test_wrong_version_is_rejected_before_any_mutation(server: type[FakeControl]
     driver = make_harness(control, probed=False).driver
     for invoke in (
         lambda: driver.ping(1),
-        lambda: driver.prepare(revision(), 1),
+        lambda: driver.create_templates(revision(), 1),
         lambda: driver.create(NAME, member(), 1),
         lambda: driver.actor(NAME, 1),
     ):
@@ -64,5 +64,5 @@ def test_server_that_is_replaced_after_the_version_check_is_rejected() -> None:
 def test_revision_for_other_target_is_rejected_before_any_call() -> None:
     harness = make_harness(V1Control())
     with pytest.raises(DriverRejectedError, match=r"targets `kagent/v1`"):
-        harness.driver.prepare(revision(target="kagent/v1"), 1)
+        harness.driver.create_templates(revision(target="kagent/v1"), 1)
     assert not harness.control.calls
