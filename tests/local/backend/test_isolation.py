@@ -75,7 +75,7 @@ def test_replacement_command_inherits_none_of_the_users_credentials(monkeypatch:
     monkeypatch.setattr("kagent_local.preview.stdio.serve_command", serve)
     with open_replacements(McpOptions({"tools": Replacement.parse("server")})):
         _, _, environment = serve.call_args.args
-    assert SECRET not in environment.values()
+    assert SECRET not in environment().values()
 
 
 def test_errors_and_warnings_about_a_server_have_no_credential(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -99,7 +99,7 @@ def test_pinning_verifies_the_servers_certificate(monkeypatch: pytest.MonkeyPatc
 def test_relay_of_a_command_needs_its_token() -> None:
     script = """read -r line; echo '{"id": 1, "result": {}}'; while read -r line; do :; done"""
     with (
-        serve_command("tools", ["/bin/sh", "-c", script], {}) as endpoint,
+        serve_command("tools", ["/bin/sh", "-c", script], dict) as endpoint,
         httpx.Client(trust_env=False) as http,
     ):
         for headers, status in (endpoint.headers, 200), ({}, 401), ({"authorization": "Bearer guess"}, 401):
@@ -113,6 +113,6 @@ def test_error_of_a_command_has_no_credential() -> None:
     command = ["/bin/sh", "-c", 'echo "error: $KEY" >&2']
     with (
         pytest.raises(ConfigError, match=r"error: \[redacted\]"),
-        serve_command("tools", command, {"KEY": SECRET}),
+        serve_command("tools", command, lambda: {"KEY": SECRET}),
     ):
         pass

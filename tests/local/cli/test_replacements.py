@@ -67,4 +67,4 @@ def test_suggested_command_never_takes_another_value_from_the_shell(monkeypatch:
     _, shown = read_flags({"mcp_env": [f"DATABASE_URL=postgres://app:{SECRET}@staging/app"]}).to_arguments()
     assert SECRET not in shown
     with pytest.raises(ConfigError, match="original value"):
-        read_flags({"mcp": {"db": "server"}, "mcp_env": [shown]}).select_servers(["db"])
+        read_flags({"mcp": {"db": "server"}, "mcp_env": [shown]}).select_servers(["db"]).read_environment()

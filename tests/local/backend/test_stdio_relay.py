@@ -1,0 +1,69 @@
+"""Test the relay between the runtime's MCP client and a real stdio server."""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+import sys
+from pathlib import Path
+
+import pytest
+
+from kagent_local.backend.endpoint import Endpoint
+from kagent_local.preview.servers import McpOptions, Replacement, open_replacements
+from kagent_runtime.config import ServerParams
+from kagent_runtime.tools.base import ToolError
+from kagent_runtime.tools.connection import Connection
+from tests.apply.e2e.client import until
+
+pytestmark = pytest.mark.process
+
+SERVER = """
+import asyncio, pathlib
+from mcp.server.mcpserver import MCPServer
+server = MCPServer("tools")
+
+@server.tool()
+async def hold(path: str) -> None:
+    pathlib.Path(path).touch()
+    try:
+        await asyncio.Event().wait()
+    finally:
+        pathlib.Path(path).unlink()
+
+server.run()
+"""
+
+
+async def connect(endpoint: Endpoint | None) -> Connection:
+    assert endpoint is not None
+    connection = Connection("tools", ServerParams(url=endpoint.url), dict(endpoint.headers))
+    await connection.open()
+    return connection
+
+
+def test_cancellation_ends_only_the_call_of_its_own_client(tmp_path: Path) -> None:
+    async def cancel_each() -> None:
+        calls = []
+        for file in tmp_path / "first", tmp_path / "second":
+            connection = await connect(endpoints["tools"])
+            calls.append((file, asyncio.create_task(connection.call("hold", {"path": str(file)}))))
+            await asyncio.to_thread(until, file.exists)
+        for file, call in calls:
+            assert file.exists()
+            call.cancel()
+            await asyncio.to_thread(wait_until_gone, file)
+
+    def wait_until_gone(file: Path) -> None:
+        until(lambda: not file.exists())
+
+    options = McpOptions({"tools": Replacement.parse(shlex.join([sys.executable, "-c", SERVER]))})
+    with open_replacements(options, ["tools"]) as endpoints:
+        asyncio.run(cancel_each())
+
+
+@pytest.mark.parametrize(("variables", "problem"), [([], "MCP_COMMAND_NOT_FOUND"), (["UNSET"], "UNSET")])
+def test_deferred_command_fails_only_when_it_is_needed(variables: list[str], problem: str) -> None:
+    options = McpOptions({"tools": Replacement.parse("not-installed")}, variables)
+    with open_replacements(options, ["tools"]) as endpoints, pytest.raises(ToolError, match=problem):
+        asyncio.run(connect(endpoints["tools"]))
