@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
+from functools import partial
 from typing import Final, NamedTuple
 
 from sqlalchemy import Connection, select
@@ -18,6 +19,9 @@ from kagent_apply.model.instance import AgentName
 from kagent_apply.store import queries
 from kagent_apply.store.database import Database
 from kagent_apply.store.schema import OWNED_TEMPLATE, Now, read_agent
+
+_BATCH_SIZE: Final = 100
+"""The records in one transaction. A whole fleet's would hold up other writers, or time out."""
 
 _INSERT_TEMPLATE: Final = queries.InsertIfAbsent(OWNED_TEMPLATE)
 _IS_USED: Final = OWNED_TEMPLATE.c.unused_since.is_(None)
@@ -48,16 +52,19 @@ class TemplateRecords:
     def mark_used(self, templates: Mapping[Item, AgentName]) -> None:
         """Record that ActorTemplates belong to our agents and are in use, which cancels any grace period."""
 
-        def write(connection: Connection) -> None:
-            # Read first, because a replica that starts finds nearly all of its templates recorded.
-            recorded = {Item(*row) for row in connection.execute(_LIST_USED)}
-            for template in sorted(templates.keys() - recorded):  # The order prevents deadlocks.
+        def write(batch: list[Item], connection: Connection) -> None:
+            for template in batch:
                 key = template._asdict()
                 if not _INSERT_TEMPLATE.execute(connection, asdict(templates[template]) | key):
                     connection.execute(OWNED_TEMPLATE.update().filter_by(**key).values(unused_since=None))
 
-        if templates:
-            self.database.write(write)
+        if not templates:
+            return
+        # Read first, because a replica that starts finds nearly all of its templates recorded.
+        rows = self.database.read(lambda connection: connection.execute(_LIST_USED).all())
+        changed = sorted(templates.keys() - {Item(*row) for row in rows})  # The order prevents deadlocks.
+        for start in range(0, len(changed), _BATCH_SIZE):
+            self.database.write(partial(write, changed[start : start + _BATCH_SIZE]))
 
     def mark_unused(self, template: Item) -> None:
         """Begin an ActorTemplate's grace period."""
