@@ -32,3 +32,14 @@ def test_activity_cancels_the_timer_of_the_text_that_it_sends(call_later: Mock) 
     call_later.return_value.cancel.assert_not_called()
     turn.report(Activity("", "notice", "", "completed", "waiting"))
     call_later.return_value.cancel.assert_called_once()
+
+
+def test_text_waits_longer_the_more_the_user_has_to_read(call_later: Mock) -> None:
+    turn = start_turn()
+    for length in 10, 190, 5000, 10:
+        turn.write("x" * length)
+        _, flush = call_later.call_args.args
+        flush()
+    turn.report(Activity("", "notice", "", "completed", "waiting"))
+    turn.write("Done.")
+    assert [call.args[0] for call in call_later.call_args_list] == pytest.approx([0, 0.1, 0.2, 0.25, 0])
