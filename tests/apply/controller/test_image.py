@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import signal
 import subprocess
-import tomllib
+from configparser import ConfigParser
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -54,11 +54,9 @@ def test_every_module_of_the_service_can_be_imported(tmp_path: Path) -> None:
 
 def _forbidden_modules() -> set[str]:
     """Return what the service's import contract forbids. The contract misses lazy imports by name."""
-    contracts = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["tool"]["importlinter"][
-        "contracts"
-    ]
-    contract = next(item for item in contracts if item["name"].startswith("The service reads formats"))
-    return {*contract["forbidden_modules"], "kagent_local"}
+    contracts = ConfigParser()
+    contracts.read(REPOSITORY / ".importlinter")
+    return {*contracts["importlinter:contract:service-reads"]["forbidden_modules"].split(), "kagent_local"}
 
 
 def _script(request: ModelRequest) -> Reply:
