@@ -5,18 +5,17 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
-import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from tests.control_plane import CommandResult, ControlPlane
+from tests.polling import wait_until
 from tests.support import go_program
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 
-_TIMEOUT_SECONDS = 60
 _DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 
 
@@ -102,10 +101,7 @@ class ApiServer(ControlPlane):
 
     def await_output(self, text: str, *args: str) -> None:
         """Run kubectl until its output contains `text`."""
-        end = time.monotonic() + _TIMEOUT_SECONDS
-        while text not in (result := self.kubectl(*args)).out:
-            assert time.monotonic() < end, result
-            time.sleep(0.05)
+        wait_until(lambda: self.kubectl(*args), lambda result: text in result.out)
 
     def create(self, manifest: Mapping[str, Any], *, keep: bool = False) -> ApiResponse:
         """Create an object with strict validation. This is a dry run unless `keep` is true."""
@@ -123,11 +119,7 @@ class ApiServer(ControlPlane):
     def _await(
         self, path: str, is_ready: Callable[[ApiResponse], bool] = lambda response: not response.refused
     ) -> ApiResponse:
-        end = time.monotonic() + _TIMEOUT_SECONDS
-        while not is_ready(response := self.request("GET", path)):
-            assert time.monotonic() < end, f"{path} is not ready: {response.message}"
-            time.sleep(0.05)
-        return response
+        return wait_until(lambda: self.request("GET", path), is_ready)
 
 
 def _is_established(response: ApiResponse) -> bool:

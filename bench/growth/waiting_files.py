@@ -18,9 +18,9 @@ from a2a.types.a2a_pb2 import ROLE_USER, Message, Part, SendMessageRequest
 from bench.growth.results import Result, Size
 from kagent_runtime.protocol.attachments import MAX_FILE_BYTES, MAX_INPUT_BYTES
 from tests.apply.agents.assistant import commit_assistant
-from tests.apply.cli.real_server import wait_for
 from tests.apply.shipped import ShippedSettings, read_http_url
 from tests.images import png
+from tests.polling import wait_until
 
 TURNS = 60
 LIMIT_MIB = 400
@@ -42,7 +42,7 @@ def waiting_files(directory: Path, _: Size) -> Iterator[Result]:
         ):
             url = f"{read_http_url(server)}/agents/{AGENT}"
             _stream_over_http(shipped, url, streams, "hold", b"")  # This turn takes the only worker.
-            wait_for(lambda: bool(assistant.held))
+            wait_until(lambda: bool(assistant.held))
             address = url if transport == "HTTP" else server.address
             with ThreadPoolExecutor(TURNS) as pool:
                 list(pool.map(partial(open_stream, shipped, address, streams, text), [image] * TURNS))

@@ -21,8 +21,8 @@ from bench.speed.service import send_short_message, time_calls
 from bench.speed.workload import Workload
 from kagent_apply import Client
 from tests import postgresql
-from tests.apply.e2e.client import until
 from tests.apply.shipped import ShippedSettings
+from tests.polling import wait_until
 
 STREAMS = 80
 """How many replies stream at once in `measure_busy_replica`. The shipped limit for one caller is 100."""
@@ -70,7 +70,7 @@ def _serve(installation: Installation, directory: Path) -> Iterator[tuple[Server
         ) as server,
         shipped.client(server.address) as client,
     ):
-        until(lambda: any(pair.serving for pair in client.list_revisions().pairs))
+        wait_until(lambda: any(pair.serving for pair in client.list_revisions().pairs))
         yield server, client
 
 

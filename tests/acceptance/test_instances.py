@@ -29,8 +29,9 @@ from tests.acceptance.project import (
     Project,
     bind,
 )
-from tests.apply.cli.real_server import AGENT, commit, running, wait_for
+from tests.apply.cli.real_server import AGENT, commit, running
 from tests.apply.cli.substrates import is_serving
+from tests.polling import wait_until
 
 pytestmark = pytest.mark.process
 
@@ -77,7 +78,7 @@ def test_life_of_an_instance(project: Project, tmp_path: Path) -> None:
         project.use_engine("python", origin)
         publish()
         with running(tmp_path / "run", *flags) as server:
-            wait_for(lambda: is_serving(server))
+            wait_until(lambda: is_serving(server))
             instance, revision = create("first")
             assert create("first") == (instance, revision)
             # The whole tree is one instance, which has the labels of its root.
@@ -98,11 +99,11 @@ def test_life_of_an_instance(project: Project, tmp_path: Path) -> None:
             # Neither editing nor deleting the sources affects an existing instance.
             project.edit(COORDINATOR, "spec.systemPrompt", "Edited.")
             publish()
-            wait_for(lambda: server.pairs()[COORDINATOR]["serving"] != revision)
+            wait_until(lambda: server.pairs()[COORDINATOR]["serving"], lambda seen: seen != revision)
             assert create("second")[1] == project.lock()["revision"]
             (project.root / f"agents/{COORDINATOR}.yaml").unlink()
             publish()
-            wait_for(lambda: COORDINATOR not in server.pairs())
+            wait_until(lambda: server.pairs(), lambda seen: COORDINATOR not in seen)
             assert say(instance, "reviewer>four") == "one+two+four"
             assert server.end(signal.SIGTERM) == 0
 

@@ -10,8 +10,9 @@ import pytest
 from tests.acceptance.project import COORDINATOR, HARNESS, NAMESPACE, Project
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import serve
-from tests.apply.cli.real_server import running, wait_for
+from tests.apply.cli.real_server import running
 from tests.apply.controller.cluster import Cluster
+from tests.polling import wait_until
 
 pytestmark = pytest.mark.server
 
@@ -42,16 +43,16 @@ def test_status_has_capabilities_health_and_actor_templates(
         running(tmp_path / "run", *flags, "--substrate", f"dns:///127.0.0.1:{port}") as server,
     ):
         # The capabilities are known although nothing is healthy yet, and no Harness is in the cluster.
-        wait_for(lambda: cluster.reason("coordinator") == "ActorTemplatePending")
+        wait_until(lambda: cluster.reason("coordinator"), lambda seen: seen == "ActorTemplatePending")
         capabilities = status()["capabilities"]
         assert (capabilities["checkpoint"], capabilities["maxNativeAgentDepth"]) == (True, 1)
         assert [template["ready"] for template in status()["actorTemplates"]] == [False, False]
         assert cluster.server.kubectl("apply", "-f", str(project.root / f"agents/{HARNESS}.yaml")).status == 0
-        wait_for(lambda: health() == ["False"])
+        wait_until(lambda: health(), lambda seen: seen == ["False"])
         assert cluster.get("Harness", HARNESS)["status"]["capabilities"] == capabilities
 
         substrate.golden = True
-        wait_for(lambda: cluster.reason("coordinator") == "Ready" and health() == ["True"])
+        wait_until(lambda: cluster.reason("coordinator") == "Ready" and health() == ["True"])
         for template in status()["actorTemplates"]:
             pinned = project.lock()["digests"][template["sandbox"]]["actorTemplate"]
             assert f"{template['name']}@{template['specDigest']}" == pinned
@@ -65,7 +66,7 @@ def test_status_has_capabilities_health_and_actor_templates(
         project.edit(COORDINATOR, "spec.systemPrompt", "Coordinate.")
         project.deny_capability("checkpoint", digit="1")
         sync()
-        wait_for(lambda: cluster.reason("coordinator") == "ActorTemplatePending")
+        wait_until(lambda: cluster.reason("coordinator"), lambda seen: seen == "ActorTemplatePending")
         assert [template["ready"] for template in status()["actorTemplates"]] == [False, True]
         assert status()["capabilities"] == capabilities | {"checkpoint": False}
         assert status()["servingRevision"] == pair["serving"]

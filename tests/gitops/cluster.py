@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -14,13 +13,13 @@ import yaml
 
 from tests.api_server import ApiServer
 from tests.cluster.definitions import shipped_crd
+from tests.polling import wait_until
 from tests.support import REPOSITORY, find_program
 
 EXAMPLE = REPOSITORY / "examples/cluster"
 RENDERED_KINDS = ("PreparedRevision", "PreparedActorTemplate", "PreparedSkill")
 
 _LISTENING = "0A"
-_TIMEOUT_SECONDS = 120
 
 Object = dict[str, Any]
 
@@ -95,10 +94,10 @@ class Cluster(ApiServer):
 
     def wait_for(self, read: Callable[[], Any], is_done: Callable[[Any], object]) -> Any:
         """Call `read` until `is_done` accepts its result, and return that. Fail if a program has exited."""
-        deadline = time.monotonic() + _TIMEOUT_SECONDS
-        while not is_done(result := read()):
+
+        def read_while_running() -> Any:
             for log, process in self._programs.items():
                 assert process.poll() is None, f"{log.stem} has exited:\n{log.read_text()[-4000:]}"
-            assert time.monotonic() < deadline, f"timed out with:\n{yaml.safe_dump(result)}"
-            time.sleep(0.1)
-        return result
+            return read()
+
+        return wait_until(read_while_running, is_done, interval=0.1)

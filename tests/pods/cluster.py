@@ -6,13 +6,11 @@ import json
 import os
 import re
 import subprocess
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import pytest
 import yaml
 
 from tests.sample_manifests import build_manifest
@@ -47,14 +45,6 @@ def get(arguments: str) -> Any:
 
 def apply(*objects: Any) -> None:
     shell("kubectl apply --server-side --filename -", stdin=yaml.safe_dump_all(objects))
-
-
-def wait_until(description: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        if time.monotonic() > deadline:
-            pytest.fail(f"timed out waiting until {description}")
-        time.sleep(1)
 
 
 def kill_container(status: Any) -> None:

@@ -26,8 +26,8 @@ from tests.pods.cluster import (
     service,
     shell,
     wait_for_pod,
-    wait_until,
 )
+from tests.polling import wait_until
 
 _DEPLOYMENT = "deployment/kagent-apply -n kagent"
 _IN_FAKES = "kubectl exec fakes -n ate-system --"
@@ -121,7 +121,7 @@ def _turn_in_progress(name: str) -> Iterator[None]:
     with ThreadPoolExecutor() as threads:
         turn = threads.submit(conversation.take_turn)
         try:
-            wait_until("the model is called", lambda: turn.done() or _model_calls(message))
+            wait_until(lambda: turn.done() or _model_calls(message), interval=1)
             yield
             assert not turn.done(), turn.exception()
         finally:
@@ -133,7 +133,9 @@ def _turn_in_progress(name: str) -> Iterator[None]:
 def test_missing_feature_gates_are_named(deployment: Any) -> None:
     spec = deployment["spec"]["template"]["spec"] | {"restartPolicy": "Never"}
     apply(core_object("Pod", "kagent", "no-gates", spec=spec))
-    wait_until("the Pod exits", lambda: get("pod no-gates -n kagent")["status"]["phase"] == "Failed")
+    wait_until(
+        lambda: get("pod no-gates -n kagent")["status"]["phase"], lambda seen: seen == "Failed", interval=1
+    )
     log = shell("kubectl logs no-gates -n kagent")
     assert "PodCertificateRequest, ClusterTrustBundle and ClusterTrustBundleProjection" in log
     assert "Traceback" not in log
@@ -205,7 +207,7 @@ def test_turns_continue_through_a_rolling_restart() -> None:
 
     with _turn_in_progress("restart"):
         shell(f"kubectl rollout restart {_DEPLOYMENT}")
-        wait_until("the old Pods are gone", talk_until_replaced)
+        wait_until(talk_until_replaced, interval=1)
     assert [(status["ready"], status["restartCount"]) for status in _containers().values()] == [(True, 0)] * 2
 
 
@@ -219,5 +221,5 @@ def test_turn_survives_a_kill_of_each_replica() -> None:
     with _turn_in_progress("kill"):
         for pod, status in _containers().items():
             kill_container(status)
-            wait_until(f"{pod} has restarted", partial(_has_restarted, pod))
+            wait_until(partial(_has_restarted, pod), interval=1)
     assert [status["lastState"]["terminated"]["exitCode"] for status in _containers().values()] == [137, 137]

@@ -11,7 +11,8 @@ import requests
 
 from tests.cluster.definitions import WORKER_POOLS
 from tests.docs.markdown import code_blocks, read_page, sections
-from tests.pods.cluster import HOST_ALIASES, apply, core_object, forward_port, shell, wait_until
+from tests.pods.cluster import HOST_ALIASES, apply, core_object, forward_port, shell
+from tests.polling import wait_until
 from tests.render.artifacts.oci.documents import RUNTIME_LABELS, Library
 from tests.render.artifacts.oci.registry import RegistryServer, serving_registry
 from tests.render.team import edit
@@ -120,7 +121,9 @@ def test_guide_with_substrate(
 
     # The patch has replaced the server's Pod, and the old one would never become ready.
     wait_until(
-        "the old Pod is gone", lambda: len(shell("kubectl get pods -n agent-team -o name").split()) == 1
+        lambda: len(shell("kubectl get pods -n agent-team -o name").split()),
+        lambda seen: seen == 1,
+        interval=1,
     )
     wait_for_pods, doctor = _commands("Test Substrate", 3)
     shell(wait_for_pods)

@@ -19,8 +19,8 @@ from kagent_apply.instances.expiry import IdleDeleter
 from kagent_apply.server import a2a_v03
 from kagent_apply.store.schema import request_key
 from tests.apply.cli.calling import call
-from tests.apply.cli.real_server import wait_for
 from tests.apply.store.connections import connected
+from tests.polling import wait_until
 from tests.releases.frozen import DIRECTORY, RELEASES
 from tests.releases.installation import NAMESPACE, Installation
 from tests.releases.names import API_FILES
@@ -184,4 +184,6 @@ def test_unknown_reason_to_stop_cancels_the_task(installation: Installation) -> 
     _execute(installation, "UPDATE task SET stop = 'over-budget' WHERE ended_at IS NULL")
     query = "SELECT state FROM task WHERE stop = 'over-budget'"
     with installation.serve():
-        wait_for(lambda: _execute(installation, query) == [(a2a_pb2.TASK_STATE_CANCELED,)])
+        wait_until(
+            lambda: _execute(installation, query), lambda seen: seen == [(a2a_pb2.TASK_STATE_CANCELED,)]
+        )

@@ -15,8 +15,8 @@ import pytest
 
 from kagent_local.conformance.model import Call
 from tests.control_plane import ControlPlane
-from tests.local.backend.processes import until
 from tests.npm import npm_install
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.runtime.strict import APIS, Answer, Prompt, open_world
 from tests.support import TESTS, long_cases, skip_or_fail
@@ -43,7 +43,7 @@ def listening(name: str, *command: str | Path) -> Iterator[dict[str, Any]]:
 
     with subprocess.Popen(arguments, env=env, stdin=subprocess.DEVNULL, process_group=0) as process:
         try:
-            assert until(is_listening)
+            wait_until(is_listening)
             yield {"name": name, "params": {"url": f"http://127.0.0.1:{port}/mcp"}}
         finally:
             os.killpg(process.pid, signal.SIGKILL)

@@ -14,9 +14,9 @@ from kagent_local.conformance.model import scripted_model
 from kagent_runtime.protocol import NOTICES_KEY
 from tests.apply.agents.harness import agent, commit_agents, open_chat
 from tests.apply.cli.calling import call
-from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import NAMESPACE, Upstream
 from tests.images import PDF, ZIP, has_file, png
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.postgresql import PostgreSQL
 from tests.running import tree
@@ -80,7 +80,9 @@ def test_image_survives_suspend_fork_update_and_a_lost_actor(
 
             Upstream(tmp_path / "repo").commit(tree(tmp_path / "new/source"))
             server.reload()
-            until(lambda: "would move" in call("update", "--dry-run", chat.id, *options).out)
+            wait_until(
+                lambda: call("update", "--dry-run", chat.id, *options).out, lambda seen: "would move" in seen
+            )
             client.update(*instance)
             assert sees_image()
 

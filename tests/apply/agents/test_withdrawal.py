@@ -11,9 +11,9 @@ from kagent_apply import Settings, serve
 from kagent_local.conformance.model import Call, ModelRequest, Reply, scripted_model
 from kagent_runtime.protocol import MAY_RUN_KEY, read_failure
 from tests.apply.agents.harness import TIMEOUT, binding, commit_agents, open_chat, template
-from tests.apply.cli.real_server import wait_for
 from tests.apply.epochs import commit_epoch
 from tests.apply.revisions.harness import NAMESPACE
+from tests.polling import wait_until
 from tests.support import long_cases
 
 pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
@@ -48,7 +48,7 @@ def test_tree_stops_and_continues_on_the_new_revision(tmp_path: Path, variant: s
             assert working.wait(TIMEOUT)
             commit_epoch(tmp_path, "lead", 1, "You are the", "Be careful as the")
             server.reload()
-            wait_for(lambda: not chat.client.list_instances(NAMESPACE, active=True).agent_instances)
+            wait_until(lambda: not chat.client.list_instances(NAMESPACE, active=True).agent_instances)
             release.set()
             task = chat.client.get_task(NAMESPACE, chat.id, task.id)
             failure = read_failure(task.status)

@@ -9,10 +9,10 @@ import pytest
 from kagent_apply import Client, RequestError
 from kagent_apply.api.v1alpha1 import agent_instances_pb2 as api
 from tests.apply.checkpoints.harness import MEMBERS
-from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import token
 from tests.apply.e2e.fork_server import ForkServer, KillableServer, run_fork_server
 from tests.apply.revisions.harness import NAMESPACE
+from tests.polling import wait_until
 
 
 class Deployment:
@@ -59,7 +59,7 @@ class Deployment:
                 and self.count("snapshots") == needed
             )
 
-        until(is_consistent)
+        wait_until(is_consistent)
 
 
 @pytest.fixture(scope="module")

@@ -15,11 +15,11 @@ import pytest
 from tests.apply.checkpoints.deployment import Deployment, forking
 from tests.apply.checkpoints.harness import MEMBERS, delete_everything, history, no_retry, start
 from tests.apply.e2e import agents
-from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file
 from tests.apply.e2e.fork_server import ForkServer, KillableServer
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.shipped import ShippedSettings
+from tests.polling import wait_until
 
 __all__ = ["forking"]
 
@@ -43,7 +43,7 @@ def deployment(request: pytest.FixtureRequest, forking: ForkServer, tmp_path: Pa
         delete_everything(running.client)
         running.wait_until_consistent()
         assert running.count("actors") == 0
-        until(lambda: running.count("tmp") == 0)
+        wait_until(lambda: running.count("tmp"), lambda seen: seen == 0)
     finally:
         running.client.close()
         running.server.kill()

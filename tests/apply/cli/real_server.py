@@ -8,10 +8,9 @@ import re
 import shutil
 import subprocess
 import sys
-import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,6 +18,7 @@ from typing import Any
 
 from tests.apply.cli.calling import call
 from tests.git_repositories import commit_all
+from tests.polling import wait_until
 from tests.running import Run
 from tests.support import REPOSITORY
 
@@ -50,7 +50,7 @@ class ServerProcess:
             assert len(found) >= times or self.process.poll() is None, self.log_text
             return len(found) >= times
 
-        wait_for(matched)
+        wait_until(matched)
         return found[times - 1]
 
     @property
@@ -76,14 +76,6 @@ class ServerProcess:
         """Send a signal and return the exit code."""
         self.process.send_signal(number)
         return self.process.wait(TIMEOUT)
-
-
-def wait_for(condition: Callable[[], bool]) -> None:
-    """Poll until `condition` is true."""
-    until = time.monotonic() + TIMEOUT
-    while not condition():
-        assert time.monotonic() < until, "timed out"
-        time.sleep(0.02)
 
 
 @contextmanager

@@ -13,8 +13,8 @@ from kagent_apply import Settings
 from kagent_apply.server.components import Components
 from tests.apply.cli.calling import call
 from tests.apply.e2e import agents, composition
-from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import NAMESPACE, Upstream, agent, edition, revision
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.running import Run
 
@@ -49,11 +49,9 @@ class Service:
         self.upstream.commit(agents.without(edition(2), "reviewer"))
         self.components.reload()
         wanted = {agent(name): revision(name, edition(2)) for name in ("coordinator", "researcher")}
-        until(
-            lambda: (
-                {pair.agent: pair.serving for pair in self.components.dependencies.revisions.pairs()}
-                == wanted
-            )
+        wait_until(
+            lambda: {pair.agent: pair.serving for pair in self.components.dependencies.revisions.pairs()},
+            lambda seen: seen == wanted,
         )
 
 

@@ -12,15 +12,9 @@ from typing import Any
 import pytest
 
 from tests.apply.cli.addresses import free_address
-from tests.apply.cli.real_server import (
-    AGENT,
-    ServerProcess,
-    commit,
-    get_probe,
-    running,
-    wait_for,
-)
+from tests.apply.cli.real_server import AGENT, ServerProcess, commit, get_probe, running
 from tests.apply.server.telemetry.collector import Collector, collecting
+from tests.polling import wait_until
 from tests.running import EXAMPLE, Run
 
 pytestmark = pytest.mark.process
@@ -125,7 +119,7 @@ def test_callers_are_isolated_and_tokens_never_leak(tmp_path: Path) -> None:
             errors += error_of(presented)
             assert "UNAUTHENTICATED" in presented.err
             assert reply(server, files, "ann", "get", *named)["agentInstance"]["creator"] == "ann"
-            wait_for(lambda: any("Delete" in span.name for span in collector.spans))
+            wait_until(lambda: any("Delete" in span.name for span in collector.spans))
             seen = process_list(server) + get_probe(probes, "/metrics")[1].encode()
             seen += get_probe(probes, "/readyz")[1].encode() + read_all(run, *WRITTEN) + errors.encode()
             assert server.end(signal.SIGTERM) == 0
@@ -174,12 +168,14 @@ def test_sighup_reloads_valid_files_and_ignores_broken_ones(tmp_path: Path) -> N
         assert "UNAUTHENTICATED" in error_of(call_as(server, files, "bob", *listing))
         files.token_list("ann", "bob")
         _hang_up(server, 1)
-        wait_for(lambda: call_as(server, files, "bob", *listing).status == 0)
+        wait_until(lambda: call_as(server, files, "bob", *listing).status, lambda seen: seen == 0)
         files.write("tokens", "spec: [")
         files.policy("bob")
         _hang_up(server, 2)
         server.until("tokens:[0-9]+: ")
-        wait_for(lambda: "PERMISSION_DENIED" in call_as(server, files, "ann", *listing).err)
+        wait_until(
+            lambda: call_as(server, files, "ann", *listing).err, lambda seen: "PERMISSION_DENIED" in seen
+        )
         assert call_as(server, files, "bob", *listing).status == 0, "the previous tokens still apply"
         files.write("policy", "x")
         (repository / "rendered" / "kustomization.yaml").unlink()

@@ -17,11 +17,12 @@ import pytest
 from tests.apply.backends.substrate.fake_control import HANG
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import Served, serve
-from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit
 from tests.apply.cli.substrates import is_serving
 from tests.apply.e2e.client import Client
 from tests.apply.shipped import ShippedSettings
 from tests.apply.store.conftest import BOTH
+from tests.polling import wait_until
 from tests.running import EXAMPLE
 from tests.support import skip_or_fail
 
@@ -76,7 +77,7 @@ def scene(
     with serve(control) as (served, port):
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         with shipped.serve_on(store, "--repo", str(repository), *flags, env=env) as server:
-            wait_for(lambda: is_serving(server))
+            wait_until(lambda: is_serving(server))
             yield Scene(server, control, served, clock, shipped)
             assert server.end(signal.SIGTERM) == 0
             assert "Traceback" not in server.log_text

@@ -10,9 +10,10 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess
 from tests.apply.revisions.harness import Upstream
 from tests.apply.shipped import ShippedSettings
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 from tests.render.artifacts.git.backend import git_backend
 from tests.render.artifacts.git.packs import endless_pack
@@ -63,7 +64,7 @@ def scene(postgresql_server: PostgreSQL, tmp_path_factory: pytest.TempPathFactor
         args = ("--repo", f"{remote.url}/r", "--ref", "main", "--echo", "--poll", "3600")
         with ShippedSettings(place / "run").serve_on(postgresql_server.fresh_database(), *args) as server:
             result = Scene(server, upstream, remote, honest)
-            wait_for(result.serves)
+            wait_until(result.serves)
             yield result
             assert "Traceback" not in server.log_text
 
@@ -74,7 +75,7 @@ def restored(scene: Scene) -> Iterator[Scene]:
     yield scene
     scene.upstream.commit(tree(EXAMPLE))
     scene.switch(scene.honest)
-    wait_for(lambda: not scene.problem() and scene.serves())
+    wait_until(lambda: not scene.problem() and scene.serves())
 
 
 def redirect(location: str) -> Answer:
@@ -92,10 +93,10 @@ def test_attack_is_reported_once_and_serving_continues(case: str, restored: Scen
     attack, expected = ATTACKS[case]
     answer = attack()
     restored.switch(answer)
-    wait_for(lambda: bool(restored.problem()))
+    wait_until(lambda: bool(restored.problem()))
     assert expected in restored.problem()
     assert restored.serves()
-    wait_for(lambda: bool(restored.lines(expected)))  # The problem is logged after it is published.
+    wait_until(lambda: bool(restored.lines(expected)))  # The problem is logged after it is published.
     assert len(restored.lines(expected)) == 1
     assert "hunter2" not in restored.server.log_text
 
@@ -122,7 +123,9 @@ def test_unrelated_files_are_ignored(restored: Scene) -> None:
     commit_unsafe_paths(restored.upstream)
     wanted = restored.upstream.tip()
     restored.switch(restored.honest)
-    wait_for(lambda: {pair["commit"] for pair in restored.server.pairs().values()} == {wanted})
+    wait_until(
+        lambda: {pair["commit"] for pair in restored.server.pairs().values()}, lambda seen: seen == {wanted}
+    )
     assert restored.serves()
     assert not restored.problem()
 

@@ -17,9 +17,9 @@ from kagent_apply.store.schema import TASK
 from tests.apply.cli.calling import call
 from tests.apply.cli.real_server import get_probe
 from tests.apply.cli.service import Service, serving
-from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import agent, edition, revision
 from tests.apply.store.conftest import empty_file, shared_database, url
+from tests.polling import wait_until
 
 __all__ = ["empty_file", "shared_database", "url"]
 
@@ -68,7 +68,7 @@ def test_operator_updates_and_stops_instances_but_cannot_read_them(
 def _check_metrics(service: Service) -> None:
     for reason in ("outdated", "removed"):
         sample = f'kagent_apply_outdated_instances{{reason="{reason}"}} 1.0'
-        until(lambda sample=sample: sample in get_probe(service.probes, "/metrics")[1])  # type: ignore[misc]
+        wait_until(lambda sample=sample: sample in get_probe(service.probes, "/metrics")[1])  # type: ignore[misc]
     metrics = get_probe(service.probes, "/metrics")[1]
     read_at = metrics.partition("\nkagent_apply_ref_read_timestamp_seconds ")[2].split()[0]
     assert float(read_at) > 1_700_000_000

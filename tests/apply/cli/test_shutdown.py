@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit, wait_for
+from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit
 from tests.apply.shipped import ShippedSettings
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 from tests.running import EXAMPLE
 
@@ -107,7 +108,7 @@ def test_stops_during_blocked_postgresql_migration(
     with psycopg.connect(url) as other:
         other.execute("SELECT pg_advisory_lock(%s)", [0x6B61_6765_6E74])
         with ShippedSettings(tmp_path / "first").serve_on(url, *args) as server:
-            wait_for(lambda: postgresql_server.execute(waiting) != [(0,)])
+            wait_until(lambda: postgresql_server.execute(waiting), lambda seen: seen != [(0,)])
             stop_during_startup(server, signal.SIGTERM)
     with ShippedSettings(tmp_path / "second").serve_on(url, *args) as server:
         assert server.reply("create", *AGENT)["agentInstance"]["state"].endswith("READY")
@@ -127,7 +128,7 @@ def test_stops_while_credential_plugin_hangs(
     file = kubeconfig(tmp_path, "127.0.0.1:1", exec=plugin)
     args = ("--repo", str(repository), "--echo", "--cluster", "--kubeconfig", str(file))
     with ShippedSettings(tmp_path / "run").serve_on(postgresql_server.fresh_database(), *args) as server:
-        wait_for(started.exists)
+        wait_until(started.exists)
         stop_during_startup(server, signal.SIGTERM)
 
 

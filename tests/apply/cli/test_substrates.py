@@ -13,16 +13,10 @@ import pytest
 from tests.apply.backends.substrate.fake_control import HANG
 from tests.apply.backends.substrate.fake_v1 import PreReleaseControl, V1Control
 from tests.apply.backends.substrate.serving import Served, serve
-from tests.apply.cli.real_server import (
-    AGENT,
-    TIMEOUT,
-    ServerProcess,
-    commit,
-    running,
-    wait_for,
-)
+from tests.apply.cli.real_server import AGENT, TIMEOUT, ServerProcess, commit, running
 from tests.apply.cli.substrates import certificates, is_serving, run_lifecycle
 from tests.apply.e2e.client import Client
+from tests.polling import wait_until
 from tests.running import EXAMPLE
 
 pytestmark = pytest.mark.process
@@ -42,7 +36,7 @@ def test_serves_a_repository_on_substrate(tmp_path: Path) -> None:
     with _substrate(tmp_path) as flags:
         args = ("--repo", str(repository), "--poll", "3600", *flags)
         with running(tmp_path / "run", *args) as server:
-            wait_for(lambda: is_serving(server))
+            wait_until(lambda: is_serving(server))
             run_lifecycle(server)
             assert server.end(signal.SIGTERM) == 0
 
@@ -66,13 +60,13 @@ def test_interrupted_creation_resumes_after_restart(tmp_path: Path) -> None:
         flags = ("--substrate", f"dns:///127.0.0.1:{port}", "--substrate-plaintext")
         args = ("--repo", str(repository), "--state", str(tmp_path / "state"), "--drain", "1", *flags)
         with running(tmp_path / "first", *args) as server:
-            wait_for(lambda: is_serving(server))
+            wait_until(lambda: is_serving(server))
             _stop_during_creation(server, control, served)
             assert "unfinished operations" in server.log_text
         served.release.set()
         with running(tmp_path / "second", *args) as server:
             server.until("resuming an interrupted operation")
-            wait_for(lambda: "READY" in str(server.reply("list", "-n", "agent-team")))
+            wait_until(lambda: str(server.reply("list", "-n", "agent-team")), lambda seen: "READY" in seen)
     assert control.calls.count("CreateActor") == len(control.actors)
 
 

@@ -19,7 +19,7 @@ from kagent_runtime.protocol.approvals import ToolCall
 from tests.apply.agents.harness import agent, commit_agents
 from tests.apply.server.a2a_agent import NAMESPACE, RULES, TOKENS, write_access_file
 from tests.apply.server.a2a_calls import Caller
-from tests.apply.server.serving import wait_until
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.support import REPOSITORY, find_program
 

@@ -13,9 +13,9 @@ import pytest
 
 from tests.apply.clients.service import EXAMPLE, NEEDS_APPROVAL, Service, behind_nginx, port_of
 from tests.apply.server.a2a_agent import TOKENS
-from tests.apply.server.serving import wait_until
 from tests.docs.markdown import code_blocks, read_page, sections
 from tests.links import Link
+from tests.polling import wait_until
 from tests.support import BUILD_ENVIRONMENT, REPOSITORY, find_go, find_program
 
 PAGE = read_page("docs/guides/clients.md")

@@ -18,10 +18,11 @@ from tests.apply import service_image
 from tests.apply.agents.harness import TIMEOUT, binding, commit_agents, template
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.workers import serve_router
-from tests.apply.cli.real_server import get_probe, wait_for
+from tests.apply.cli.real_server import get_probe
 from tests.apply.controller.cluster import Cluster
 from tests.apply.e2e.actors import substrate
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.postgresql import PostgreSQL
 from tests.support import REPOSITORY
@@ -93,7 +94,9 @@ def test_whole_life_of_a_tree_with_a_skill(
         ]
         server = stack.enter_context(service_image.serving(tmp_path / "image", *flags))
         client = stack.enter_context(Client(server.address, timeout=TIMEOUT))
-        wait_for(lambda: sum(bool(pair.serving) for pair in client.list_revisions().pairs) == 2)
+        wait_until(
+            lambda: sum(bool(pair.serving) for pair in client.list_revisions().pairs), lambda seen: seen == 2
+        )
 
         def count_turns(instance_id: str) -> list[str]:
             """Send a message, and return how many turns the lead and its sub-agent remember."""

@@ -15,10 +15,10 @@ from kagent_apply import Client
 from kagent_apply.revisions.outages import LastFailure
 from kagent_runtime.engine import TurnError, TurnState
 from kagent_runtime.protocol import read_failure
-from tests.apply.cli.real_server import wait_for
 from tests.apply.controller.cluster import Cluster, Replica, objects
 from tests.apply.revisions.harness import HARNESS, NAMESPACE, agent, edition
 from tests.apply.server.pool import Pool, open_pool
+from tests.polling import wait_until
 
 pytestmark = pytest.mark.server
 
@@ -46,7 +46,7 @@ def _wait_for_failure(cluster: Cluster) -> Any:
     def read_status() -> Any:
         return cluster.get("PreparedRevision", f"assistant-{HARNESS}")["status"]
 
-    wait_for(lambda: "lastFailure" in read_status())
+    wait_until(lambda: read_status(), lambda seen: "lastFailure" in seen)
     assert {condition["status"] for condition in read_status()["conditions"]} == {"True"}
     assert "lastFailure" not in cluster.get("PreparedRevision", "elsewhere-other")["status"]
     return read_status()["lastFailure"]

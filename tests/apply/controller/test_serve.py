@@ -11,10 +11,11 @@ import pytest
 
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import serve
-from tests.apply.cli.real_server import AGENT, commit, running, startup_error, wait_for
+from tests.apply.cli.real_server import AGENT, commit, running, startup_error
 from tests.apply.cli.substrates import certificates, is_serving, run_lifecycle
 from tests.apply.controller.cluster import Cluster, objects, template_names
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 from tests.render.artifacts.git.backend import git_backend
 from tests.servers import serving
@@ -36,7 +37,7 @@ def test_what_was_applied_is_what_runs(cluster: Cluster, tmp_path: Path) -> None
         output = write(tmp_path / f"edition-{number}", edition(number)) / "rendered"
         built = subprocess.check_output([find_program("kubectl"), "kustomize", output], text=True)
         assert (result := cluster.server.flux(built)).status == 0, result.err
-        wait_for(lambda: cluster.reason("coordinator") == "Ready")
+        wait_until(lambda: cluster.reason("coordinator"), lambda seen: seen == "Ready")
         assert "configured" not in cluster.server.flux(built).out
 
     def create() -> tuple[str, str]:
@@ -73,7 +74,7 @@ def test_what_was_applied_is_what_runs(cluster: Cluster, tmp_path: Path) -> None
             cluster.server.start()
 
         cluster.delete(objects(edition(1), "coordinator"))
-        wait_for(lambda: "incident-coordinator" not in server.pairs())
+        wait_until(lambda: server.pairs(), lambda seen: "incident-coordinator" not in seen)
         assert "the cluster has no revision" in server.call("create", *AGENT).err
         assert "again" in server.call("send", first, "again").out
         with cluster.server.stopped():
@@ -92,12 +93,12 @@ def test_new_replica_serves_the_previous_revision_while_the_new_one_is_stalled(
     flags += ["--repo", str(repository), "--store", f"sqlite:///{tmp_path}/store.sqlite"]
     cluster.apply(objects(edition(1)))
     with running(tmp_path / "first", *flags) as server:
-        wait_for(lambda: cluster.reason("coordinator") == "Ready")
+        wait_until(lambda: cluster.reason("coordinator"), lambda seen: seen == "Ready")
         server.reply("create", *AGENT)
         broken = objects(edition(2), "coordinator")[-1]
         del broken["spec"]["target"]
         cluster.apply([broken])
-        wait_for(lambda: cluster.reason("coordinator") == "LockInvalid")
+        wait_until(lambda: cluster.reason("coordinator"), lambda seen: seen == "LockInvalid")
         assert server.end(signal.SIGTERM) == 0
     with running(tmp_path / "second", *flags) as server:
         server.until("loaded the applied revisions")
@@ -118,7 +119,7 @@ def test_replica_that_starts_during_a_sync_creates_instances(
     old, new = (objects(edition(number), "coordinator") for number in (1, 2))
     cluster.apply(old)
     with running(tmp_path / "first", *flags) as server:
-        wait_for(lambda: cluster.reason("coordinator") == "Ready")
+        wait_until(lambda: cluster.reason("coordinator"), lambda seen: seen == "Ready")
         assert server.end(signal.SIGTERM) == 0
     if step == "prune the old templates":
         cluster.delete(old[:-1])
@@ -138,13 +139,13 @@ def test_replica_that_has_not_seen_a_ready_agent_creates_it(
     cut_off = cluster.server.write_kubeconfig("cut-off", "wrong")
     cluster.apply(objects(edition(1), "coordinator"))
     with running(tmp_path / "ahead", *flags, "--kubeconfig", str(cluster.kubeconfig)) as ahead:
-        wait_for(lambda: cluster.reason("coordinator") == "Ready")
+        wait_until(lambda: cluster.reason("coordinator"), lambda seen: seen == "Ready")
         with running(tmp_path / "behind", *flags, "--kubeconfig", str(cut_off)) as behind:
             instance = behind.reply("create", *AGENT)["agentInstance"]
             assert "hello" in behind.call("send", instance["id"], "hello").out
 
             cluster.delete(objects(edition(1), "coordinator"))
-            wait_for(lambda: not ahead.pairs())
+            wait_until(lambda: not ahead.pairs())
             assert "the cluster has no revision" in ahead.call("create", *AGENT).err
             assert behind.call("create", *AGENT, "--timeout", "3").status != 0  # The client keeps retrying.
 
@@ -175,12 +176,14 @@ def test_remote_repository_and_substrate(cluster: Cluster, tmp_path: Path) -> No
             "1",
         ) as server,
     ):
-        wait_for(lambda: is_serving(server) and cluster.reason("reviewer") == "Ready")
+        wait_until(lambda: is_serving(server) and cluster.reason("reviewer") == "Ready")
         run_lifecycle(server)
         removed = objects(files, "reviewer")
         cluster.delete(removed)
         remaining = template_names(objects(files)) - template_names(removed)
-        wait_for(lambda: set(control.templates) == {(NAMESPACE, name) for name in remaining})
+        wait_until(
+            lambda: set(control.templates), lambda seen: seen == {(NAMESPACE, name) for name in remaining}
+        )
         assert server.end(signal.SIGTERM) == 0
     assert set(substrate.peers) == {"apply.example"}
     assert password not in server.log_text

@@ -8,11 +8,12 @@ from typing import Any
 import pytest
 
 from tests.apply.backends.substrate.fake_v1 import V1Control
-from tests.apply.cli.real_server import running, wait_for
+from tests.apply.cli.real_server import running
 from tests.apply.controller.cluster import Cluster, objects
 from tests.apply.e2e.actors import substrate
 from tests.apply.revisions.forging import forged
 from tests.apply.revisions.harness import edition, revision
+from tests.polling import wait_until
 from tests.render.compiler.targets.templates import RULES
 
 pytestmark = pytest.mark.server
@@ -30,7 +31,7 @@ def test_refused_template_never_reaches_substrate(cluster: Cluster, tmp_path: Pa
         return revision("reviewer", files)
 
     def assert_refused(message: str) -> None:
-        wait_for(lambda: message in str(cluster.conditions("reviewer").get("Ready")))
+        wait_until(lambda: str(cluster.conditions("reviewer").get("Ready")), lambda seen: message in seen)
         assert server.pairs()["incident-reviewer"]["serving"] == on_shared_pool
         assert len(control.templates) == 1
 
@@ -46,7 +47,7 @@ def test_refused_template_never_reaches_substrate(cluster: Cluster, tmp_path: Pa
         running(tmp_path, *flags, f"--substrate={address}", "--substrate-plaintext") as server,
     ):
         on_shared_pool = apply(workerSelector=select_pool("spare"))
-        wait_for(lambda: cluster.reason("reviewer") == "Ready")
+        wait_until(lambda: cluster.reason("reviewer"), lambda seen: seen == "Ready")
         apply(workerSelector=select_pool("gpu"))
         assert_refused("`bank/gpu`")
         apply(goldenEgressPolicy={"rules": RULES})

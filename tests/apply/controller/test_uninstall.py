@@ -14,11 +14,12 @@ import yaml
 
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.serving import serve
-from tests.apply.cli.real_server import AGENT, running, wait_for
+from tests.apply.cli.real_server import AGENT, running
 from tests.apply.cli.substrates import certificates, is_serving
 from tests.apply.controller.cluster import Cluster, objects
 from tests.apply.revisions.harness import edition
 from tests.docs.markdown import code_blocks, read_page, sections
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 from tests.support import find_program
 
@@ -50,12 +51,12 @@ def test_nothing_stays_in_substrate(cluster: Cluster, tmp_path: Path, postgresql
             return bool(connection.execute(query.text.encode()).fetchall())
 
         with running(tmp_path / "before", *flags) as server:
-            wait_for(lambda: is_serving(server) and has_rows())
+            wait_until(lambda: is_serving(server) and has_rows())
             instance = server.reply("create", *AGENT)["agentInstance"]["id"]
             server.reply("checkpoint", "create", instance)
 
             assert cluster.server.kubectl(*remove.text.split()[1:]).status == 0
-            wait_for(lambda: not server.pairs())
+            wait_until(lambda: not server.pairs())
             assert control.actors
             assert control.tags
 
@@ -67,5 +68,5 @@ def test_nothing_stays_in_substrate(cluster: Cluster, tmp_path: Path, postgresql
 
         variables = {entry["name"]: entry["value"] for entry in yaml.safe_load(grace.text)}
         with running(tmp_path / "after", *flags, env=variables):
-            wait_for(lambda: not has_rows())
+            wait_until(lambda: not has_rows())
     assert [*control.actors, *control.tags, *control.templates, *control.policies] == []

@@ -17,10 +17,11 @@ import pytest
 
 from tests.apply.controller.cluster import Cluster, objects
 from tests.apply.e2e.fork_server import run_fork_server
-from tests.apply.recovery.callers import Conversation, History, Turn, wait_for
+from tests.apply.recovery.callers import Conversation, History, Turn
 from tests.apply.recovery.checker import check
 from tests.apply.recovery.installation import Installation, Replica
 from tests.apply.revisions.harness import PAIRS, edition, revision
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 
 pytestmark = [pytest.mark.process, pytest.mark.server]
@@ -38,7 +39,7 @@ def history(cluster: Cluster, postgresql_server: PostgreSQL, tmp_path: Path) -> 
         ) as installation,
     ):
         installation.control.workers = 100
-        assert wait_for(lambda: all(cluster.reason(name) == "Ready" for name in PAIRS))
+        wait_until(lambda: all(cluster.reason(name) == "Ready" for name in PAIRS), interval=0.3)
         yield History(installation)
 
 
@@ -67,7 +68,7 @@ def _keep_talking(history: History, via: Replica, stored: threading.Event, done:
 
 
 def _wait_for_end(history: History, turn: Turn, via: Replica) -> None:
-    assert wait_for(lambda: history.wait(turn, via) in ("COMPLETED", WITHDRAWN))
+    wait_until(lambda: history.wait(turn, via), lambda seen: seen in ("COMPLETED", WITHDRAWN), interval=0.3)
 
 
 def test_withdrawal_holds_while_a_replica_dies(cluster: Cluster, history: History) -> None:
@@ -85,18 +86,18 @@ def test_withdrawal_holds_while_a_replica_dies(cluster: Cluster, history: Histor
         history.begin(tree, "delegate", 600, survivor),
     )
     running = history.begin(history.create(), "write", 600, survivor)
-    assert wait_for(lambda: installation.engine.sub_agent_turns)
+    wait_until(lambda: installation.engine.sub_agent_turns)
 
     stored, done = threading.Event(), threading.Event()
     with ThreadPoolExecutor() as threads:
         callers = [threads.submit(_keep_talking, history, survivor, stored, done) for _ in range(2)]
         try:
-            assert wait_for(lambda: installation.engine.tool_calls)
+            wait_until(lambda: installation.engine.tool_calls)
             applied_at = time.time()
             cluster.apply(objects(repair))
             doomed.kill()
             installation.kills.append(time.time())
-            assert wait_for(lambda: _get(history, asking).withdrawn)
+            wait_until(lambda: _get(history, asking).withdrawn, interval=0.3)
             stored.set()
             with pytest.raises(grpc.RpcError, match="was withdrawn"):
                 history.answer(question, "approve")
@@ -121,7 +122,7 @@ def test_withdrawal_holds_while_a_replica_dies(cluster: Cluster, history: Histor
     # The agent's removal does not bring the revision back either.
     cluster.clear()
     with survivor.connect(60) as client:
-        assert wait_for(lambda: not client.list_revisions().pairs)
+        wait_until(lambda: not client.list_revisions().pairs, interval=0.3)
     with pytest.raises(grpc.RpcError, match=r"was withdrawn.*has no revision"):
         history.begin(idle, "say", 0, survivor)
     assert check(history) == []
@@ -130,9 +131,9 @@ def test_withdrawal_holds_while_a_replica_dies(cluster: Cluster, history: Histor
 def _revert_and_restart(cluster: Cluster, history: History, conversations: list[Conversation]) -> None:
     """Revert the repair and restart the dead replica, which must still move conversations to the repair."""
     doomed, repair = history.installation.replicas[0], edition(2, epoch=1)
-    assert wait_for(lambda: all(cluster.reason(name) == "Ready" for name in PAIRS))
+    wait_until(lambda: all(cluster.reason(name) == "Ready" for name in PAIRS), interval=0.3)
     cluster.apply(objects(edition(1)))
-    assert wait_for(lambda: cluster.reason("researcher") == "RevisionWithdrawn")
+    wait_until(lambda: cluster.reason("researcher"), lambda seen: seen == "RevisionWithdrawn", interval=0.3)
     assert "at least epoch 1" in cluster.conditions("researcher")["Ready"]["message"]
     doomed.start()
     repaired = {revision(name, repair) for name in PAIRS}

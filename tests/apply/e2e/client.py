@@ -16,6 +16,7 @@ from tests.apply.e2e.agents import agent
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.serving import Client as Calls
 from tests.apply.server.serving import Reply
+from tests.polling import wait_until
 
 TIMEOUT = 60.0
 """A timeout in seconds that is generous enough for a busy machine."""
@@ -29,14 +30,6 @@ _OPTIONS = [
     ("grpc.max_reconnect_backoff_ms", 100),
     ("grpc.use_local_subchannel_pool", 1),
 ]
-
-
-def until(condition: Callable[[], object], seconds: float = TIMEOUT) -> None:
-    """Poll until `condition` is true."""
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "timed out"
-        time.sleep(0.01)
 
 
 @dataclass
@@ -91,7 +84,7 @@ class Client:
 
     def settled(self) -> Mapping[str, api.AgentInstance]:
         """Wait until no operation is in progress, and return the caller's instances by ID."""
-        until(lambda: not any(found.operation for found in self._list_with_retry()))
+        wait_until(lambda: not any(found.operation for found in self._list_with_retry()))
         return {found.id: found for found in self.listed()}
 
     def _list_with_retry(self) -> list[api.AgentInstance]:

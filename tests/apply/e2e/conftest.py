@@ -16,9 +16,10 @@ import pytest
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import agents
 from tests.apply.e2e.actors import ActorStatus, in_directory, in_substrate, substrate
-from tests.apply.e2e.client import Client, retrying, until
+from tests.apply.e2e.client import Client, retrying
 from tests.apply.e2e.processes import serving
 from tests.apply.revisions.harness import Upstream, edition, revision
+from tests.polling import wait_until
 
 CONFIGURATIONS = [
     ("sqlite", "socket"),
@@ -73,7 +74,7 @@ class Deployment:
         """Wait until the server serves the revisions in `files`, except for the removed agents."""
         wanted = {name: revision(name, files) for name in agents.BOUNDARIES if name not in removed}
         caller = Client(self.address, token(_CALLERS - 1), self.ca_file)
-        until(lambda: self.serves(caller) == wanted)
+        wait_until(lambda: self.serves(caller), lambda seen: seen == wanted)
         caller.close()
 
 

@@ -17,7 +17,8 @@ from typing import Any
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import actors
 from tests.apply.e2e.agents import BOUNDARIES
-from tests.apply.e2e.client import Client, until
+from tests.apply.e2e.client import Client
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.support import REPOSITORY
 
@@ -106,7 +107,7 @@ class KillableServer:
 
     def until_serving(self, client: Client) -> None:
         """Wait until all agents are served."""
-        until(lambda: self._problems(client) == [""] * len(BOUNDARIES))
+        wait_until(lambda: self._problems(client) == [""] * len(BOUNDARIES))
 
     def arm(self, at: int) -> None:
         """Make the server kill itself after `at` more steps."""

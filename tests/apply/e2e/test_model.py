@@ -18,11 +18,12 @@ from kagent_apply.settings.model import Settings
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e import actors, agents
 from tests.apply.e2e.agents import BOUNDARIES
-from tests.apply.e2e.client import Client, actor_names, state, until
+from tests.apply.e2e.client import Client, actor_names, state
 from tests.apply.e2e.composition import run_in_process
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import Upstream, edition, revision
 from tests.apply.shipped import ShippedSettings
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 from tests.support import repeats
 
@@ -59,7 +60,7 @@ class Running:
         """Start the server on a new port."""
         server, self._assembled = self._open.enter_context(run_in_process(self.settings, self.directory))
         self.address = f"127.0.0.1:{server.port}"
-        until(
+        wait_until(
             lambda: (
                 {pair.serving for pair in self._assembled.dependencies.revisions.pairs()} == self._wanted()
             )
@@ -78,7 +79,9 @@ class Running:
         self.upstream.commit(edition(number))
         self._assembled.reload()
         self.edition = number
-        until(lambda: {pair.serving for pair in caller.call("ListRevisions").message.pairs} == self._wanted())
+        wait_until(
+            lambda: {pair.serving for pair in caller.call("ListRevisions").message.pairs} == self._wanted()
+        )
 
     def _wanted(self) -> set[str]:
         return {revision(name, edition(self.edition)) for name in BOUNDARIES}

@@ -7,9 +7,10 @@ from collections.abc import Iterator, Mapping
 import pytest
 
 from tests.apply.e2e.agents import BOUNDARIES, without
-from tests.apply.e2e.client import Client, actors_of, state, until
+from tests.apply.e2e.client import Client, actors_of, state
 from tests.apply.e2e.conftest import Deployment
 from tests.apply.revisions.harness import edition, revision
+from tests.polling import wait_until
 from tests.render.artifacts.git.repositories import Node
 
 pytestmark = pytest.mark.process
@@ -82,7 +83,7 @@ def test_broken_commit_keeps_previous_revision(changing: Deployment, caller: Cli
     changing.upstream.commit(files)
     numbers = dict.fromkeys(BOUNDARIES, 2) | {"reviewer": 1}
     wanted = {name: revision(name, edition(number)) for name, number in numbers.items()}
-    until(lambda: changing.serves(caller) == wanted)
+    wait_until(lambda: changing.serves(caller), lambda seen: seen == wanted)
     assert caller.create_ok("reviewer", "first").prepared_revision == wanted["reviewer"]
 
 
@@ -92,7 +93,7 @@ def test_serving_continues_without_repository(changing: Deployment, caller: Clie
     away = place.with_name("away")
     place.rename(away)
     try:
-        until(lambda: caller.call("ListRevisions").message.problem)
+        wait_until(lambda: caller.call("ListRevisions").message.problem)
         assert_pinned(caller, changing, created.id, created.prepared_revision)
         new = caller.create_ok("coordinator", "second")
         assert new.prepared_revision == created.prepared_revision
@@ -100,4 +101,4 @@ def test_serving_continues_without_repository(changing: Deployment, caller: Clie
             caller.act_ok("Delete", number)
     finally:
         away.rename(place)
-    until(lambda: not caller.call("ListRevisions").message.problem)
+    wait_until(lambda: not caller.call("ListRevisions").message.problem)

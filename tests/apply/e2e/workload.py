@@ -13,8 +13,9 @@ from functools import partial
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.e2e.actors import ActorStatus, in_state, start_actors
 from tests.apply.e2e.agents import BOUNDARIES
-from tests.apply.e2e.client import ACTOR_STATES, RETRYABLE, Client, actor_names, actors_of, state, until
+from tests.apply.e2e.client import ACTOR_STATES, RETRYABLE, Client, actor_names, actors_of, state
 from tests.apply.server.serving import Reply
+from tests.polling import wait_until
 
 ENDS = {"Suspend": "SUSPENDED", "Resume": "READY", "Delete": "DELETED"}
 NEXT_VERBS = {"READY": ("Suspend", "Suspend", "Delete"), "SUSPENDED": ("Resume", "Resume", "Delete")}
@@ -128,7 +129,7 @@ class Workload:
     def until_each(self, has: Callable[[Worker], int], more: int) -> None:
         """Wait until a counter has increased by `more` for every worker."""
         before = [has(member) for member in self.members]
-        until(
+        wait_until(
             lambda: (
                 self.failed()
                 or all(has(one) >= n + more for one, n in zip(self.members, before, strict=True))

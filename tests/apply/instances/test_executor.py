@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event, current_thread
 
@@ -16,6 +15,7 @@ from kagent_apply.model.requests import CreateRequest
 from tests.apply.instances.clocks import ManualClock
 from tests.apply.instances.memory_driver import Fault
 from tests.apply.instances.scenario import AGENT, CREATION, CREATOR, Scenario
+from tests.polling import wait_until
 
 WAIT_SECONDS = 60.0
 """A generous timeout for a busy machine."""
@@ -37,13 +37,6 @@ class RealClock(ManualClock):
 
 def _scenario() -> Scenario:
     return Scenario(2, seconds=RealClock(), limits=LIMITS)
-
-
-def _until(condition: Callable[[], bool]) -> None:
-    end = time.monotonic() + WAIT_SECONDS
-    while not condition():
-        assert time.monotonic() < end, "timed out waiting for the condition"
-        Event().wait(0.005)
 
 
 class Gate:
@@ -84,7 +77,7 @@ def test_lease_is_renewed_during_slow_call() -> None:
         assert gate.reached.wait(WAIT_SECONDS)
         assert isinstance(scenario.seconds, RealClock)
         scenario.seconds.skipped = LIMITS.lease_seconds * 0.6
-        _until(lambda: scenario.store.left() > LIMITS.lease_seconds * 0.5)
+        wait_until(lambda: scenario.store.left(), lambda seen: seen > LIMITS.lease_seconds * 0.5)
         gate.open.set()
         assert result.result().status.state is State.READY
     assert process.drain(WAIT_SECONDS)
@@ -98,7 +91,7 @@ def test_operation_continues_after_request_times_out() -> None:
         process.create(CREATOR, CREATION, 0.05)
     assert caught.value.status is StatusCode.DEADLINE_EXCEEDED
     gate.open.set()
-    _until(lambda: scenario.instance().status.state is State.READY)
+    wait_until(lambda: scenario.instance().status.state is State.READY)
     assert process.drain(WAIT_SECONDS)
 
 
@@ -116,7 +109,7 @@ def test_startup_recovers_and_retries_orphaned_operation() -> None:
             scenario.seconds.skipped += LIMITS.lease_seconds
         return scenario.instance().status.operation is None
 
-    _until(is_finished)
+    wait_until(is_finished)
     assert process.drain(WAIT_SECONDS)
     scenario.assert_consistent()
 
@@ -129,7 +122,7 @@ def test_drain_rejects_new_operations_and_finishes_running_ones() -> None:
         result = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
         assert gate.reached.wait(WAIT_SECONDS)
         drained = callers.submit(process.drain, WAIT_SECONDS)
-        _until(lambda: process.draining)
+        wait_until(lambda: process.draining)
         with pytest.raises(RefusedError) as caught:
             process.create("bob", CREATION, WAIT_SECONDS)
         assert (caught.value.status, caught.value.message) == (
@@ -150,7 +143,7 @@ def test_drain_stops_slow_operation_between_calls() -> None:
         result = callers.submit(process.create, CREATOR, CREATION, WAIT_SECONDS)
         assert gate.reached.wait(WAIT_SECONDS)
         drained = callers.submit(process.drain, 0.4)
-        _until(process.executor.stop.is_set)
+        wait_until(process.executor.stop.is_set)
         gate.open.set()
         error = result.exception()
         assert isinstance(error, RefusedError)

@@ -18,12 +18,12 @@ from tests.apply.backends.substrate.workers import serve_router
 from tests.apply.checkpoints.deployment import Deployment, forking
 from tests.apply.checkpoints.harness import MEMBERS, history, start
 from tests.apply.e2e import agents
-from tests.apply.e2e.client import until
 from tests.apply.e2e.conftest import tokens_file
 from tests.apply.e2e.fork_server import ForkServer, KillableServer
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, read
 from tests.apply.shipped import ShippedSettings
 from tests.apply.store.conftest import BOTH
+from tests.polling import wait_until
 
 __all__ = ["forking"]
 
@@ -92,13 +92,13 @@ def test_kill_leaves_the_tree_on_one_revision_with_its_history(deployment: Deplo
     for step in itertools.count():
         # The first kill comes before any write. After each later one, the next update goes the other way.
         before, after = locks if step < 2 or step % 2 else locks[::-1]
-        until(partial(is_served, after.revision))
+        wait_until(partial(is_served, after.revision))
         if not deployment.is_killed(step, partial(update, locks.index(before if step else after))):
             break
         expected = after if step else before
         sent.append(str(step))
         revisions.append(expected.revision)
-        until(partial(_is_answered, deployment, instance, sent[-1]))
+        wait_until(partial(_is_answered, deployment, instance, sent[-1]))
         assert deployment.client.get(NAMESPACE, instance).prepared_revision == expected.revision
         assert _templates(deployment, instance) == set(expected.actor_templates)
     # Three writes, and for each member a suspend and a move. An unchanged egress policy is only read.
@@ -119,7 +119,10 @@ def test_update_leaves_an_actor_that_took_its_name(deployment: Deployment) -> No
     Upstream(deployment.server.directory / "repository").commit(edition(2))
     deployment.server.kill()
     deployment.start()
-    until(lambda: new in {pair.serving for pair in deployment.client.list_revisions(NAMESPACE).pairs})
+    wait_until(
+        lambda: {pair.serving for pair in deployment.client.list_revisions(NAMESPACE).pairs},
+        lambda seen: new in seen,
+    )
     key = NAMESPACE, f"ai-{instance}"
     foreign = copy.deepcopy(control.actors[key])
     foreign.metadata.uid, foreign.actor_template.name = "theirs", "theirs"

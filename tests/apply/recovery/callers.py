@@ -7,7 +7,6 @@ import math
 import random
 import threading
 import time
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -18,21 +17,12 @@ from kagent_runtime import protocol
 from tests.apply.conversations.harness import message, outcome
 from tests.apply.recovery.installation import Installation, Replica
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
+from tests.polling import wait_until
 
 PATIENCE_SECONDS = 240
 """How long a caller retries, and a test waits. Recovery takes far less, unless the machine is overloaded."""
 
 _RETRIED_CODES = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "ABORTED", "CANCELLED"}
-
-
-def wait_for(condition: Callable[[], object], seconds: float = PATIENCE_SECONDS) -> bool:
-    """Return whether the condition became true in time."""
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.3)
-    return True
 
 
 @dataclass
@@ -140,7 +130,11 @@ class History:
 
     def wait(self, turn: Turn, via: Replica | None = None) -> str:
         """Wait until a task ends or asks for approval, and return its outcome."""
-        assert wait_for(lambda: turn.observe(self.call("GetTask", via, **_name_task(turn))) != "WORKING")
+        wait_until(
+            lambda: turn.observe(self.call("GetTask", via, **_name_task(turn))),
+            lambda seen: seen != "WORKING",
+            interval=0.3,
+        )
         return outcome(turn.task)
 
     def stream(self, conversation: Conversation, kind: str, seconds: float) -> Turn:

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 
 from kagent_runtime import protocol
 from tests.apply.conversations.harness import outcome
-from tests.apply.recovery.callers import PATIENCE_SECONDS, History, wait_for
+from tests.apply.recovery.callers import PATIENCE_SECONDS, History
 from tests.apply.revisions.harness import NAMESPACE
+from tests.polling import wait_until
 
 
 def check(history: History, settle_seconds: float = PATIENCE_SECONDS) -> list[str]:
@@ -18,13 +19,17 @@ def check(history: History, settle_seconds: float = PATIENCE_SECONDS) -> list[st
     """
     control = history.installation.control
     violations = history.violations.copy()
-    if not wait_for(lambda: not control.busy_workers(), settle_seconds):
+    try:
+        wait_until(lambda: not control.busy_workers(), seconds=settle_seconds)
+    except TimeoutError:
         violations.append(f"{control.busy_workers()} worker(s) leaked")
     for rule in _check_tool_calls, _check_memories, _check_store, _check_audit_log, _check_logs:
         violations += rule(history)
     for conversation in list(history.conversations.values()):
         history.delete(conversation)
-    if not wait_for(lambda: not control.actors and not control.tags, settle_seconds):
+    try:
+        wait_until(lambda: not control.actors and not control.tags, seconds=settle_seconds)
+    except TimeoutError:
         violations.append(f"Substrate still has {[*control.actors, *control.tags]}")
     return violations
 

@@ -16,10 +16,11 @@ import pytest
 from kagent_apply import RequestError
 from kagent_runtime.protocol import reply_text
 from tests.apply.backends.substrate.fake_control import Fault
-from tests.apply.recovery.callers import PATIENCE_SECONDS, wait_for
+from tests.apply.recovery.callers import PATIENCE_SECONDS
 from tests.apply.recovery.installation import Installation, Replica
 from tests.apply.revisions.harness import NAMESPACE, Upstream, edition, revision
 from tests.fleets import write_fleet_team
+from tests.polling import wait_until
 from tests.running import run, tree
 
 _STUCK = "workers"
@@ -59,7 +60,7 @@ def another_team_is_stuck(installation: Installation, replica: Replica) -> Itera
         control.boot = lambda template: "the node is gone" if template.metadata.atespace == _STUCK else ""
         mark_ready = control.changed.pop("CreateActorTemplate")
         upstream.commit({**build_repository(2), **edition(1)})
-        assert wait_for(lambda: set(control.stuck_writes) >= _STUCK_METHODS)
+        wait_until(lambda: set(control.stuck_writes), lambda seen: seen >= _STUCK_METHODS)
 
         upstream.commit(build_repository(2))
         deployed = _time(lambda: all(map(_serves_new_revision, installation.replicas)))
@@ -97,5 +98,5 @@ def _serves_new_revision(replica: Replica) -> bool:
 
 def _time(condition: Callable[[], bool]) -> float:
     started = time.monotonic()
-    assert wait_for(condition, _RECOVERY_SECONDS)
+    wait_until(condition, seconds=_RECOVERY_SECONDS, interval=0.3)
     return time.monotonic() - started

@@ -20,10 +20,11 @@ from tests.apply.backends.substrate.fake_control import Fault
 from tests.apply.e2e import agents
 from tests.apply.e2e.actors import start_actors
 from tests.apply.e2e.fork_server import ForkServer
-from tests.apply.recovery.callers import PATIENCE_SECONDS, History, Turn, wait_for
+from tests.apply.recovery.callers import PATIENCE_SECONDS, History, Turn
 from tests.apply.recovery.checker import check
 from tests.apply.recovery.installation import Installation, Replica
 from tests.links import Connection, Link, lose_commit_reply
+from tests.polling import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.server]
 
@@ -46,20 +47,20 @@ def _hold_back(link: Link, text: bytes) -> threading.Event:
     return held
 
 
-def _is_pool_empty(history: History) -> bool:
-    return wait_for(lambda: not history.installation.control.busy_workers())
+def _wait_for_empty_pool(history: History) -> None:
+    wait_until(lambda: not history.installation.control.busy_workers())
 
 
 def replica_with_queued_turns_freezes(history: History, a: Replica, b: Replica) -> None:
     history.installation.control.workers = 1
     conversations = [history.create(a) for _ in range(3)]
     turns = [history.begin(conversations[0], "write", 8, a)]
-    assert wait_for(lambda: history.installation.engine.memories)
+    wait_until(lambda: history.installation.engine.memories)
     turns += [history.begin(conversation, "write", 0, a) for conversation in conversations[1:]]
     time.sleep(1)
     a.freeze()
     assert [history.wait(turn, b) for turn in turns] == ["COMPLETED"] * 3
-    assert _is_pool_empty(history)
+    _wait_for_empty_pool(history)
     a.thaw()
     time.sleep(_LATE_CALL_SECONDS)
 
@@ -100,7 +101,7 @@ def stalled_proxy_delivers_a_start_late(history: History, a: Replica, _b: Replic
 
 def connections_to_substrate_go_silent(history: History, a: Replica, _b: Replica) -> None:
     turn = history.begin(history.create(a), "write", 4, a)
-    assert wait_for(lambda: history.installation.engine.memories)
+    wait_until(lambda: history.installation.engine.memories)
     a.router.stall()
     a.api.stall()
     history.create(a)
@@ -117,7 +118,7 @@ def stalled_proxy_delivers_a_message_twice(history: History, a: Replica, _b: Rep
 def replica_is_cut_off_from_substrate(history: History, a: Replica, b: Replica) -> None:
     running, waiting, suspending, idle = (history.create(a) for _ in range(4))
     turns = [history.begin(running, "write", 4, a)]
-    assert wait_for(lambda: history.installation.engine.memories)
+    wait_until(lambda: history.installation.engine.memories)
     a.api.partition()
     a.router.partition()
     turns.append(history.begin(waiting, "write", 0, a))
@@ -126,7 +127,7 @@ def replica_is_cut_off_from_substrate(history: History, a: Replica, b: Replica) 
     history.suspend_and_resume(suspending, b)
     turns.append(history.begin(idle, "write", 0, b))
     assert [history.wait(turn, b) for turn in turns] == ["COMPLETED"] * 3
-    assert _is_pool_empty(history)
+    _wait_for_empty_pool(history)
     assert "cannot suspend an idle agent" not in a.read_log(), "it claimed an idle instance"
     a.api.heal()
     a.router.heal()
@@ -136,7 +137,7 @@ def sub_agent_outlives_its_replica(history: History, a: Replica, b: Replica) -> 
     """The parent's task must not end while its sub-agent may still call a tool."""
     history.installation.engine.find_tools = lambda: a.tools
     turn = history.begin(history.create(b, has_sub_agent=True), "delegate", 6, b)
-    assert wait_for(lambda: history.installation.engine.sub_agent_turns)
+    wait_until(lambda: history.installation.engine.sub_agent_turns)
     a.freeze()
     history.cancel(turn, b)
     assert history.wait(turn, b) == "CANCELED"
@@ -146,7 +147,7 @@ def sub_agent_outlives_its_replica(history: History, a: Replica, b: Replica) -> 
 
 def no_replica_can_stop_the_agent(history: History, a: Replica, b: Replica) -> None:
     turn = history.begin(history.create(a), "write", 3600, a)
-    assert wait_for(lambda: history.installation.engine.memories)
+    wait_until(lambda: history.installation.engine.memories)
     a.router.partition()
     b.router.partition()
     history.cancel(turn, b)
@@ -168,7 +169,7 @@ def last_commit_loses_its_reply(history: History, a: Replica, b: Replica) -> Non
 
     link.watch = watch
     assert history.wait(history.begin(history.create(a), "write", 0, a), b) == "COMPLETED"
-    assert wait_for(lambda: any(connection.loses_reply for connection in ending))
+    wait_until(lambda: any(connection.loses_reply for connection in ending))
 
 
 def node_of_a_sub_agent_fails_briefly(history: History, a: Replica, _b: Replica) -> None:
@@ -178,10 +179,12 @@ def node_of_a_sub_agent_fails_briefly(history: History, a: Replica, _b: Replica)
     healthy = history.create(a, has_sub_agent=True)
     control.stuck = lambda key: Fault("UNAVAILABLE") if key == sub_agent else None
     turn = history.begin(stuck, "delegate", 0, a)
-    assert wait_for(lambda: engine.memories)  # The root agent has started without its sub-agent.
+    wait_until(lambda: engine.memories)  # The root agent has started without its sub-agent.
     control.stuck_writes.clear()
     assert history.wait(history.begin(healthy, "delegate", 0, a), a) == "COMPLETED"
-    assert wait_for(lambda: len(control.stuck_writes) > 9)  # The driver gives up after every three.
+    wait_until(
+        lambda: len(control.stuck_writes), lambda seen: seen > 9
+    )  # The driver gives up after every three.
     assert engine.sub_agent_turns == 1
     control.stuck = lambda _: None
     assert history.wait(turn, a) == "COMPLETED"

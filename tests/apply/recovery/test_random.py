@@ -23,12 +23,13 @@ from tests import postgresql
 from tests.apply.backends.substrate.fake_control import Fault as FailedCall
 from tests.apply.conversations.harness import outcome
 from tests.apply.e2e.fork_server import ForkServer
-from tests.apply.recovery.callers import History, RandomCaller, wait_for
+from tests.apply.recovery.callers import History, RandomCaller
 from tests.apply.recovery.checker import check
 from tests.apply.recovery.installation import Installation, Replica
 from tests.apply.recovery.stuck_team import another_team_is_stuck, build_repository
 from tests.apply.revisions.harness import Upstream
 from tests.links import Connection, Link, lose_commit_reply
+from tests.polling import wait_until
 
 pytestmark = [pytest.mark.process, pytest.mark.server, pytest.mark.long]
 
@@ -116,7 +117,7 @@ def database_connections_stall(_: Installation, replica: Replica) -> Iterator[No
 
 @contextmanager
 def substrate_connections_stall(_: Installation, replica: Replica) -> Iterator[None]:
-    assert wait_for(lambda: not replica.router.wait_for_open(0, 0))
+    wait_until(lambda: not replica.router.wait_for_open(0, 0))
     yield from _stall([replica.router, replica.api])
 
 
@@ -196,7 +197,7 @@ def _measure_recovery(history: History, callers: list[RandomCaller]) -> float:
 
     with ThreadPoolExecutor() as threads:
         list(threads.map(use, history.installation.replicas))
-    assert wait_for(lambda: all(caller.step_started > repaired for caller in callers))
+    wait_until(lambda: all(caller.step_started > repaired for caller in callers))
     return time.monotonic() - repaired
 
 

@@ -21,7 +21,6 @@ from tests.apply.backends.substrate.harness import make_harness
 from tests.apply.controller.cluster import age_templates
 from tests.apply.e2e import composition
 from tests.apply.e2e.actors import substrate
-from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import (
     HARNESS,
     NAMESPACE,
@@ -37,6 +36,7 @@ from tests.apply.revisions.harness import (
 )
 from tests.apply.shipped import ShippedSettings
 from tests.apply.store.backups import back_up
+from tests.polling import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -198,7 +198,7 @@ def test_rollout_boots_the_lost_templates_of_instances_within_its_limit(
     assert not replica.control.templates
     assert len(replica.collect(0)) == Settings().max_preparing - 1
     replica.control.golden = True
-    until(lambda: replica.collect(0) == name_templates(2))
+    wait_until(lambda: replica.collect(0) == name_templates(2))
 
 
 @pytest.mark.server
@@ -209,7 +209,10 @@ def test_twenty_commits_leave_only_the_templates_in_use(
         upstream.commit(edition(number))
         wanted = {revision(name, edition(number)) for name in PAIRS}
         components.reload()
-        until(lambda: {pair.serving for pair in components.dependencies.revisions.pairs()} == wanted)
+        wait_until(
+            lambda: {pair.serving for pair in components.dependencies.revisions.pairs()},
+            lambda seen: seen == wanted,
+        )
 
     upstream, shipped, control = (
         Upstream.make(tmp_path / "repository"),
@@ -236,10 +239,10 @@ def test_twenty_commits_leave_only_the_templates_in_use(
             for number in range(3, 21):
                 deploy(number)
             needed = name_templates(1, "coordinator") | name_templates(2, "reviewer")
-            until(lambda: list_stored(control) == needed | name_templates(20))
+            wait_until(lambda: list_stored(control) == needed | name_templates(20))
 
             fork = client.fork(NAMESPACE, checkpoint.id)
             client.delete(NAMESPACE, fork.id)
             client.delete(NAMESPACE, instance.id)
             client.delete_checkpoint(NAMESPACE, checkpoint.id)
-            until(lambda: list_stored(control) == name_templates(20))
+            wait_until(lambda: list_stored(control) == name_templates(20))

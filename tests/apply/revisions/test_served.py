@@ -31,7 +31,6 @@ from kagent_apply.store.epochs import EpochStore
 from kagent_apply.store.interface import StoreUnavailableError
 from kagent_apply.store.sql import SqlStore, open_store
 from kagent_render.sources.git.errors import RefError
-from tests.apply.e2e.client import until
 from tests.apply.revisions.harness import (
     OUTPUT,
     PAIRS,
@@ -44,6 +43,7 @@ from tests.apply.revisions.harness import (
 )
 from tests.apply.revisions.memory import MemoryRepository
 from tests.apply.store.builders import AGENT, revision
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 
 FIRST, SECOND, NOTHING = (dict.fromkeys(PAIRS, number) for number in (0, 1, None))
@@ -142,9 +142,9 @@ def test_removal_during_an_outage_holds_until_it_is_stored(
         stack.callback(replica.index.stop)
         with patch.object(SqlStore, "list_served", side_effect=StoreUnavailableError("down")):
             threading.Thread(target=replica.index.run, args=(3600,)).start()
-            until(lambda: replica.index.commit == commit)
+            wait_until(lambda: replica.index.commit, lambda seen: seen == commit)
         assert serving(replica) == NOTHING
-        until(lambda: not replica.store.list_served("git"))
+        wait_until(lambda: not replica.store.list_served("git"))
 
 
 def _snapshot(number: int, agents: Sequence[AgentName]) -> SourceSnapshot:
@@ -176,7 +176,7 @@ def test_rollout_of_many_agents_polls_remote_git_at_most_once_a_second(tmp_path:
     driver = Mock(["prepare"], prepare=lambda wanted, _: agents.index(wanted.agent) < 300 * len(polls))
     with patch.object(source, "poll", poll), ExitStack() as stack:
         _start(stack, RevisionIndex(source, driver, store, Epochs(EpochStore(store.database))), 3600)
-        until(lambda: len(store.list_served("git")) == len(agents))
+        wait_until(lambda: len(store.list_served("git")) == len(agents))
     assert min(later - earlier for earlier, later in itertools.pairwise(polls)) >= 1
 
 
@@ -222,6 +222,6 @@ def test_racing_replicas_never_serve_an_earlier_commit(postgresql_server: Postgr
             for _ in range(choose.randrange(80)):
                 observe()
                 time.sleep(0.005)
-        until(lambda: observe() == tip)
+        wait_until(lambda: observe(), lambda seen: seen == tip)
     assert seen == sorted(seen)
     assert len(set(seen)) > 10

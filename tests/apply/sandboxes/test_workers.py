@@ -32,10 +32,10 @@ from tests.apply.backends.substrate.fake_control import FakeControl
 from tests.apply.backends.substrate.fake_v1 import CRASHED, SUSPENDING, V1Control
 from tests.apply.backends.substrate.harness import DOCUMENT, TEMPLATE, make_harness, member, revision
 from tests.apply.backends.substrate.serving import serve
-from tests.apply.cli.real_server import wait_for
 from tests.apply.e2e.actors import start_actors
 from tests.apply.instances.scenario import AGENT, CREATOR, MemoryRevisions, Scenario
 from tests.apply.store.builders import with_state
+from tests.polling import wait_until
 
 TIMEOUT = 60
 _LEASE = HeldLease(60, 0, now=lambda: 0)
@@ -109,11 +109,13 @@ def test_long_call_renews_its_lease_until_it_is_canceled(cause: str, monkeypatch
         name = _start_instance(control, scenario)
         control.suspend_seconds = TIMEOUT
         thread.submit(operations.suspend, CREATOR, name, TIMEOUT)
-        wait_for(lambda: SUSPENDING in [actor.status.state for actor in control.actors.values()])
+        wait_until(
+            lambda: [actor.status.state for actor in control.actors.values()], lambda seen: SUSPENDING in seen
+        )
         for _ in range(2):
             with renewing:  # If the clock jumped during a renewal, the lease would be lost.
                 scenario.seconds.now += 20
-            wait_for(lambda: not scenario.store.list_orphaned(1))
+            wait_until(lambda: not scenario.store.list_orphaned(1))
         assert control.canceled_transfers == 0
 
         control.suspend_seconds = 0
@@ -125,7 +127,7 @@ def test_long_call_renews_its_lease_until_it_is_canceled(cause: str, monkeypatch
             operations.drain(0)
         else:
             operations.executor.request_preemption(scenario.instance())
-        wait_for(lambda: control.canceled_transfers == 1)
+        wait_until(lambda: control.canceled_transfers, lambda seen: seen == 1)
 
 
 def test_crashes_during_suspend_and_resume_do_not_fail_the_instance() -> None:
@@ -233,7 +235,7 @@ def test_two_of_four_idle_instances_wake_with_their_sub_agents() -> None:
                     ):
                         started.append(instance)
                         return
-                await asyncio.to_thread(wait_for, lambda: woken.is_set() or len(started) == 2)
+                await asyncio.to_thread(wait_until, lambda: woken.is_set() or len(started) == 2)
                 if len(started) == 2:
                     break
             turn.close()

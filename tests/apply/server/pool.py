@@ -16,11 +16,12 @@ from tests.apply.agents.assistant import Assistant, commit_assistant
 from tests.apply.agents.harness import agent, manifest
 from tests.apply.backends.substrate.fake_v1 import V1Control
 from tests.apply.backends.substrate.workers import serve_router
-from tests.apply.cli.real_server import get_probe, wait_for
+from tests.apply.cli.real_server import get_probe
 from tests.apply.e2e.actors import in_substrate, substrate
 from tests.apply.e2e.conftest import token
 from tests.apply.revisions.harness import NAMESPACE, Upstream
 from tests.apply.server.a2a_calls import Caller, message
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.running import run, tree
 from tests.runtime.actors import NO_CA_BUNDLE
@@ -50,7 +51,10 @@ class Pool:
         with Client(
             server.address, token_file=self.directory / "token" if "tokens" in changes else None
         ) as client:
-            wait_for(lambda: sum(bool(pair.serving) for pair in client.list_revisions().pairs) == 2)
+            wait_until(
+                lambda: sum(bool(pair.serving) for pair in client.list_revisions().pairs),
+                lambda seen: seen == 2,
+            )
         self.replicas.append(Caller(server, "JSONRPC", f"{NAMESPACE}/assistant"))
         return self.replicas[-1]
 
@@ -61,7 +65,7 @@ class Pool:
             path.write_text(re.sub("@sha256:[0-9a-f]{64}", "@sha256:" + "2" * 64, path.read_text()))
         assert run("render", "--offline", ".", cwd=source).status == 0
         Upstream(self.directory / "repo").commit(tree(source))
-        wait_for(lambda: old.isdisjoint(pair.serving for pair in client.list_revisions().pairs))
+        wait_until(lambda: old.isdisjoint(pair.serving for pair in client.list_revisions().pairs))
 
     def stop_replicas(self) -> None:
         self.servers.close()

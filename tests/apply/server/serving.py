@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any
@@ -79,14 +78,6 @@ def decode_error(error: Any) -> Reply:
                 found.Unpack(message)
                 details[kind] = message
     return Reply(error.code().name, error.details(), details)
-
-
-def wait_until(condition: Callable[[], object]) -> None:
-    """Wait for a condition that another thread makes true."""
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
 
 
 @contextmanager

@@ -15,12 +15,12 @@ from kagent_apply.api.v1alpha1.agent_instances_pb2 import AGENT_INSTANCE_ACTIVIT
 from kagent_runtime.protocol import NOTICES_KEY, reply_text
 from tests.apply.backends.substrate.fake_control import Fault
 from tests.apply.backends.substrate.fake_v1 import CRASHED, RUNNING
-from tests.apply.cli.real_server import wait_for
 from tests.apply.conversations.harness import message
 from tests.apply.e2e import client as plain
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
 from tests.apply.server.pool import Pool, send
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 
 pytestmark = pytest.mark.process
@@ -107,7 +107,7 @@ def test_fork_that_never_ran_passes_its_snapshot_on(pool: Pool) -> None:
         assert (reply_text(task), NOTICES_KEY in task.metadata) == ("Turn 2: two.", False)
         client.delete(NAMESPACE, fork)
         client.delete_checkpoint(NAMESPACE, last)
-        wait_for(lambda: not pool.control.tags)
+        wait_until(lambda: not pool.control.tags)
 
 
 def test_updated_instance_is_checkpointed_on_a_full_pool(pool: Pool) -> None:
@@ -132,12 +132,12 @@ def test_added_workers_are_taken_together(pool: Pool, monkeypatch: pytest.Monkey
     pool.control.workers, caller = 0, pool.replica(metrics_listen=pool.metrics)
     for _ in range(7):
         send(caller, "hold", state="WORKING")
-    wait_for(lambda: pool.scrape("waiting_turns") == 7)
+    wait_until(lambda: pool.scrape("waiting_turns"), lambda seen: seen == 7)
     # The first start finds out that the pool has grown. The others get past this only if they overlap.
     others = threading.Barrier(6)
     pool.control.changed["ResumeActor"] = lambda _: pool.control.busy_workers() > 1 and others.wait(60)
     pool.control.workers = 100
-    wait_for(lambda: len(pool.assistant.held) == 7)
+    wait_until(lambda: len(pool.assistant.held), lambda seen: seen == 7)
     assert not others.broken
     pool.assistant.release.set()
 

@@ -24,10 +24,10 @@ from kagent_apply.server import components
 from kagent_runtime.protocol import NOTICES_KEY
 from tests.apply.agents.harness import binding, commit_agents, template
 from tests.apply.backends.substrate.fake_control import Fault
-from tests.apply.cli.real_server import wait_for
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
 from tests.apply.server.a2a_calls import Caller, message
 from tests.apply.server.pool import Pool, send
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 
 pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
@@ -51,7 +51,7 @@ def test_longest_idle_is_paused_first_by_any_replica(pool: Pool, postgresql_serv
     store = postgresql_server.fresh_database()
     one, other = (pool.replica(store=store, idle_timeout=0) for _ in range(2))
     running = send(one, "hold", state="WORKING")
-    wait_for(lambda: bool(pool.assistant.held))
+    wait_until(lambda: bool(pool.assistant.held))
     waiting, reused, oldest = send(one, "delete", state="INPUT_REQUIRED"), send(one, "a"), send(one, "b")
     send(one, "c", reused)
 
@@ -71,11 +71,11 @@ def test_freed_worker_goes_to_the_message_that_waits(pool: Pool, monkeypatch: py
     monkeypatch.setattr("kagent_apply.sandboxes.queue.RETRY_SECONDS", 3600)
     pool.control.workers, caller = 1, pool.replica(idle_timeout=0, metrics_listen=pool.metrics)
     send(caller, "hold", state="WORKING")
-    wait_for(lambda: bool(pool.assistant.held))
+    wait_until(lambda: bool(pool.assistant.held))
     queued = send(caller, "hello", state="WORKING")
-    wait_for(lambda: pool.scrape("waiting_turns") == 1)
+    wait_until(lambda: pool.scrape("waiting_turns"), lambda seen: seen == 1)
     pool.assistant.release.set()
-    wait_for(lambda: pool.awake() == {queued})
+    wait_until(lambda: pool.awake(), lambda seen: seen == {queued})
 
 
 def test_unanswered_approvals_lock_nobody_out(pool: Pool) -> None:
@@ -95,14 +95,14 @@ def test_answer_waits_for_a_worker_until_it_is_canceled(pool: Pool) -> None:
     pool.control.workers, caller = 1, pool.replica(idle_timeout=0)
     kept, canceled = (caller.call("SendMessage", message=message("delete"))["task"] for _ in range(2))
     send(caller, "hold", state="WORKING")
-    wait_for(lambda: bool(pool.assistant.held))
+    wait_until(lambda: bool(pool.assistant.held))
     for task in kept, canceled:
         send(caller, "approve", task["contextId"], state="WORKING")
     assert caller.reason("SendMessage", message=message("hello")) == "NOT_DELIVERED"
     assert caller.call("CancelTask", id=canceled["id"])["status"]["state"] == "TASK_STATE_CANCELED"
 
     pool.assistant.release.set()
-    wait_for(lambda: not caller.call("ListTasks", status="TASK_STATE_WORKING")["tasks"])
+    wait_until(lambda: not caller.call("ListTasks", status="TASK_STATE_WORKING")["tasks"])
     assert caller.call("GetTask", id=kept["id"])["status"]["state"] == "TASK_STATE_COMPLETED"
     assert len(pool.assistant.calls) == 1
 
@@ -125,7 +125,7 @@ def test_message_waits_for_a_pause_that_has_begun(pool: Pool, monkeypatch: pytes
     pool.control.workers, caller = 1, pool.replica(idle_timeout=0.1)
     pool.stack.callback(needed.set)
     send(caller, "first")
-    wait_for(begun.is_set)
+    wait_until(begun.is_set)
     send(caller, "second")
 
 
@@ -154,12 +154,12 @@ def test_refused_first_message_takes_no_worker_and_can_be_retried(pool: Pool, ba
         pool.settings |= {"max_actors": 1, "secrets": pool.directory / "secrets.yaml"}
     caller, first = pool.replica(), message("hello")
     send(caller, "hold", state="WORKING")
-    wait_for(lambda: bool(pool.assistant.held))
+    wait_until(lambda: bool(pool.assistant.held))
     assert caller.reason("SendMessage", message=first) == "NOT_DELIVERED"
     assert "NOT_DELIVERED" in str(list(caller.stream("SendStreamingMessage", message=first))[-1])
 
     pool.assistant.release.set()
-    wait_for(lambda: not caller.call("ListTasks", status="TASK_STATE_WORKING")["tasks"])
+    wait_until(lambda: not caller.call("ListTasks", status="TASK_STATE_WORKING")["tasks"])
     with Client(caller.server.address) as client:  # No operation is left that could start an actor.
         assert [each.operation for each in client.list_instances(NAMESPACE).agent_instances] == [0, 0]
     task = caller.call("SendMessage", message=first)["task"]
@@ -194,9 +194,9 @@ def test_actor_that_cannot_be_read_gives_up_its_place_in_the_queue(
     replica, wake, has_failed = pool.replica(metrics_listen=pool.metrics), ActorWaker.wake, threading.Event()
     pool.control.workers = 0
     broken = send(replica, "hello", state="WORKING")
-    wait_for(lambda: pool.scrape("waiting_turns") == 1)
+    wait_until(lambda: pool.scrape("waiting_turns"), lambda seen: seen == 1)
     monkeypatch.setattr(ActorWaker, "wake", wake_unless_broken)
-    wait_for(has_failed.is_set)
+    wait_until(has_failed.is_set)
     pool.control.workers = 1
     send(replica, "hello")
     assert [task["status"]["state"] for task in replica.call("ListTasks", contextId=broken)["tasks"]] == [

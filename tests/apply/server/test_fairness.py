@@ -15,11 +15,11 @@ from kagent_apply import Client
 from kagent_apply.errors import RequestError
 from kagent_apply.store.tasks import TaskStore
 from tests.apply.cli.calling import call
-from tests.apply.cli.real_server import wait_for
 from tests.apply.e2e.conftest import token, tokens_file
 from tests.apply.revisions.harness import NAMESPACE
 from tests.apply.server.a2a_calls import Caller, RejectedError, message
 from tests.apply.server.pool import Pool, as_caller, send
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 
 pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
@@ -45,17 +45,20 @@ def test_free_worker_goes_to_the_caller_with_the_fewest_turns(pool: Pool) -> Non
     for number in range(50):
         send(batch, f"slow {number}", state="WORKING")
     send(oncall, "slow question", state="WORKING")
-    wait_for(lambda: (len(pool.assistant.held), pool.scrape("waiting_turns")) == (4, 47))
+    wait_until(lambda: (len(pool.assistant.held), pool.scrape("waiting_turns")), lambda seen: seen == (4, 47))
     assert (pool.scrape("running_turns"), pool.scrape("evictions_total")) == (4, 0)
     assert pool.scrape("longest_wait_seconds") > 0
 
     pool.assistant.steps.release()
-    wait_for(lambda: len(pool.assistant.held) == 5)
+    wait_until(lambda: len(pool.assistant.held), lambda seen: seen == 5)
     assert (pool.assistant.held[-1], pool.scrape("evictions_total")) == ("slow question", 1)
 
     pool.assistant.steps.release(50)
-    wait_for(lambda: (count_tasks(batch, "COMPLETED"), count_tasks(oncall, "COMPLETED")) == (50, 1))
-    wait_for(lambda: pool.scrape("running_turns") == pool.scrape("waiting_turns") == 0)
+    wait_until(
+        lambda: (count_tasks(batch, "COMPLETED"), count_tasks(oncall, "COMPLETED")),
+        lambda seen: seen == (50, 1),
+    )
+    wait_until(lambda: pool.scrape("running_turns") == pool.scrape("waiting_turns") == 0)
 
 
 @pytest.mark.parametrize("backend", ["substrate", "local"])
@@ -113,14 +116,16 @@ def test_limit_and_running_turns_count_across_replicas(
     batch_elsewhere, oncall = start_server(pool, store=store, max_rpcs_per_caller=4)
     for number in range(4):
         send(batch, f"slow {number}", state="WORKING")
-    wait_for(lambda: (len(pool.assistant.held), pool.scrape("waiting_turns")) == (2, 2))
+    wait_until(lambda: (len(pool.assistant.held), pool.scrape("waiting_turns")), lambda seen: seen == (2, 2))
     assert batch_elsewhere.reason("SendMessage", message=message("hello")) == "LIMIT_EXCEEDED"
 
     send(oncall, "slow question", state="WORKING")
     workers = batch.server._components.dependencies.operations.executor.workers
-    wait_for(lambda: bool(workers._remote) and not any(queue.starting for queue in workers._queues.values()))
+    wait_until(
+        lambda: bool(workers._remote) and not any(queue.starting for queue in workers._queues.values())
+    )
     pool.assistant.steps.release()
-    wait_for(lambda: len(pool.assistant.held) == 3)
+    wait_until(lambda: len(pool.assistant.held), lambda seen: seen == 3)
     assert pool.assistant.held[-1] == "slow question"
 
 
@@ -128,15 +133,17 @@ def test_message_fails_once_the_queue_timeout_has_passed(pool: Pool) -> None:
     pool.control.workers, caller = 1, pool.replica(queue_timeout=1, idle_timeout=0)
     conversation = send(caller, "hello")
     send(caller, "hold", state="WORKING")
-    wait_for(lambda: bool(pool.assistant.held))
+    wait_until(lambda: bool(pool.assistant.held))
     task = caller.call(
         "SendMessage",
         message=message("late") | {"contextId": conversation},
         configuration={"returnImmediately": True},
     )["task"]
-    wait_for(lambda: "--queue-timeout" in str(caller.call("GetTask", id=task["id"])["status"]))
+    wait_until(
+        lambda: str(caller.call("GetTask", id=task["id"])["status"]), lambda seen: "--queue-timeout" in seen
+    )
     pool.assistant.release.set()
-    wait_for(lambda: not count_tasks(caller, "WORKING"))
+    wait_until(lambda: not count_tasks(caller, "WORKING"))
     send(caller, "again", conversation)
 
 
@@ -146,9 +153,9 @@ def test_long_wait_behind_running_turns_is_logged(
     monkeypatch.setattr("kagent_apply.sandboxes.workers._LONG_WAIT_SECONDS", 0.5)
     pool.control.workers, caller = 1, pool.replica(drain=0)
     send(caller, "hold", state="WORKING")
-    wait_for(lambda: bool(pool.assistant.held))
+    wait_until(lambda: bool(pool.assistant.held))
     send(caller, "late", state="WORKING")
-    wait_for(lambda: "tasks wait a long time for workers" in caplog.messages)
+    wait_until(lambda: caplog.messages, lambda seen: "tasks wait a long time for workers" in seen)
 
 
 def test_restart_does_not_restart_the_wait(pool: Pool) -> None:
@@ -157,7 +164,7 @@ def test_restart_does_not_restart_the_wait(pool: Pool) -> None:
     accepted = time.time()
     pool.stop_replicas()
     pool.replica(store=store, metrics_listen=pool.metrics, drain=0)
-    wait_for(lambda: pool.scrape("waiting_turns") == 1)
+    wait_until(lambda: pool.scrape("waiting_turns"), lambda seen: seen == 1)
     assert time.time() - accepted <= pool.scrape("longest_wait_seconds")
 
 
@@ -170,7 +177,7 @@ def test_turn_timeout_frees_the_worker_for_the_next_turn(pool: Pool) -> None:
         task = caller.call("SendMessage", message=message("hello") | {"contextId": stopped})["task"]
         return bool(task["status"]["state"] == "TASK_STATE_COMPLETED")
 
-    wait_for(is_answered)
+    wait_until(is_answered)
 
 
 def test_list_shows_who_runs_waits_or_is_paused(pool: Pool) -> None:
@@ -187,7 +194,7 @@ def test_list_shows_who_runs_waits_or_is_paused(pool: Pool) -> None:
     assert list_activities() == list_activities("--active") == {paused: "IDLE"}
     asking = send(caller, "delete", state="INPUT_REQUIRED")
     running = send(caller, "hold", state="WORKING")
-    wait_for(lambda: bool(pool.assistant.held))
+    wait_until(lambda: bool(pool.assistant.held))
     waiting = send(caller, "hello", state="WORKING")
     active = {running: "RUNNING", waiting: "WAITING"}
     assert list_activities() == active | {paused: "PAUSED", asking: "NEEDS_INPUT"}
@@ -195,10 +202,10 @@ def test_list_shows_who_runs_waits_or_is_paused(pool: Pool) -> None:
     assert list_activities("--active", "--limit=1") == {running: "RUNNING"}
     assert list_activities("--active", "--label=other=label") == {}
 
-    wait_for(lambda: pool.scrape("waiting_turns") == 1)
+    wait_until(lambda: pool.scrape("waiting_turns"), lambda seen: seen == 1)
     evictions = pool.scrape("evictions_total")
     caller.call("CancelTask", id=caller.call("ListTasks", contextId=waiting)["tasks"][0]["id"])
-    wait_for(lambda: list_activities()[waiting] == "PAUSED")
+    wait_until(lambda: list_activities()[waiting], lambda seen: seen == "PAUSED")
     assert pool.scrape("evictions_total") == evictions
 
 
@@ -220,7 +227,7 @@ def test_slow_task_lists_hold_up_no_turn_and_no_other_caller(
         stack.callback(released.set)
         for _ in range(40):  # More than the server has threads or database connections.
             threads.submit(batch.call, "ListTasks")
-        wait_for(lambda: bool(counting))
+        wait_until(lambda: bool(counting))
         send(batch, "hello")
         send(oncall, "hello")
         assert (count_tasks(oncall, "COMPLETED"), len(counting)) == (1, 1)

@@ -23,11 +23,11 @@ from sqlalchemy.pool import Pool as ConnectionPool
 from kagent_apply import Client
 from kagent_apply.instances.expiry import IdleDeleter
 from kagent_apply.store.checkpoints import CheckpointStore
-from tests.apply.cli.real_server import wait_for
 from tests.apply.revisions.harness import HARNESS, NAMESPACE
 from tests.apply.server.a2a_calls import Caller
 from tests.apply.server.pool import Pool, send
 from tests.apply.store.large_history import copy_conversation, repeat_turn
+from tests.polling import wait_until
 from tests.postgresql import PostgreSQL
 
 pytestmark = [pytest.mark.process, pytest.mark.usefixtures("forked_supervisors")]
@@ -63,17 +63,19 @@ def use_server(pool: Pool, caller: Caller, long: str) -> None:
     dependencies = caller.server._components.dependencies
     with Client(caller.server.address) as client:
         running = send(caller, "hold", state="WORKING")
-        wait_for(lambda: bool(pool.assistant.held))
+        wait_until(lambda: bool(pool.assistant.held))
         queued = send(caller, "hello", state="WORKING")
-        wait_for(lambda: dependencies.operations.executor.workers.usage().waiting_turns == 1)
+        wait_until(
+            lambda: dependencies.operations.executor.workers.usage().waiting_turns, lambda seen: seen == 1
+        )
         client.list_instances(NAMESPACE, limit=10, with_activity=True)
         client.list_instances(NAMESPACE, active=True)
         (task,) = client.list_tasks(NAMESPACE, running).tasks
         client.cancel_task(NAMESPACE, running, task.id)
-        wait_for(
+        wait_until(
             lambda: bool(client.list_tasks(NAMESPACE, queued).tasks[0].status.state == TASK_STATE_COMPLETED)
         )
-        wait_for(lambda: not pool.awake())
+        wait_until(lambda: not pool.awake())
         send(caller, "delete", queued, state="INPUT_REQUIRED")
         send(caller, "approve", queued)
         client.send(NAMESPACE, long, "hello")

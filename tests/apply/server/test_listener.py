@@ -25,8 +25,9 @@ from kagent_apply.server.listener import INSTANCES, REVISIONS, build_server
 from kagent_apply.server.telemetry.instrumentation import measure_rpc
 from kagent_apply.settings.model import Settings
 from tests.apply.server.fakes import STORE_DOWN, Fakes, succeed
-from tests.apply.server.serving import Client, Reply, serving, wait_until
+from tests.apply.server.serving import Client, Reply, serving
 from tests.apply.server.telemetry.scraping import new_metrics, scrape, value
+from tests.polling import wait_until
 
 CREATE: dict[str, Any] = {
     "namespace": "payments",
@@ -74,7 +75,7 @@ def test_rpc_that_expires_in_queue_is_not_run() -> None:
         assert late.code == "DEADLINE_EXCEEDED"
         # The client times out first. Wait until the server has received the RPC and has given up on it too.
         assert_responsive(client)
-        wait_until(lambda: value(scrape(metrics.registry), "rpcs_in_flight") == 1)
+        wait_until(lambda: value(scrape(metrics.registry), "rpcs_in_flight"), lambda seen: seen == 1)
         release.set()
         first.join(60)
         assert client.call("CreateAgentInstance", **CREATE).code == "OK"
@@ -173,7 +174,7 @@ def test_counted_status_matches_client_status() -> None:
         next(stream)
         stream.cancel()
         wait_until(lambda: count("grpc.health.v1.Health", "Watch", "CANCELLED"))
-        wait_until(lambda: value(scrape(metrics.registry), "rpcs_in_flight") == 0)
+        wait_until(lambda: value(scrape(metrics.registry), "rpcs_in_flight"), lambda seen: seen == 0)
 
 
 def test_trace_context_reaches_handler_thread() -> None:
@@ -343,7 +344,7 @@ def test_half_open_rpcs_are_bounded(
     with serving(Fakes()) as (server, _):
         with grpc.insecure_channel(f"127.0.0.1:{server.port}") as hostile:
             started = half_open(hostile, path, 20, never, token)
-            wait_until(lambda: sum(call.done() for call in started) == ended)
+            wait_until(lambda: sum(call.done() for call in started), lambda seen: seen == ended)
             assert {call.code().name for call in started if call.done()} == {code}
         never.set()
 
@@ -390,7 +391,7 @@ def test_process_exits_if_grpc_stops(has_crashed: bool, monkeypatch: pytest.Monk
             monkeypatch.setattr(server._grpc._server, "wait_for_termination", Mock(side_effect=RuntimeError))
         else:
             run_on_loop(server._grpc._server.stop(None))
-        wait_until(lambda: statuses == [3])
+        wait_until(lambda: statuses, lambda seen: seen == [3])
 
 
 @pytest.mark.parametrize(

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from kagent_apply import Client, RequestError, Settings, serve
-from tests.apply.cli.real_server import wait_for
 from tests.apply.server.a2a_calls import Caller, RejectedError, message
 from tests.apply.server.pool import send
 from tests.git_repositories import commit_all, git
+from tests.polling import wait_until
 from tests.render.repository import Repository
 from tests.review.locks.projects import Objects, Scenario, patch, write_objects
 
@@ -45,12 +45,16 @@ def test_review_predicts_which_calls_fail(tmp_path: Path, edit: Objects, verdict
     before = commit(repository, BASE)
     settings = Settings(repo=str(repository.path), state=tmp_path / "state", listen="127.0.0.1:0", echo=True)
     with serve(settings) as server, Client(server.address) as client:
-        wait_for(lambda: {pair.serving for pair in client.list_revisions().pairs} == before)
+        wait_until(
+            lambda: {pair.serving for pair in client.list_revisions().pairs}, lambda seen: seen == before
+        )
         caller = Caller(server, "GRPC", "shop/clerk")
         conversation = send(caller, "before")
         after = commit(repository, patch(BASE, edit))
         server.reload()
-        wait_for(lambda: {pair.serving for pair in client.list_revisions().pairs} == after)
+        wait_until(
+            lambda: {pair.serving for pair in client.list_revisions().pairs}, lambda seen: seen == after
+        )
 
         review = repository.run("diff", "HEAD~", "HEAD").json
         assert verdict in review["verdict"]

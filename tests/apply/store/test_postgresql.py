@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -30,6 +29,7 @@ from tests.apply.store.builders import (
     with_state,
 )
 from tests.links import Link, link_to, lose_commit_reply
+from tests.polling import wait_until
 from tests.ports import free_port
 from tests.postgresql import PostgreSQL
 
@@ -58,7 +58,7 @@ def test_follows_a_failover(address: str, caplog: pytest.LogCaptureFixture) -> N
         with closing(open_store(old.url().replace(f":{old.port}/", f":{hosts}/"))) as store:
             before = insert_ready(store)
             old.set("default_transaction_read_only", "on")
-            until(lambda: not _is_reachable(store))  # This makes the replica unready.
+            wait_until(lambda: not _is_reachable(store))  # This makes the replica unready.
             with pytest.raises(StoreUnavailableError, match="cannot connect"):
                 insert_ready(store)
             assert "read-only" in str([vars(record).get("cause") for record in caplog.records])
@@ -172,13 +172,6 @@ class Client:
                 self.stop.wait(0.01)
 
 
-def until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
-
-
 def test_acknowledged_writes_survive_server_kill() -> None:
     stop = threading.Event()
     with postgresql.running(fsync=True) as server, ThreadPoolExecutor(8) as pool:
@@ -186,12 +179,12 @@ def test_acknowledged_writes_survive_server_kill() -> None:
         clients = [Client(store, stop) for _ in range(8)]
         try:
             working = [pool.submit(client.work) for client in clients]
-            until(lambda: all(len(client.acknowledged) >= 10 for client in clients))
+            wait_until(lambda: all(len(client.acknowledged) >= 10 for client in clients))
             server.kill()
-            until(lambda: all(client.raised for client in clients))
+            wait_until(lambda: all(client.raised for client in clients))
             server.start()
             before = [len(client.acknowledged) for client in clients]
-            until(lambda: all(len(one.acknowledged) > n for one, n in zip(clients, before, strict=True)))
+            wait_until(lambda: all(len(one.acknowledged) > n for one, n in zip(clients, before, strict=True)))
         finally:
             stop.set()
         for done in working:
@@ -224,7 +217,7 @@ def test_calls_to_frozen_server_time_out() -> None:
         finally:
             server.thaw()
         assert {type(error) for error in results} == {StoreUnavailableError}
-        until(lambda: _is_reachable(store))
+        wait_until(lambda: _is_reachable(store))
         now = store.instance(name(found))
         assert now is not None
         assert store.replace(now, with_state(now, State.SUSPENDED), None) is not None

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from kagent_apply.backends.driver import ActorName, ObservedActor
@@ -76,11 +75,3 @@ def _is_below(directory: Path, pid: int) -> bool:
         return leads and directory in Path(f"/proc/{pid}/cwd").readlink().parents
     except OSError:
         return False
-
-
-def until(holds: Callable[[], bool], seconds: float = TIMEOUT) -> bool:
-    """Poll a condition and return whether it became true in time."""
-    end = time.monotonic() + seconds
-    while not (held := holds()) and time.monotonic() < end:
-        time.sleep(0.01)
-    return held

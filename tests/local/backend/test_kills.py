@@ -17,7 +17,8 @@ import pytest
 
 from kagent_apply.backends.driver import ActorName, ActorState
 from kagent_apply.model.instance import Snapshot
-from tests.local.backend.processes import PROGRAM, TIMEOUT, create, living, member, open_driver, until
+from tests.local.backend.processes import PROGRAM, TIMEOUT, create, living, member, open_driver
+from tests.polling import wait_until
 from tests.support import REPOSITORY
 
 pytestmark = pytest.mark.process
@@ -75,7 +76,7 @@ def test_acknowledged_changes_survive(tmp_path: Path) -> None:
     for round_number, prefix in enumerate("abcd"):
         with _working(tmp_path, "serve", prefix, 3 + round_number) as acknowledged:
             time.sleep(random.uniform(0, 0.05))  # Moves the kill between the calls.
-        assert until(lambda: not living(tmp_path)), "an actor outlived its server"
+        wait_until(lambda: not living(tmp_path))
         with closing(open_driver(tmp_path, [*PROGRAM, "serve"])) as driver:
             assert list(tmp_path.glob("backend/tmp/*")) == []
             for kind, name, uid in acknowledged:

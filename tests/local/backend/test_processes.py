@@ -27,8 +27,8 @@ from tests.local.backend.processes import (
     member,
     open_driver,
     recorded_pids,
-    until,
 )
+from tests.polling import wait_until
 
 pytestmark = pytest.mark.server
 
@@ -46,7 +46,7 @@ def opened(tmp_path: Path) -> Iterator[Open]:
     yield open_one
     for driver in drivers:
         driver.close()
-    assert until(lambda: not living(tmp_path)), "processes were left behind"
+    wait_until(lambda: not living(tmp_path))
 
 
 def _start(driver: LocalDriver, name: str = "a") -> ObservedActor:
@@ -110,7 +110,7 @@ def test_killed_actor_restarts_on_next_use(
     actor = _start(driver)
     (pid,) = living(tmp_path)
     os.kill(pid if victim == "actor" else _parent(pid), signal.SIGKILL)
-    assert until(lambda: _is_suspended(driver, actor) and not living(tmp_path))
+    wait_until(lambda: _is_suspended(driver, actor) and not living(tmp_path))
     assert _crashes(caplog) == [cause]
     driver.wake(actor, member(), TIMEOUT)
     assert len(living(tmp_path)) == 1
@@ -161,7 +161,7 @@ def test_frozen_process_is_replaced(opened: Open, tmp_path: Path, monkeypatch: p
     os.kill(frozen, signal.SIGSTOP)
     with monkeypatch.context() as patch:
         patch.setattr("kagent_local.backend.processes._PROBE_TIMEOUT_SECONDS", 0.01)
-        assert until(lambda: _is_suspended(driver, actor) and not is_alive(frozen))
+        wait_until(lambda: _is_suspended(driver, actor) and not is_alive(frozen))
     driver.wake(actor, member(), TIMEOUT)
     assert len(living(tmp_path)) == 1
 
@@ -190,7 +190,7 @@ def test_suspend_kills_only_the_actors_own_descendants(opened: Open, tmp_path: P
     second = _start(driver, "b")
     assert len(living(tmp_path)) == 2 * len(of_first) > 2
     driver.suspend(second, TIMEOUT)
-    assert until(lambda: set(living(tmp_path)) == of_first)
+    wait_until(lambda: set(living(tmp_path)), lambda seen: seen == of_first)
 
 
 def test_suspend_and_shutdown_kill_nested_daemons(opened: Open, tmp_path: Path) -> None:
@@ -198,7 +198,7 @@ def test_suspend_and_shutdown_kill_nested_daemons(opened: Open, tmp_path: Path) 
     actor = _start(driver)
     assert len(daemons(tmp_path)) == 3
     driver.suspend(actor, TIMEOUT)
-    assert until(lambda: not daemons(tmp_path))
+    wait_until(lambda: not daemons(tmp_path))
     for record in tmp_path.glob("lives/daemon.*"):
         record.unlink()
     driver.resume(actor, TIMEOUT)
@@ -210,7 +210,7 @@ def test_suspend_and_shutdown_kill_nested_daemons(opened: Open, tmp_path: Path) 
 def test_output_flood_is_rotated_and_does_not_block(opened: Open, tmp_path: Path) -> None:
     driver = opened(*PROGRAM, "flood")
     actor = _start(driver)
-    assert until((tmp_path / "backend/logs/a.log.1").exists)
+    wait_until((tmp_path / "backend/logs/a.log.1").exists)
     _start(driver, "b")
     driver.suspend(actor, TIMEOUT)  # Otherwise a rotation could rename a file while it is inspected.
     logs = list(tmp_path.glob("backend/logs/a.*"))
@@ -234,7 +234,7 @@ def test_shutdown_during_start_is_not_a_crash(opened: Open, tmp_path: Path) -> N
     driver = opened(*PROGRAM, "late")
     with ThreadPoolExecutor(1) as pool:
         resuming = pool.submit(driver.resume, create(driver), TIMEOUT)
-        assert until(lambda: bool(living(tmp_path)))
+        wait_until(lambda: bool(living(tmp_path)))
         driver.close()
         assert isinstance(resuming.exception(TIMEOUT), DriverUnavailableError)
     assert living(tmp_path) == []
@@ -274,7 +274,7 @@ def test_runtime_is_forked_from_a_process_without_secrets(
         assert not _memory_contains(supervisor, "key-of-")
         assert not _memory_contains(supervisor, "key-in-a-header")
         os.kill(supervisor, signal.SIGKILL)
-        assert until(lambda: not is_alive(actor))
+        wait_until(lambda: not is_alive(actor))
 
 
 def test_free_ports_exclude_taken_and_ephemeral_ones() -> None:

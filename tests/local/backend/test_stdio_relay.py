@@ -14,7 +14,7 @@ from kagent_local.preview.servers import McpOptions, Replacement, open_replaceme
 from kagent_runtime.config import ServerParams
 from kagent_runtime.tools.base import ToolError
 from kagent_runtime.tools.connection import Connection
-from tests.apply.e2e.client import until
+from tests.polling import wait_until
 
 pytestmark = pytest.mark.process
 
@@ -48,14 +48,14 @@ def test_cancellation_ends_only_the_call_of_its_own_client(tmp_path: Path) -> No
         for file in tmp_path / "first", tmp_path / "second":
             connection = await connect(endpoints["tools"])
             calls.append((file, asyncio.create_task(connection.call("hold", {"path": str(file)}))))
-            await asyncio.to_thread(until, file.exists)
+            await asyncio.to_thread(wait_until, file.exists)
         for file, call in calls:
             assert file.exists()
             call.cancel()
             await asyncio.to_thread(wait_until_gone, file)
 
     def wait_until_gone(file: Path) -> None:
-        until(lambda: not file.exists())
+        wait_until(lambda: not file.exists())
 
     options = McpOptions({"tools": Replacement.parse(shlex.join([sys.executable, "-c", SERVER]))})
     with open_replacements(options, ["tools"]) as endpoints:
